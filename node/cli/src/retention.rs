@@ -55,7 +55,7 @@ struct Set {
 /// The rules as YAML or JSON.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Rules {
+struct RetentionFile {
     rules: Vec<Rule>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     schedule: String,
@@ -106,7 +106,7 @@ impl Retention {
 
 async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
     let answer = client.retention(v1::GetRetentionRequest {}).await?;
-    let rules = Rules::from(answer.retention.unwrap_or_default());
+    let rules = RetentionFile::from(answer.retention.unwrap_or_default());
     let status = answer.status.unwrap_or_default();
     if output.is_json() {
         return output.json(&serde_json::json!({
@@ -152,7 +152,7 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
 
 /// Parses YAML or JSON. The error is a message for the user.
 fn parse(text: &str) -> Result<v1::Retention, String> {
-    let rules: Rules = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+    let rules: RetentionFile = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
     let mut message = v1::Retention {
         schedule: rules.schedule,
         window_ms: milliseconds("window", rules.window.as_deref())?,
@@ -179,7 +179,7 @@ fn milliseconds(field: &str, text: Option<&str>) -> Result<u64, String> {
     })
 }
 
-impl From<v1::Retention> for Rules {
+impl From<v1::Retention> for RetentionFile {
     fn from(message: v1::Retention) -> Self {
         let rules = message.rules.into_iter().map(|rule| Rule {
             max_age: duration(rule.age_ms_max),
@@ -223,7 +223,7 @@ max_hold: 1500ms
             (message.rules[1].require_snapshot, message.window_ms),
             (Some(true), 14_400_000)
         );
-        let shown = Rules::from(message.clone());
+        let shown = RetentionFile::from(message.clone());
         assert_eq!(shown.rules[1].max_age.as_deref(), Some("90m"));
         assert_eq!(parse(&serde_json::to_string(&shown).unwrap()), Ok(message));
     }

@@ -1,7 +1,5 @@
 //! What a scavenge removes from which streams, and the choice for one stream.
 
-use std::sync::Arc;
-
 use super::cut::{Cut, Kept, Removal, Versions};
 use super::needs::Needs;
 use crate::engine::{ReadError, StateReader, StreamCut, StreamRead, StreamSummary};

@@ -38,10 +38,10 @@ async fn events_without_snapshot_remain() {
     }
     save_snapshot(&client, "a", 2).await;
     let request = v1::ScavengeRequest { require_snapshot: None, ..matching("*", 5) };
-    let partly = v1::ScavengedStream { kept: kept(NoSnapshot, 3), ..removed("a", 0..=2) };
+    let partly = v1::ScavengedStream { kept: Some(kept(NoSnapshot, 3)), ..removed("a", 0..=2) };
     let nothing = v1::ScavengedStream {
         stream_id: "b".to_owned(),
-        kept: kept(NoSnapshot, 0),
+        kept: Some(kept(NoSnapshot, 0)),
         ..v1::ScavengedStream::default()
     };
     assert_eq!(scavenge(&client, request).await, [partly, nothing]);

@@ -100,12 +100,12 @@ fn removed(stream: &str, versions: std::ops::RangeInclusive<u64>) -> v1::Scaveng
 }
 
 /// The events that remain for this reason.
-fn kept(reason: v1::KeptReason, first_version: u64) -> Option<v1::KeptEvents> {
+fn kept(reason: v1::KeptReason, first_version: u64) -> v1::KeptEvents {
     let subscription = match reason {
         v1::KeptReason::Subscription => "mail".to_owned(),
         _ => String::new(),
     };
-    Some(v1::KeptEvents { reason: reason.into(), first_version, subscription })
+    v1::KeptEvents { reason: reason.into(), first_version, subscription }
 }
 
 /// The versions of a stream that can be read.

@@ -10,7 +10,7 @@ use crate::{append, below, kept, matching, one_node, removed, scavenge, versions
 
 /// A stream of which no event was removed, because the subscription needs this version.
 fn held(stream: &str, version: u64) -> v1::ScavengedStream {
-    let (stream_id, kept) = (stream.to_owned(), kept(Subscription, version));
+    let (stream_id, kept) = (stream.to_owned(), Some(kept(Subscription, version)));
     v1::ScavengedStream { stream_id, kept, ..v1::ScavengedStream::default() }
 }
 
@@ -25,7 +25,7 @@ async fn undelivered_events_remain_until_acknowledged() {
     create(&client, all_events("mail")).await.expect("a subscription");
     assert_eq!(scavenge(&client, below("a", 4)).await, [held("a", 0)]);
     ack_before(&client, appended.first_position + 3).await;
-    let partly = v1::ScavengedStream { kept: kept(Subscription, 3), ..removed("a", 0..=2) };
+    let partly = v1::ScavengedStream { kept: Some(kept(Subscription, 3)), ..removed("a", 0..=2) };
     assert_eq!(scavenge(&client, below("a", 4)).await, [partly]);
     let request = v1::ScavengeRequest { ignore_subscriptions: true, ..below("a", 4) };
     assert_eq!(scavenge(&client, request).await, [removed("a", 3..=3)]);
@@ -50,7 +50,7 @@ async fn only_selected_events_are_held_back() {
     let definition =
         v1::SubscriptionDefinition { selector: selects(by_type), ..all_events("mail") };
     create(&client, definition).await.expect("a subscription");
-    let partly = v1::ScavengedStream { kept: kept(Subscription, 2), ..removed("a", 0..=1) };
+    let partly = v1::ScavengedStream { kept: Some(kept(Subscription, 2)), ..removed("a", 0..=1) };
     assert_eq!(scavenge(&client, matching("*", 4)).await, [partly, removed("b", 0..=3)]);
 }
 
@@ -69,7 +69,7 @@ async fn parked_and_replayed_events_remain() {
         (get(&client, "mail").await.ok()?.parked == 1).then_some(())
     })
     .await;
-    let partly = v1::ScavengedStream { kept: kept(Subscription, 1), ..removed("a", 0..=0) };
+    let partly = v1::ScavengedStream { kept: Some(kept(Subscription, 1)), ..removed("a", 0..=0) };
     assert_eq!(scavenge(&client, below("a", 3)).await, [partly]);
     let (subscription, positions) = (Some("mail".into()), Vec::new());
     let replay = v1::ReplayParkedRequest { subscription, positions };

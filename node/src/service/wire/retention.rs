@@ -93,7 +93,7 @@ pub fn retention_status(report: Report) -> v1::RetentionStatus {
     if let Some(held) = held {
         status.held_since_us = held.since_us;
         status.progress_at_us = held.progress_at_us;
-        status.holding_subscription = held.subscription.as_ref().to_owned();
+        status.holding_subscription = held.subscription.to_string();
     }
     status
 }

@@ -59,7 +59,8 @@ fn finished_events(notes: &[Note], contents: &[Seen], subscription: &str) -> BTr
             }
             Note::Settled { call, id, how } if *how != Settlement::Retry => {
                 let ids = if *how == Settlement::AckUpto { 0..=*id } else { *id..=*id };
-                let settled = deliveries.get(call).into_iter().flat_map(|call| call.range(ids));
+                let settled =
+                    deliveries.get(call).into_iter().flat_map(|call| call.range(ids.clone()));
                 finished.extend(settled.map(|(_, position)| *position));
             }
             _ => {}

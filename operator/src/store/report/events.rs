@@ -40,13 +40,8 @@ pub async fn announce(context: &Context, store: &EventStore, action: &Action) {
             _ => return,
         },
         Action::Latch { .. } => {
-            match store.status.as_ref().and_then(|it| it.initialisation.as_ref()) {
-                Some(InitialisationIntent { pod, restore_from: Some(from), .. }) => (
-                    "Restored",
-                    format!("Pod {pod} has restored the store from a backup in {}.", from.url),
-                ),
-                _ => return,
-            }
+            let Some(note) = describe_restore(store) else { return };
+            ("Restored", note)
         }
         Action::Activate { .. } => {
             ("Activated", "The store is active and accepts clients.".to_owned())
@@ -116,6 +111,14 @@ pub async fn announce(context: &Context, store: &EventStore, action: &Action) {
     };
     let event = event(EventType::Normal, reason, action.name(), note);
     publish(context, store, Event { secondary: related(action), ..event }).await;
+}
+
+/// The note about the backup from which the store was created, if any.
+fn describe_restore(store: &EventStore) -> Option<String> {
+    let intent = store.status.as_ref()?.initialisation.as_ref()?;
+    let InitialisationIntent { pod, restore_from, .. } = intent;
+    let url = &restore_from.as_ref()?.url;
+    Some(format!("Pod {pod} has restored the store from a backup in {url}."))
 }
 
 /// The pod, volume claim or backup that an action is about. It makes events distinct: for six minutes the recorder
