@@ -1,7 +1,7 @@
 //! `reckon retention`: shows and changes the retention rules of the store.
 
 use clap::Subcommand;
-use reckon_api::{Client, v1};
+use reckon_api::{Client, text, v1};
 use serde::{Deserialize, Serialize};
 
 use crate::append::{STDIN, content};
@@ -88,9 +88,8 @@ impl Retention {
         let retention = match self.command {
             RetentionCommand::Show => return show(client, output).await,
             RetentionCommand::Set(Set { file }) => {
-                let file = if file == STDIN { file } else { format!("@{file}") };
-                let text = content(&file, true)?;
-                Some(parse(&String::from_utf8_lossy(&text)).map_err(Failure::usage)?)
+                let argument = if file == STDIN { STDIN.to_owned() } else { format!("@{file}") };
+                Some(decode(&file, &content(&argument, true)?)?)
             }
             RetentionCommand::Clear => None,
         };
@@ -148,6 +147,13 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
         output.line(&format!("the last pass failed: {}", output::escape_control(&status.error)))?;
     }
     Ok(())
+}
+
+/// Reads the rules from the bytes of a file in UTF-8 or UTF-16.
+fn decode(file: &str, bytes: &[u8]) -> Result<v1::Retention, Failure> {
+    let text =
+        text::read(bytes).map_err(|source| Failure::Input { name: file.to_owned(), source })?;
+    parse(&text).map_err(Failure::usage)
 }
 
 /// Parses YAML or JSON. The error is a message for the user.
@@ -226,6 +232,21 @@ max_hold: 1500ms
         let shown = RetentionFile::from(message.clone());
         assert_eq!(shown.rules[1].max_age.as_deref(), Some("90m"));
         assert_eq!(parse(&serde_json::to_string(&shown).unwrap()), Ok(message));
+    }
+
+    #[test]
+    fn rules_are_read_with_any_byte_order_mark() {
+        let marked = "\u{feff}rules:\r\n  - pattern: café-*\r\n";
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for saved in [marked.as_bytes(), utf16.as_slice()] {
+            assert_eq!(decode("rules.yaml", saved).unwrap().rules[0].pattern, "café-*");
+        }
+    }
+
+    #[test]
+    fn rules_in_another_code_page_are_refused() {
+        let failure = decode("rules.yaml", b"rules:\n  - pattern: caf\xe9-*\n").unwrap_err();
+        assert!(failure.to_string().contains("Windows-1252"), "{failure}");
     }
 
     #[test]
