@@ -189,7 +189,8 @@ fn to_append_request(lines: &[NumberedLine]) -> v1::AppendRequest {
     v1::AppendRequest { appends: appends.collect(), condition: None }
 }
 
-/// The index of the line that a refusal is about. The refusal names the entry and the event, or the event's id.
+/// The index of the line that a refusal is about. The refusal names the entry and the event, the event's id, or the
+/// stream.
 fn find_refused_line(error: &Error, lines: &[NumberedLine]) -> Option<usize> {
     let field = error.value("field").and_then(|field| {
         let (entry, rest) = field.strip_prefix("appends[")?.split_once(']')?;
@@ -203,7 +204,11 @@ fn find_refused_line(error: &Error, lines: &[NumberedLine]) -> Option<usize> {
         let id = error.value("event_id")?;
         lines.iter().position(|line| line.read.event.event_id() == id)
     };
-    field.or_else(by_id).filter(|index| *index < lines.len())
+    let by_stream = || {
+        let stream = error.value("stream")?;
+        lines.iter().position(|line| line.read.stream == stream)
+    };
+    field.or_else(by_id).or_else(by_stream).filter(|index| *index < lines.len())
 }
 
 /// The progress of an import.
@@ -386,6 +391,8 @@ mod tests {
             ("field", "appends", None),
             ("field", "appends[9].events[0]", None),
             ("event_id", "6", Some(6)),
+            ("stream", "b", Some(6)),
+            ("stream", "c", None),
         ] {
             let error = Error::Refused {
                 code: Reason::InvalidArgument.code(),
