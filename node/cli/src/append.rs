@@ -8,7 +8,7 @@ use reckon_api::{Client, text, v1};
 use serde::Serialize;
 use uuid::Uuid;
 
-use crate::event_json::JSON;
+use crate::event_json::{JSON, is_json};
 use crate::failure::Failure;
 use crate::import;
 use crate::output::{self, Output};
@@ -156,7 +156,7 @@ impl Append {
             return Err(Failure::usage("an append requires a stream and --type, or --file"));
         };
         let mut data = content(&self.data, true)?;
-        if self.content_type == JSON {
+        if is_json(&self.content_type) {
             data = json("data", &data)?;
         }
         let metadata = json("metadata", &content(&self.metadata, false)?)?;
@@ -323,6 +323,20 @@ mod tests {
         append(&["s", "--type", "T", "--data", "{oops", "--content-type", "text/plain"])
             .event()
             .unwrap();
+    }
+
+    #[test]
+    fn data_of_every_json_type_is_decoded() {
+        let marked = "\u{feff}[1]";
+        for (content_type, expected) in [
+            ("application/json; charset=utf-8", "[1]"),
+            ("application/vnd.order+json", "[1]"),
+            ("application/octet-stream", marked),
+        ] {
+            let given =
+                append(&["s", "--type", "T", "--data", marked, "--content-type", content_type]);
+            assert_eq!(given.event().unwrap().1.data, expected.as_bytes(), "{content_type}");
+        }
     }
 
     #[test]

@@ -10,6 +10,12 @@ use serde_json::value::RawValue;
 /// The content type that the store assumes by default.
 pub const JSON: &str = "application/json";
 
+/// Whether a content type is JSON, such as `application/ld+json` or `application/json; charset=utf-8`.
+pub fn is_json(content_type: &str) -> bool {
+    let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    essence == "application/json" || essence == "text/json" || essence.ends_with("+json")
+}
+
 /// A recorded event as it is printed. Data that is JSON on one line is printed as JSON, other data in base64. JSON with
 /// line breaks is printed both ways: on one line for reading, and in base64 for an exact import.
 #[derive(Debug, Serialize)]

@@ -14,6 +14,8 @@ use reckon_api::v1;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use crate::event_json::is_json;
+
 const SPEC_VERSION: &str = "1.0";
 
 /// Characters that are percent-encoded in header values, by section 3.1.3.2 of the binding. Characters outside ASCII
@@ -174,12 +176,6 @@ impl<'a> CloudEvent<'a> {
         }
         (headers, self.bytes.clone())
     }
-}
-
-/// Whether the content type is JSON: `application/json`, or a type with the suffix `+json` (RFC 6839).
-fn is_json(content_type: &str) -> bool {
-    let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    essence == "application/json" || essence == "text/json" || essence.ends_with("+json")
 }
 
 #[cfg(test)]
