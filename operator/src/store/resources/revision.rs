@@ -36,7 +36,7 @@ pub(super) fn annotate(
     configuration_digest: &str,
 ) {
     let spec = &inputs.store.spec;
-    let relevant = json!({
+    let mut relevant = json!({
         "backup": spec.backup.as_ref().map(|backup| [&backup.volume, &backup.credentials]),
         "configuration": configuration_digest,
         "image": image,
@@ -47,6 +47,10 @@ pub(super) fn annotate(
         "scheduling": spec.scheduling,
         "trustedCertificates": spec.trusted_certificates,
     });
+    // Webhooks of clouds add the identity of a service account to a pod only when the pod is created.
+    if !spec.service_account.is_empty() {
+        relevant["serviceAccount"] = json!(spec.service_account);
+    }
     let specification = digest(relevant.to_string().as_bytes());
     annotations.insert(ANNOTATION_SPECIFICATION.to_owned(), specification);
     if let Some(uid) = inputs.credentials {

@@ -406,6 +406,17 @@ fn pods_get_pull_secrets_identity_and_authorities() {
 }
 
 #[test]
+fn changed_cloud_identity_changes_the_revision() {
+    let revision = |annotations: Value| {
+        let (set, _) = set(&store(json!({ "serviceAccount": { "annotations": annotations } })));
+        set["spec"]["template"]["metadata"]["annotations"]["reckon.dev/specification"].clone()
+    };
+    let with_role = |role: &str| revision(json!({ "eks.amazonaws.com/role-arn": role }));
+    assert_ne!(with_role("a"), revision(json!({})));
+    assert_ne!(with_role("a"), with_role("b"));
+}
+
+#[test]
 fn cluster_can_assign_the_user() {
     let store = store(json!({}));
     let user = |user| {
