@@ -182,9 +182,10 @@ async fn add_old_learner(leader: &NodeProcess) -> Result<(), Status> {
 }
 
 /// Asserts that the old node is the reason of a refusal, and that the message has its version and both levels.
-fn assert_names_old_node(refused: &Status) {
+fn assert_names_old_node(refused: &Status, needed: u32) {
+    let needed = format!("level {needed}");
     assert_eq!(Reason::of(refused), Some(Reason::FeatureLevel), "{refused}");
-    for part in ["member 2 (old)", "version 0.1.0", "feature level 1", "level 2"] {
+    for part in ["member 2 (old)", "version 0.1.0", "feature level 1", needed.as_str()] {
         assert!(refused.message().contains(part), "{part} is not in: {refused}");
     }
 }
@@ -195,7 +196,7 @@ async fn old_learner_prevents_the_next_feature_level() {
     let leader = &store.nodes[0];
     add_old_learner(leader).await.expect("the old node supports the first level");
     let raised = leader.cluster().raise_feature_level(v1::RaiseFeatureLevelRequest {}).await;
-    assert_names_old_node(&raised.expect_err("the learner does not support the next level"));
+    assert_names_old_node(&raised.expect_err("the learner does not support the next level"), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -203,9 +204,11 @@ async fn old_node_cannot_join_after_the_raise() {
     let store = start_store(1, &[], "").await;
     let leader = &store.nodes[0];
     eventually("the feature level rises", || async {
-        (leader.status().await.ok()?.feature_level == 2).then_some(())
+        (leader.status().await.ok()?.feature_level
+            == reckon_node::engine::FeatureLevel::NEWEST.number())
+        .then_some(())
     })
     .await;
     let refused = add_old_learner(leader).await.expect_err("the store has a higher level");
-    assert_names_old_node(&refused);
+    assert_names_old_node(&refused, reckon_node::engine::FeatureLevel::NEWEST.number());
 }
