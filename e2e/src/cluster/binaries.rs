@@ -162,8 +162,15 @@ fn digest_inputs(module: &Path, flags: &str, sources: &[&str]) -> Result<String>
     Ok(sha256_hex(content.as_bytes())[..16].to_owned())
 }
 
-/// The flags of all builds.
-const FLAGS: [&str; 3] = ["-v", "-trimpath", "-buildvcs=false"];
+/// The flags of all builds. The compiler is faster without debug information, which the linker would drop anyway, and
+/// without inlining. The standard library keeps inlining, because the programs spend most of their time in it.
+const FLAGS: [&str; 5] = [
+    "-v",
+    "-trimpath",
+    "-buildvcs=false",
+    "-gcflags=all=-dwarf=false -l",
+    "-gcflags=std=-dwarf=false",
+];
 
 async fn build_cluster(output: &Path, progress: Progress) -> Result<()> {
     let module = &module_folder("cluster");
