@@ -83,15 +83,18 @@ impl Needs {
         if let Some(((_, version), subscription)) = self.events.range(events).next() {
             first.add(*version, subscription);
         }
+        let version_from = |position: u64| {
+            reader.first_version_from(stream_id, position).map(|from| from.max(versions.start))
+        };
         if let Some((position, subscription)) = &self.rest {
-            first.add(reader.first_version_from(stream_id, *position)?, subscription);
+            first.add(version_from(*position)?, subscription);
         }
         for Unread { subscription, selector, from } in &self.unread {
             let selects = selector.selects_stream(stream_id);
             if selects == Some(false) {
                 continue;
             }
-            let from = reader.first_version_from(stream_id, *from)?;
+            let from = version_from(*from)?;
             if from >= first.end {
                 // The other subscriptions have read even more.
                 break;

@@ -38,8 +38,27 @@ impl Tested {
         self.apply(epoch_us, &Command::Append { appends, condition: None });
     }
 
+    /// Creates the subscription `mail` of all events.
+    fn subscribe(&mut self) {
+        let definition = v1::SubscriptionDefinition::default().encode_to_vec().into();
+        let create = SubscriptionCommand::Create { name: "mail".to_owned(), definition };
+        self.apply(1, &Command::Subscription(create));
+    }
+
     fn reader(&self) -> StateReader {
         StateReader::new(Arc::clone(&self.engine))
+    }
+}
+
+/// Removes all events of the stream `a` except the newest one.
+fn all_but_newest() -> Job {
+    let removal = Removal::Expired { time_us: None, events_max: Some(1) };
+    Job {
+        streams: Streams::One("a".to_owned()),
+        rules: vec![Rule { names: StreamNameFilter::default(), removal, needs_snapshot: false }],
+        holding: Holding::Ignored,
+        retried_since_us: None,
+        dry_run: true,
     }
 }
 
@@ -47,9 +66,7 @@ impl Tested {
 #[test]
 fn subscription_needs_events_appended_later() {
     let mut tested = Tested::default();
-    let definition = v1::SubscriptionDefinition::default().encode_to_vec().into();
-    let create = SubscriptionCommand::Create { name: "mail".to_owned(), definition };
-    tested.apply(1, &Command::Subscription(create));
+    tested.subscribe();
     let needs = Needs::read(&tested.reader()).unwrap();
     tested.append(2);
     let needed = needs.first_in(&tested.reader(), "a", 0..1).unwrap();
@@ -64,20 +81,26 @@ fn events_of_possible_retries_remain() {
     }
     let reader = tested.reader();
     for (retried_since_us, before) in [(None, 2), (Some(31), 2), (Some(20), 1), (Some(0), 0)] {
-        let removal = Removal::Expired { time_us: None, events_max: Some(1) };
-        let job = Job {
-            streams: Streams::One("a".to_owned()),
-            rules: vec![Rule {
-                names: StreamNameFilter::default(),
-                removal,
-                needs_snapshot: false,
-            }],
-            holding: Holding::Ignored,
-            retried_since_us,
-            dry_run: true,
-        };
+        let job = Job { retried_since_us, ..all_but_newest() };
         let stream = reader.stream("a").unwrap().summary().cloned().unwrap();
         let choice = job.choose(&reader, None, stream).unwrap().unwrap();
         assert_eq!(choice.cut.before, before, "{retried_since_us:?}");
+    }
+}
+
+#[test]
+fn forgotten_subscription_holds_only_recent_events() {
+    let mut tested = Tested::default();
+    tested.subscribe();
+    for epoch_us in [10, 20, 30, 40] {
+        tested.append(epoch_us);
+    }
+    let reader = tested.reader();
+    let needs = Needs::read(&reader).unwrap();
+    for (held_since_us, before) in [(0, 0), (10, 0), (11, 1), (30, 2), (31, 3), (50, 3)] {
+        let job = Job { holding: Holding::Since(held_since_us), ..all_but_newest() };
+        let stream = reader.stream("a").unwrap().summary().cloned().unwrap();
+        let choice = job.choose(&reader, Some(&needs), stream).unwrap().unwrap();
+        assert_eq!(choice.cut.before, before, "{held_since_us}");
     }
 }
