@@ -1,5 +1,7 @@
 //! What a scavenge removes from which streams, and the choice for one stream.
 
+use bytes::Bytes;
+
 use super::cut::{Cut, Kept, Removal, Versions};
 use super::needs::Needs;
 use crate::engine::{ReadError, StateReader, StreamCut, StreamRead, StreamSummary};
@@ -18,6 +20,8 @@ pub struct Job {
     pub retried_since_us: Option<u64>,
     /// Chooses the events but removes none.
     pub dry_run: bool,
+    /// The encoded retention rules that the job applies. `None`: it does not depend on them.
+    pub retention: Option<Bytes>,
 }
 
 /// The streams of a job.
@@ -59,6 +63,11 @@ pub(super) struct Choice {
 }
 
 impl Job {
+    /// Whether the job applies retention rules that are not in force any more.
+    pub(super) fn is_outdated(&self, reader: &StateReader) -> bool {
+        self.retention.as_ref().is_some_and(|applied| *applied != reader.retention())
+    }
+
     /// The text with which the names of all streams of the job begin.
     pub(super) fn literal_prefix(&self) -> &str {
         match self.rules.as_slice() {

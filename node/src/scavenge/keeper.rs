@@ -102,7 +102,7 @@ impl Keeper {
             }
             match self.pass().await {
                 Ok(Some(report)) => self.publish(report),
-                Ok(None) => {}
+                Ok(None) | Err(PassError::Scavenge(ScavengeError::RulesChanged)) => {}
                 Err(error) => {
                     tracing::warn!(%error, "the retention rules are not applied");
                     self.metrics.count_failed_pass();
@@ -116,7 +116,7 @@ impl Keeper {
     async fn pass(&self) -> Result<Option<Report>, PassError> {
         let now_us = (self.clock)();
         self.remove_old_notices(now_us).await?;
-        let retention = Retention::decode(&self.member.reader().retention())?;
+        let retention = Retention::decode(self.member.reader().retention())?;
         if !retention.is_open_at(now_us) {
             return Ok(None);
         }

@@ -79,6 +79,9 @@ pub enum ScavengeError {
     /// Subscriptions were created, changed, reset or replayed during each attempt.
     #[error("subscriptions changed each time that the events to remove were chosen; retry")]
     SubscriptionsChanged,
+    /// The job applies retention rules that were replaced.
+    #[error("the retention rules have changed")]
+    RulesChanged,
     /// Apply returned the outcome of another command.
     #[error("the scavenge has an unexpected outcome")]
     Outcome,
@@ -112,6 +115,10 @@ impl Scavenger {
     ) -> Result<Page, ScavengeError> {
         for _ in 0..limits::SCAVENGE_ATTEMPTS_MAX {
             let needs = self.current_needs(job).await?;
+            // Must follow the needs: apply refuses the removal if the rules change after the needs were read.
+            if job.is_outdated(&self.member.reader()) {
+                return Err(ScavengeError::RulesChanged);
+            }
             let (choices, next_after) = self.choose(job, needs.as_ref(), after, give_up).await?;
             let removed =
                 if job.dry_run { Some(Vec::new()) } else { self.remove(&choices, needs).await? };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use cronexpr::{Crontab, FallbackTimezoneOption, MakeTimestamp, ParseOptions, parse_crontab_with};
 use prost::Message as _;
 use reckon_api::v1;
@@ -20,6 +21,8 @@ pub struct Retention {
     window: Option<Window>,
     /// How long subscriptions hold events back, in microseconds; `None`: without a limit.
     hold_us_max: Option<u64>,
+    /// The rules as the replicated state contains them; `None`: they were not read from it.
+    definition: Option<Bytes>,
 }
 
 #[derive(Debug)]
@@ -52,8 +55,9 @@ pub enum RetentionError {
 
 impl Retention {
     /// Decodes and compiles the rules in the replicated state. Empty: there are no rules.
-    pub fn decode(definition: &[u8]) -> Result<Self, RetentionError> {
-        Self::compile(&v1::Retention::decode(definition)?)
+    pub fn decode(definition: Bytes) -> Result<Self, RetentionError> {
+        let compiled = Self::compile(&v1::Retention::decode(definition.clone())?)?;
+        Ok(Self { definition: Some(definition), ..compiled })
     }
 
     /// Compiles rules. The service has checked their numbers.
@@ -78,7 +82,7 @@ impl Retention {
                 length_us: microseconds(message.window_ms).unwrap_or_default(),
             }),
         };
-        Ok(Self { rules, window, hold_us_max: microseconds(message.hold_ms_max) })
+        Ok(Self { rules, window, hold_us_max: microseconds(message.hold_ms_max), definition: None })
     }
 
     /// Whether there are no rules.
@@ -110,6 +114,7 @@ impl Retention {
             holding: Holding::Since(held_since),
             retried_since_us: Some(now_us.saturating_sub(retries_us)),
             dry_run: false,
+            retention: self.definition.clone(),
         }
     }
 }
@@ -135,6 +140,7 @@ pub fn notices_job_at(now_us: u64, notices: &StreamSummary) -> Option<Job> {
         holding: Holding::Since(0),
         retried_since_us: None,
         dry_run: false,
+        retention: None,
     })
 }
 

@@ -1,6 +1,7 @@
 //! Choices on a store in memory: which events remain although they are to be removed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use prost::Message as _;
 use reckon_api::v1;
@@ -9,8 +10,9 @@ use uuid::Uuid;
 use super::cut::Removal;
 use super::job::{Holding, Job, Rule, Streams};
 use super::needs::{Needed, Needs};
+use super::retention::Retention;
 use crate::engine::{
-    Command, Expectation, LogPosition, SharedEngine, StateReader, StreamAppend,
+    Command, Expectation, FeatureLevel, LogPosition, SharedEngine, StateReader, StreamAppend,
     SubscriptionCommand, encode_group,
 };
 use crate::event::{EventDraft, encode_record};
@@ -59,6 +61,7 @@ fn all_but_newest() -> Job {
         holding: Holding::Ignored,
         retried_since_us: None,
         dry_run: true,
+        retention: None,
     }
 }
 
@@ -103,4 +106,21 @@ fn forgotten_subscription_holds_only_recent_events() {
         let choice = job.choose(&reader, Some(&needs), stream).unwrap().unwrap();
         assert_eq!(choice.cut.before, before, "{held_since_us}");
     }
+}
+
+#[test]
+fn job_of_replaced_rules_is_outdated() {
+    let set = |hold_ms_max: u64| {
+        let rules = v1::Retention { hold_ms_max, ..v1::Retention::default() };
+        Command::SetRetention { definition: rules.encode_to_vec().into() }
+    };
+    let mut tested = Tested::default();
+    let reader = tested.reader();
+    tested.apply(1, &Command::RaiseLevel(FeatureLevel::SCAVENGES));
+    tested.apply(2, &set(60_000));
+    let job = Retention::decode(reader.retention()).unwrap().job_at(3, Duration::ZERO);
+    assert!(!job.is_outdated(&reader));
+    tested.apply(4, &set(0));
+    assert!(job.is_outdated(&reader));
+    assert!(!all_but_newest().is_outdated(&reader), "a request does not depend on the rules");
 }

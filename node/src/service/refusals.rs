@@ -74,9 +74,9 @@ impl From<ScavengeError> for Status {
             }
             ScavengeError::Propose(error) => not_decided(&error),
             ScavengeError::SubscriptionsChanged => subscriptions_changed(),
-            ScavengeError::Needs(NeedsError::Definition { .. }) | ScavengeError::Outcome => {
-                Reason::Internal.plain(error.to_string())
-            }
+            ScavengeError::Needs(NeedsError::Definition { .. })
+            | ScavengeError::RulesChanged
+            | ScavengeError::Outcome => Reason::Internal.plain(error.to_string()),
         }
     }
 }

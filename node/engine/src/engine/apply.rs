@@ -91,6 +91,9 @@ impl Engine {
             Command::Scavenge(scavenge) => self.scavenge(&scavenge)?,
             Command::SetRetention { definition } => {
                 let changed = self.state.retention != definition;
+                if changed {
+                    self.state.subscriptions.invalidate_scavenges();
+                }
                 self.state.retention = definition;
                 Outcome::RetentionSet { changed }
             }

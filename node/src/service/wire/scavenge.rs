@@ -39,6 +39,7 @@ pub fn scavenge_job(request: &v1::ScavengeRequest) -> Result<Job, Status> {
         holding: if request.ignore_subscriptions { Holding::Ignored } else { Holding::Since(0) },
         retried_since_us: None,
         dry_run: request.dry_run,
+        retention: None,
     })
 }
 

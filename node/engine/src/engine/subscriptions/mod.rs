@@ -36,7 +36,7 @@ pub use version_set::VersionSet;
 pub struct Subscriptions {
     by_name: BTreeMap<Arc<str>, Arc<SubscriptionState>>,
     /// Incremented by every change of a definition, every reset and every replay, so that the leader notices them.
-    /// Progress does not change it, because the leader itself reports progress.
+    /// Progress does not change it, because the leader itself reports progress. New retention rules count too.
     changes: u64,
 }
 
@@ -52,6 +52,11 @@ impl Subscriptions {
     /// A counter that increments with every change that the leader must consider for its deliveries.
     pub const fn changes(&self) -> u64 {
         self.changes
+    }
+
+    /// Makes apply refuse the scavenges whose cuts were chosen before now.
+    pub(super) const fn invalidate_scavenges(&mut self) {
+        self.changes += 1;
     }
 
     pub fn get(&self, name: &str) -> Option<&Arc<SubscriptionState>> {

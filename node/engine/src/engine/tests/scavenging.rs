@@ -200,3 +200,16 @@ fn retention_rules_are_stored_but_not_restored() {
     let restored = Engine::from_checkpoint(&restored, &[], Arc::default()).unwrap();
     assert!(restored.retention().is_empty());
 }
+
+#[test]
+fn changed_rules_refuse_an_earlier_scavenge() {
+    let mut tested = tested();
+    let refused = Outcome::Refused(Refusal::SubscriptionsChanged);
+    // The second time, the rules are the same as before.
+    for expected in [refused, scavenged(&[CutOutcome::Removed])] {
+        let subscription_changes = Some(tested.reader.subscription_changes());
+        tested.command(Command::SetRetention { definition: "rules".into() });
+        let chosen = Scavenge { subscription_changes, cuts: vec![cut("a", 0, 1)] };
+        assert_eq!(tested.command(Command::Scavenge(chosen)), expected);
+    }
+}
