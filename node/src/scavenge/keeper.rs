@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -61,6 +62,33 @@ pub struct Held {
     pub progress_at_us: u64,
 }
 
+/// How far a pass has come. If each window began with the first stream, a long pass would never reach the last one.
+#[derive(Debug, Default)]
+struct Progress {
+    /// The encoded rules of the pass.
+    definition: Bytes,
+    /// The pass continues after this stream; `None`: with the first one.
+    after: Option<String>,
+    report: Report,
+}
+
+impl Progress {
+    /// Begins again with the first stream if the pass had other rules.
+    fn use_rules(&mut self, definition: &Bytes) {
+        if self.definition != *definition {
+            *self = Self { definition: definition.clone(), ..Self::default() };
+        }
+    }
+}
+
+/// How a pass ended without an error.
+#[derive(Debug)]
+enum PassEnd {
+    Complete(Report),
+    /// The pass continues later. Outside of a window, this is the time until the next one.
+    Postponed(Option<Duration>),
+}
+
 /// Why a pass failed.
 #[derive(Debug, thiserror::Error)]
 enum PassError {
@@ -87,61 +115,70 @@ impl Shared {
 impl Keeper {
     /// Applies the rules at each interval. Never returns.
     pub async fn run(self) {
+        let mut progress = Progress::default();
+        let mut wait = self.interval;
         loop {
             tokio::select! {
-                () = tokio::time::sleep(self.interval) => {}
+                () = tokio::time::sleep(wait) => {}
                 () = self.shared.changed.notified() => {}
             }
+            wait = self.interval;
             if !self.member.leads() || self.member.levels().current() < FeatureLevel::SCAVENGES {
                 *self.shared.report.lock() = Report::default();
                 self.metrics.set_held_back(Duration::ZERO);
+                progress = Progress::default();
                 continue;
             }
-            if self.member.intake().memory().pauses_background() {
+            if self.pauses_for_memory() {
                 continue;
             }
-            match self.pass().await {
-                Ok(Some(report)) => self.publish(report),
-                Ok(None) | Err(PassError::Scavenge(ScavengeError::RulesChanged)) => {}
+            match self.pass(&mut progress).await {
+                Ok(PassEnd::Complete(report)) => self.publish(report),
+                // A window may be shorter than the interval.
+                Ok(PassEnd::Postponed(Some(until_open))) => wait = wait.min(until_open),
+                Ok(PassEnd::Postponed(None))
+                | Err(PassError::Scavenge(ScavengeError::RulesChanged)) => {}
                 Err(error) => {
                     tracing::warn!(%error, "the retention rules are not applied");
                     self.metrics.count_failed_pass();
+                    // A page that always fails must not block the streams before it.
+                    progress = Progress::default();
                     self.shared.report.lock().error = Some(error.to_string());
                 }
             }
         }
     }
 
-    /// Applies all rules once. `None`: they may not be applied now, or not until the end.
-    async fn pass(&self) -> Result<Option<Report>, PassError> {
+    /// Applies all rules once, or continues an interrupted pass.
+    async fn pass(&self, progress: &mut Progress) -> Result<PassEnd, PassError> {
         let now_us = (self.clock)();
         self.remove_old_notices(now_us).await?;
-        let retention = Retention::decode(self.member.reader().retention())?;
-        if !retention.is_open_at(now_us) {
-            return Ok(None);
-        }
-        let mut report = Report::default();
-        if !retention.is_empty() {
-            let retries = self.interval.min(limits::RETENTION_RETRIES);
-            let job = Arc::new(retention.job_at(now_us, retries));
-            let mut scavenger = self.scavenger();
-            let mut after: Option<String> = None;
-            loop {
-                let begun = Instant::now();
-                let page = self.next_page(&mut scavenger, &job, after.as_deref()).await?;
-                self.add(&mut report, &page);
-                after = page.next_after;
-                if after.is_none() {
-                    break;
-                }
+        let definition = self.member.reader().retention();
+        progress.use_rules(&definition);
+        let retention = Retention::decode(definition)?;
+        let retries = self.interval.min(limits::RETENTION_RETRIES);
+        let job = Arc::new(retention.job_at(now_us, retries));
+        let mut scavenger = self.scavenger();
+        let mut has_more = !retention.is_empty();
+        while has_more {
+            let (begun, begun_us) = (Instant::now(), (self.clock)());
+            if !self.member.leads() || self.pauses_for_memory() || !retention.is_open_at(begun_us) {
+                return Ok(PassEnd::Postponed(retention.time_until_open(begun_us)));
+            }
+            let page = self.next_page(&mut scavenger, &job, progress.after.as_deref()).await?;
+            self.add(&mut progress.report, &page);
+            progress.after = page.next_after;
+            has_more = progress.after.is_some();
+            if has_more {
                 tokio::time::sleep(begun.elapsed() * limits::RETENTION_PAUSE_PARTS).await;
-                if !self.member.leads() || !retention.is_open_at((self.clock)()) {
-                    return Ok(None);
-                }
             }
         }
-        report.finished_at_us = (self.clock)();
-        Ok(Some(report))
+        let report = std::mem::take(progress).report;
+        Ok(PassEnd::Complete(Report { finished_at_us: (self.clock)(), ..report }))
+    }
+
+    fn pauses_for_memory(&self) -> bool {
+        self.member.intake().memory().pauses_background()
     }
 
     /// Removes old notices about streams, if there are many. Reads what subscriptions need only then.
@@ -215,5 +252,21 @@ impl Keeper {
 impl std::fmt::Debug for Keeper {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("Keeper").field("interval", &self.interval).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interrupted_pass_continues_only_with_same_rules() {
+        let mut progress = Progress::default();
+        progress.use_rules(&Bytes::from_static(b"old"));
+        progress.after = Some("orders-7".to_owned());
+        progress.use_rules(&Bytes::from_static(b"old"));
+        assert_eq!(progress.after.as_deref(), Some("orders-7"));
+        progress.use_rules(&Bytes::from_static(b"new"));
+        assert_eq!(progress.after, None);
     }
 }

@@ -95,6 +95,14 @@ impl Retention {
         self.window.as_ref().is_none_or(|window| window.includes(now_us))
     }
 
+    /// The time from `now_us` until the next window has begun. `None`: the rules may be applied now, or never.
+    pub fn time_until_open(&self, now_us: u64) -> Option<Duration> {
+        let window = self.window.as_ref().filter(|window| !window.includes(now_us))?;
+        let wait = Duration::from_micros(window.begin_after(now_us)?.saturating_sub(now_us));
+        // Timers and the clock may differ slightly.
+        Some(wait + Duration::from_secs(1))
+    }
+
     /// The removal of all events that the rules exclude at a time, in microseconds since 1970 UTC. `retries`: how long
     /// clients may retry an append. Younger events remain.
     pub fn job_at(&self, now_us: u64, retries: Duration) -> Job {
@@ -147,12 +155,15 @@ pub fn notices_job_at(now_us: u64, notices: &StreamSummary) -> Option<Job> {
 impl Window {
     fn includes(&self, now_us: u64) -> bool {
         let earliest = now_us.saturating_sub(self.length_us);
-        let Ok(earliest) = MakeTimestamp::from_microsecond(earliest.cast_signed()) else {
-            return false;
-        };
+        self.begin_after(earliest).is_some_and(|begin_us| begin_us <= now_us)
+    }
+
+    /// When the first window after a time begins. Both are in microseconds since 1970 UTC.
+    fn begin_after(&self, time_us: u64) -> Option<u64> {
+        let time = MakeTimestamp::from_microsecond(time_us.cast_signed()).ok()?;
         // The schedule was checked, so this fails only if it has no time within four years.
-        let begins = self.begins.find_next(earliest);
-        begins.is_ok_and(|begins| begins.timestamp().as_microsecond() <= now_us.cast_signed())
+        let begins = self.begins.find_next(time).ok()?;
+        u64::try_from(begins.timestamp().as_microsecond()).ok()
     }
 }
 
@@ -235,6 +246,22 @@ mod tests {
         for invalid in ["@daily", "0 25 * * *", "0 0 31 2 *", "* * * *"] {
             let error = window(invalid, 1).unwrap_err().to_string();
             assert!(error.contains(invalid), "{error}");
+        }
+    }
+
+    #[test]
+    fn wait_ends_within_the_shortest_window() {
+        let message = v1::Retention {
+            schedule: "0 2 * * *".to_owned(),
+            window_ms: limits::RETENTION_MS_MIN,
+            ..v1::Retention::default()
+        };
+        let retention = Retention::compile(&message).unwrap();
+        for now_us in [25 * HOUR_US, 26 * HOUR_US - 1, 27 * HOUR_US] {
+            let wait = retention.time_until_open(now_us).unwrap();
+            let then_us = now_us + u64::try_from(wait.as_micros()).unwrap();
+            assert!(retention.is_open_at(then_us), "{now_us}");
+            assert_eq!(retention.time_until_open(then_us), None);
         }
     }
 
