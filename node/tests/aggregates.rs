@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use processes::{NodeProcess, Store, command_line};
+use processes::{NodeProcess, Store, command_line, eventually};
 use reckon_api::v1::aggregates_client::AggregatesClient;
 use reckon_api::v1::event_selection::Source;
+use reckon_api::v1::snapshots_client::SnapshotsClient;
 use reckon_api::{Reason, v1};
+use reckon_node::engine::FeatureLevel;
 use reckon_node::limits;
 use tempfile::TempDir;
 use tonic::Status;
@@ -54,6 +56,30 @@ fn of_prefix(prefix: &str) -> v1::EventSelection {
 
 fn fold(events: v1::EventSelection) -> v1::AggregateRequest {
     v1::AggregateRequest { events: Some(events), ..Default::default() }
+}
+
+fn from_snapshot(events: v1::EventSelection) -> v1::AggregateRequest {
+    v1::AggregateRequest { from_snapshot: true, ..fold(events) }
+}
+
+/// Starts one node, and waits until it accepts snapshots and scavenges.
+async fn store_with_snapshots() -> Store {
+    let store = Store::start(1);
+    store.ready().await;
+    eventually("the feature level is raised", || async {
+        let level = store.nodes[0].status().await.ok()?.feature_level;
+        (level == FeatureLevel::NEWEST.number()).then_some(())
+    })
+    .await;
+    store
+}
+
+/// Saves a snapshot of the stream `a`.
+async fn save_snapshot(node: &NodeProcess, version: u64, data: &'static str) {
+    let stream_id = "a".to_owned();
+    let request =
+        v1::SaveSnapshotRequest { stream_id, version, data: data.into(), ..Default::default() };
+    SnapshotsClient::new(node.channel()).save(request).await.unwrap();
 }
 
 fn sum(events: v1::EventSelection, field: &str) -> v1::SumRequest {
@@ -121,6 +147,15 @@ async fn invalid_aggregation_is_refused_with_field() {
         (fold(v1::EventSelection::default()), "events"),
         (fold(of_stream("", None, None)), "stream_id"),
         (fold(of_stream("a", Some(2), Some(1))), "from_version"),
+        (from_snapshot(of_stream("a", Some(1), None)), "from_snapshot"),
+        (from_snapshot(of_prefix("a")), "from_snapshot"),
+        (
+            v1::AggregateRequest {
+                direction: v1::Direction::Backward.into(),
+                ..from_snapshot(of_stream("a", None, None))
+            },
+            "from_snapshot",
+        ),
         (v1::AggregateRequest { direction: 7, ..fold(of_stream("a", None, None)) }, "direction"),
         (
             v1::AggregateRequest { initial_state: "[]".into(), ..fold(of_stream("a", None, None)) },
@@ -228,8 +263,7 @@ async fn commands_of_the_aggregation_manual_succeed() {
     let page = include_str!("../docs/aggregation.md");
     let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let commands: String = blocks.collect();
-    let store = Store::start(1);
-    store.ready().await;
+    let store = store_with_snapshots().await;
     let folder = TempDir::new().expect("a temporary folder");
     let program = command_line();
     let programs = program.parent().expect("a program is in a folder").display().to_string();
@@ -247,4 +281,60 @@ async fn commands_of_the_aggregation_manual_succeed() {
     for expected in page.split("```text\n").skip(1).filter_map(|rest| rest.split("```").next()) {
         assert!(printed.contains(expected), "no {expected} in:\n{printed}");
     }
+}
+
+const ADD_ONE: &str = r#"{"n":{"$sum":1}}"#;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fold_begins_with_latest_snapshot_within_bounds() {
+    let store = store_with_snapshots().await;
+    let node = &store.nodes[0];
+    let appended = append(node, "a", &[ADD_ONE; 5]).await;
+    save_snapshot(node, 1, r#"{"n":20}"#).await;
+    save_snapshot(node, 3, r#"{"n":40}"#).await;
+    let up_to = |to| from_snapshot(of_stream("a", None, to));
+    let until =
+        |until_us| from_snapshot(v1::EventSelection { until_us, ..of_stream("a", None, None) });
+    let other_schema = v1::AggregateRequest { snapshot_schema_version: Some(2), ..up_to(None) };
+    for (request, expected, snapshot_version) in [
+        (up_to(None), r#"{"n":41}"#, Some(3)),
+        (up_to(Some(3)), r#"{"n":40}"#, Some(3)),
+        (up_to(Some(2)), r#"{"n":21}"#, Some(1)),
+        (up_to(Some(0)), r#"{"n":1}"#, None),
+        (until(Some(appended.epoch_us)), r#"{"n":41}"#, Some(3)),
+        (until(Some(appended.epoch_us - 1)), "{}", None),
+        (other_schema, r#"{"n":5}"#, None),
+    ] {
+        let answer = client(node).aggregate(request).await.unwrap().into_inner();
+        assert_eq!(answer.state, expected);
+        assert_eq!(answer.covered.unwrap().snapshot_version, snapshot_version);
+    }
+    save_snapshot(node, 4, "[]").await;
+    let invalid = client(node).aggregate(up_to(None)).await;
+    assert_eq!(refused(invalid, Reason::NotAggregatable, "snapshot_version"), "4");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fold_from_snapshot_never_skips_removed_events() {
+    let store = store_with_snapshots().await;
+    let node = &store.nodes[0];
+    let up_to = |to| from_snapshot(of_stream("a", None, to));
+    append(node, "a", &[ADD_ONE; 5]).await;
+    save_snapshot(node, 1, r#"{"n":2}"#).await;
+    let truncation =
+        v1::TruncateRequest { stream_id: "a".to_owned(), before_version: 3, expectation: None };
+    node.streams().truncate(truncation).await.unwrap();
+    for to in [None, Some(0), Some(2)] {
+        let answer = client(node).aggregate(up_to(to)).await;
+        assert_eq!(refused(answer, Reason::SnapshotNotFound, "first_version"), "3");
+    }
+    assert_eq!(state(node, up_to(Some(1))).await, (r#"{"n":2}"#.to_owned(), 0));
+    save_snapshot(node, 2, r#"{"n":3}"#).await;
+    assert_eq!(state(node, up_to(None)).await, (r#"{"n":5}"#.to_owned(), 2));
+
+    // After a deletion, the stream begins with an empty state.
+    let deletion = v1::DeleteRequest { stream_id: "a".to_owned(), expectation: None };
+    node.streams().delete(deletion).await.unwrap();
+    append(node, "a", &[ADD_ONE]).await;
+    assert_eq!(state(node, up_to(None)).await, (r#"{"n":1}"#.to_owned(), 1));
 }

@@ -21,6 +21,7 @@ use crate::read::Times;
 Examples:
   reckon aggregate account-7
   reckon aggregate account-7 --to 41 --tagged
+  reckon aggregate account-7 --from-snapshot
   reckon aggregate orders-1 --sum total
   reckon aggregate --prefix orders- --since -1d --sum total
   reckon aggregate orders-1 --statistics --output json | jq .fields")]
@@ -64,6 +65,12 @@ struct Fold {
     /// Keep `$sum` and `$overwrite` in the state, so that it can be the initial state for the next events.
     #[arg(long)]
     tagged: bool,
+    /// Begin with the latest snapshot of the stream within --to and --until, if there is one.
+    #[arg(long, requires = "stream", conflicts_with_all = ["sum", "statistics", "right", "from", "since"])]
+    from_snapshot: bool,
+    /// Consider only snapshots with this schema version.
+    #[arg(long, value_name = "N", requires = "from_snapshot")]
+    schema_version: Option<u32>,
 }
 
 impl Aggregate {
@@ -77,13 +84,15 @@ impl Aggregate {
             let answer = client.sum(v1::SumRequest { events, field }).await?;
             return print_sum(answer, output);
         }
-        let Fold { initial, right, tagged } = self.fold;
+        let Fold { initial, right, tagged, from_snapshot, schema_version } = self.fold;
         let direction = if right { v1::Direction::Backward } else { v1::Direction::Forward };
         let request = v1::AggregateRequest {
             events,
             direction: direction.into(),
             initial_state: content(&initial, true)?.into(),
             tagged,
+            from_snapshot,
+            snapshot_schema_version: schema_version,
         };
         print_state(client.aggregate(request).await?, output)
     }
@@ -124,6 +133,8 @@ struct Covered {
     #[serde(skip_serializing_if = "Option::is_none")]
     last: Option<PrintedEvent>,
     next_position: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    snapshot_version: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -139,12 +150,14 @@ struct PrintedEvent {
 
 impl From<Option<v1::CoveredEvents>> for Covered {
     fn from(covered: Option<v1::CoveredEvents>) -> Self {
-        let v1::CoveredEvents { events, first, last, next_position } = covered.unwrap_or_default();
+        let v1::CoveredEvents { events, first, last, next_position, snapshot_version } =
+            covered.unwrap_or_default();
         Self {
             events,
             first: first.map(PrintedEvent::from),
             last: last.map(PrintedEvent::from),
             next_position,
+            snapshot_version,
         }
     }
 }

@@ -10,7 +10,7 @@ use super::decimal::Decimal;
 use super::error::{FieldProblem, Problem};
 use super::object::{self, Field};
 use super::{Aggregate, event_fields};
-use crate::event::EventView;
+use crate::event::{EventView, is_json};
 use crate::limits;
 
 /// The state after some events.
@@ -54,6 +54,14 @@ impl Fold {
             fold.apply(object::fields(state)?)?;
         }
         Ok(fold)
+    }
+
+    /// Starts with the data of a snapshot.
+    pub fn of_snapshot(content_type: &str, data: &[u8]) -> Result<Self, Problem> {
+        if !is_json(content_type) {
+            return Err(Problem::ContentType(content_type.to_owned()));
+        }
+        Self::starting_with(data)
     }
 
     /// The state as a JSON object, with its fields in the byte order of their names. With `is_tagged`, the state can be

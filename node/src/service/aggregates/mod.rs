@@ -2,6 +2,7 @@
 
 mod run;
 mod selection;
+mod snapshot;
 #[cfg(test)]
 mod tests;
 
@@ -13,11 +14,12 @@ use super::admission::Admission;
 use super::in_flight::InFlight;
 use super::wire;
 use crate::aggregate::{Aggregate, Fold, Statistics, Sum};
-use crate::engine::Direction;
+use crate::engine::{Direction, Snapshot};
 use crate::limits;
 use crate::metrics::ReadKind;
 use run::Run;
 use selection::Selection;
+use snapshot::FromSnapshot;
 
 /// The aggregation service of one node.
 #[derive(Debug, Clone)]
@@ -36,16 +38,32 @@ impl AggregatesService {
         request: v1::AggregateRequest,
         deadline: Instant,
     ) -> Result<v1::AggregateResponse, Status> {
-        let v1::AggregateRequest { events, direction, initial_state, tagged } = request;
+        wire::check_fold_from_snapshot(&request)?;
+        let schema_version = request.snapshot_schema_version;
+        let from_snapshot = request.from_snapshot.then_some(FromSnapshot { schema_version });
+        let v1::AggregateRequest { events, direction, initial_state, tagged, .. } = request;
         let direction = wire::direction(direction)?;
         let offload = &self.admission.node.environment().offload;
-        let start = offload.run(move || {
+        let initial = offload.run(move || {
             Fold::starting_with(&initial_state)
                 .map_err(|problem| wire::invalid_initial_state(&problem, &initial_state))
         });
-        let start = start.await?;
-        let (fold, covered) =
-            self.aggregate_events(ReadKind::Aggregate, events, direction, start, deadline).await?;
+        let initial = initial.await?;
+        let start = move |found: Option<Snapshot>| match found {
+            None => Ok(initial.clone()),
+            Some(Snapshot { info, data }) => Fold::of_snapshot(&info.content_type, &data)
+                .map_err(|problem| wire::snapshot_not_aggregatable(&problem, info.entry.version)),
+        };
+        let (fold, covered) = self
+            .aggregate_events(
+                ReadKind::Aggregate,
+                events,
+                direction,
+                from_snapshot,
+                start,
+                deadline,
+            )
+            .await?;
         let state = offload.run(move || fold.to_json(tagged)).await;
         Ok(v1::AggregateResponse { state: state.into(), covered: Some(covered) })
     }
@@ -59,9 +77,9 @@ impl AggregatesService {
         if field.is_empty() {
             return Err(wire::empty_sum_field());
         }
-        let start = Sum::of_field(field);
+        let start = move |_: Option<Snapshot>| Ok(Sum::of_field(field.clone()));
         let (sum, covered) = self
-            .aggregate_events(ReadKind::Sum, events, Direction::Forward, start, deadline)
+            .aggregate_events(ReadKind::Sum, events, Direction::Forward, None, start, deadline)
             .await?;
         let (numbers, sum) = (sum.numbers(), sum.sum().to_string());
         Ok(v1::SumResponse { sum, numbers, covered: Some(covered) })
@@ -72,9 +90,10 @@ impl AggregatesService {
         request: v1::StatisticsRequest,
         deadline: Instant,
     ) -> Result<v1::StatisticsResponse, Status> {
-        let (kind, start) = (ReadKind::Statistics, Statistics::default());
+        let kind = ReadKind::Statistics;
+        let start = |_: Option<Snapshot>| Ok(Statistics::default());
         let (statistics, covered) = self
-            .aggregate_events(kind, request.events, Direction::Forward, start, deadline)
+            .aggregate_events(kind, request.events, Direction::Forward, None, start, deadline)
             .await?;
         let Statistics { types, fields, events_without_object } = statistics;
         Ok(v1::StatisticsResponse {
@@ -87,17 +106,19 @@ impl AggregatesService {
         })
     }
 
-    /// Aggregates the selected events, beginning with `start`.
+    /// Aggregates the selected events, beginning with the result of `start`.
     async fn aggregate_events<A: Aggregate>(
         &self,
         kind: ReadKind,
         events: Option<v1::EventSelection>,
         direction: Direction,
-        start: A,
+        from_snapshot: Option<FromSnapshot>,
+        start: impl Fn(Option<Snapshot>) -> Result<A, Status> + Send + Sync + 'static,
         deadline: Instant,
     ) -> Result<(A, v1::CoveredEvents), Status> {
         let consistency = events.as_ref().and_then(|events| events.consistency);
-        let selection = Selection::of_request(events, direction, &self.admission).await?;
+        let selection =
+            Selection::of_request(events, direction, from_snapshot, &self.admission).await?;
         let observed = self.admission.observe_read(kind, consistency.as_ref());
         let aggregated = async {
             let _running = self.running.enter()?;

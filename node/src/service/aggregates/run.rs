@@ -8,7 +8,7 @@ use tonic::Status;
 
 use super::selection::{Events, Selection};
 use crate::aggregate::{Aggregate, StreamSet};
-use crate::engine::{Direction, Page, RecordedEvent, StateReader};
+use crate::engine::{Direction, Page, RecordedEvent, Snapshot, StateReader};
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::raft::Member;
@@ -34,20 +34,26 @@ struct Partial<A> {
 
 impl Run<'_> {
     /// Aggregates the selected events. Starts again if some of them were removed meanwhile: the result would contain a
-    /// part of the removed events, and belong to no state that the store ever had.
+    /// part of the removed events, and belong to no state that the store ever had. `start` returns the state before
+    /// the first event.
     pub async fn aggregate<A: Aggregate>(
         &self,
         selection: Selection,
-        start: A,
+        start: impl Fn(Option<Snapshot>) -> Result<A, Status> + Send + Sync + 'static,
     ) -> Result<(A, v1::CoveredEvents), Status> {
-        let selection = Arc::new(selection);
+        let (selection, start) = (Arc::new(selection), Arc::new(start));
         for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
             let opened = Arc::clone(&selection);
-            let events = Arc::new(self.look(move |reader| opened.open(reader)).await??);
+            let mut events = self.look(move |reader| opened.open(reader)).await??;
+            let snapshot = events.snapshot.take();
+            let snapshot_version = snapshot.as_ref().map(|it| it.info.entry.version);
+            let (events, start) = (Arc::new(events), Arc::clone(&start));
+            let aggregate = self.look(move |_reader| start(snapshot)).await??;
             let partial = Partial {
-                aggregate: start.clone(),
+                aggregate,
                 covered: v1::CoveredEvents {
                     next_position: events.next_position,
+                    snapshot_version,
                     ..v1::CoveredEvents::default()
                 },
                 streams: events.streams(),

@@ -6,8 +6,9 @@ use reckon_api::v1;
 use tonic::Status;
 use v1::event_selection::Source;
 
+use super::snapshot::FromSnapshot;
 use crate::aggregate::StreamSet;
-use crate::engine::{Direction, Page, ReadError, StateReader};
+use crate::engine::{Direction, Page, ReadError, Snapshot, StateReader};
 use crate::filter::Filter;
 use crate::limits;
 use crate::service::admission::Admission;
@@ -21,6 +22,8 @@ pub(super) struct Selection {
     pub source: Selected,
     pub times: Times,
     pub direction: Direction,
+    /// Only for a left fold of one stream without a lower bound.
+    pub from_snapshot: Option<FromSnapshot>,
 }
 
 /// The streams of the events, with the bounds and filters for them.
@@ -37,6 +40,8 @@ pub(super) struct Events {
     /// The version or position at which to begin. `None`: there are no events.
     pub first: Option<u64>,
     pub next_position: u64,
+    /// The state before the first event.
+    pub snapshot: Option<Snapshot>,
 }
 
 #[derive(Debug)]
@@ -54,6 +59,7 @@ impl Selection {
     pub async fn of_request(
         events: Option<v1::EventSelection>,
         direction: Direction,
+        from_snapshot: Option<FromSnapshot>,
         admission: &Admission,
     ) -> Result<Self, Status> {
         let events = events.ok_or_else(wire::no_source)?;
@@ -70,7 +76,7 @@ impl Selection {
                 include_system: all.include_system,
             },
         };
-        Ok(Self { source, times, direction })
+        Ok(Self { source, times, direction, from_snapshot })
     }
 
     /// Finds the first and the last selected event.
@@ -88,9 +94,17 @@ impl Selection {
                 let summary = wire::require_live_stream(stream_id, &state)?;
                 let part = StreamPart::new(reader, stream_id.clone(), direction, summary, times);
                 let mut part = part.map_err(wire::read_failed)?;
-                part.limit_versions(*versions);
+                let snapshot = match self.from_snapshot {
+                    Some(wanted) => wanted.load(reader, stream_id, versions.to, times.until_us)?,
+                    None => None,
+                };
+                let after_snapshot = snapshot.as_ref().map(|it| it.info.entry.version + 1);
+                part.limit_versions(Versions {
+                    from: after_snapshot.or(versions.from),
+                    to: versions.to,
+                });
                 let first = part.begin(reader, start).map_err(wire::read_failed)?;
-                Ok(Events { range: Range::Stream(part), first, next_position })
+                Ok(Events { range: Range::Stream(part), first, next_position, snapshot })
             }
             Selected::Store { positions, filter, include_system } => {
                 let removals = reader.removals().map_err(wire::read_failed)?;
@@ -100,7 +114,12 @@ impl Selection {
                 scan.filter.clone_from(filter);
                 scan.include_system = *include_system;
                 let first = scan.begin(reader, start).map_err(wire::read_failed)?;
-                Ok(Events { range: Range::Store { scan, removals }, first, next_position })
+                Ok(Events {
+                    range: Range::Store { scan, removals },
+                    first,
+                    next_position,
+                    snapshot: None,
+                })
             }
         }
     }

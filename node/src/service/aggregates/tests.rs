@@ -28,7 +28,12 @@ fn five_events() -> Tested {
 }
 
 fn open(tested: &Tested, source: Selected) -> Events {
-    let selection = Selection { source, times: Times::default(), direction: Direction::Forward };
+    let selection = Selection {
+        source,
+        times: Times::default(),
+        direction: Direction::Forward,
+        from_snapshot: None,
+    };
     selection.open(&tested.reader).unwrap()
 }
 

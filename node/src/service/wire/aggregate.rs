@@ -4,6 +4,7 @@ use reckon_api::{Reason, v1};
 use tonic::Status;
 
 use super::refusal::{empty_field, invalid_field, shortened};
+use super::snapshot::snapshot_schema_version;
 use crate::aggregate::Problem;
 use crate::engine::RecordedEvent;
 use crate::limits::AGGREGATE_STATE_BYTES_MAX;
@@ -60,6 +61,49 @@ pub fn invalid_initial_state(problem: &Problem, state: &[u8]) -> Status {
     let beginning = &state[..state.len().min(SHOWN_BYTES_MAX)];
     let what = format!("is not a valid state: {}", described(problem));
     invalid_field("initial_state", &String::from_utf8_lossy(beginning), &what)
+}
+
+/// Checks that a fold can begin with a snapshot, if it requests one.
+pub fn check_fold_from_snapshot(request: &v1::AggregateRequest) -> Result<(), Status> {
+    let schema_version = snapshot_schema_version(request.snapshot_schema_version)?;
+    if !request.from_snapshot && schema_version.is_some() {
+        return Err(invalid_field("from_snapshot", "false", "excludes snapshot_schema_version"));
+    }
+    let events = request.events.as_ref().filter(|events| events.since_us.is_none());
+    let begins_with_stream = matches!(
+        events.and_then(|events| events.source.as_ref()),
+        Some(v1::event_selection::Source::Stream(v1::StreamSelection { from_version: None, .. }))
+    );
+    let is_possible = begins_with_stream && request.direction() != v1::Direction::Backward;
+    if request.from_snapshot && !is_possible {
+        let what = "needs a left fold of one stream, without from_version and since_us";
+        return Err(invalid_field("from_snapshot", "true", what));
+    }
+    Ok(())
+}
+
+/// The refusal of a fold that needs the removed events below `first_version`.
+pub fn removed_without_snapshot(stream_id: &str, first_version: u64) -> Status {
+    Reason::SnapshotNotFound.status(
+        format!(
+            "the events of stream {:?} below version {first_version} are removed, and no matching snapshot includes \
+             them; choose a later bound or another schema version, or fold only the remaining events",
+            shortened(stream_id)
+        ),
+        [("stream", stream_id.to_owned()), ("first_version", first_version.to_string())],
+    )
+}
+
+/// The refusal of a fold whose snapshot is not a valid state.
+pub fn snapshot_not_aggregatable(problem: &Problem, version: u64) -> Status {
+    let message =
+        format!("the snapshot at version {version} cannot be aggregated: {}", described(problem));
+    let values = [("snapshot_version", version.to_string())];
+    if let Problem::StateTooLarge { bytes } = problem {
+        return Reason::LimitExceeded
+            .status(message, values.into_iter().chain(state_limit(*bytes)));
+    }
+    Reason::NotAggregatable.status(message, values)
 }
 
 /// More bytes than a refusal shows.

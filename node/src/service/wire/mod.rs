@@ -23,8 +23,9 @@ use tonic::Status;
 use uuid::Uuid;
 
 pub use aggregate::{
-    empty_sum_field, event_reference, events_removed, invalid_initial_state, no_source,
-    not_aggregatable,
+    check_fold_from_snapshot, empty_sum_field, event_reference, events_removed,
+    invalid_initial_state, no_source, not_aggregatable, removed_without_snapshot,
+    snapshot_not_aggregatable,
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};
 pub use append::{append_command, no_append};

@@ -53,7 +53,7 @@ impl SnapshotList {
     }
 
     /// The lowest version of which a snapshot can be saved.
-    pub(super) const fn first_version(&self) -> u64 {
+    pub const fn first_version(&self) -> u64 {
         self.first_version
     }
 
