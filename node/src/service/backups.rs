@@ -11,11 +11,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
+use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use v1::cluster_client::ClusterClient;
 
 use super::answer::Pages;
-use super::forward::{Decider, Forwarder};
+use super::decide::Arrival;
+use super::forward::{Forwarder, Route};
 use super::outcome_or_status;
 use crate::backup::{
     self, BackupError, Created, Folder, Job, Keep, Manifest, Phase, Point, Progress, Removed,
@@ -103,25 +105,22 @@ impl BackupsService {
     /// Requests a seal from the leader, waits until the sealed files are on this node, and protects them from deletion.
     async fn seal_here(&self, member: &Member) -> Result<Pin, Status> {
         let deadline = Instant::now() + limits::BACKUP_SEAL_TIMEOUT;
-        let seal = match self.forwarder.find_decider(member, false, deadline).await? {
-            Decider::Here => {
-                let command = Command::Seal.encode();
-                match outcome_or_status(member.proposer().propose_regardless(command).await)? {
-                    Outcome::Sealed { seal, .. } => seal,
-                    other => {
-                        let message =
-                            format!("a seal command had the unexpected outcome {other:?}");
-                        return Err(Reason::Internal.plain(message));
-                    }
+        let arrival = Arrival { forwarded: false, deadline };
+        let route = Route::without_retries(&self.forwarder, member, arrival);
+        let request = v1::CheckpointRequest { wait: false };
+        let call = |leader: Channel, request: Request<v1::CheckpointRequest>| async move {
+            ClusterClient::new(leader).checkpoint(request).await
+        };
+        let seal = if let Some(response) = route.forward(&request, Reason::NotReady, &call).await? {
+            response.into_inner().seal
+        } else {
+            let command = Command::Seal.encode();
+            match outcome_or_status(member.proposer().propose_regardless(command).await)? {
+                Outcome::Sealed { seal, .. } => seal,
+                other => {
+                    let message = format!("a seal command had the unexpected outcome {other:?}");
+                    return Err(Reason::Internal.plain(message));
                 }
-            }
-            Decider::Leader(leader) => {
-                let mut client = ClusterClient::new(leader.channel.clone());
-                let request = v1::CheckpointRequest { wait: false };
-                let asked = |request| async move { client.checkpoint(request).await };
-                let sent =
-                    self.forwarder.send(&leader, request, deadline, Reason::NotReady, asked).await;
-                sent?.into_inner().seal
             }
         };
         let mut checkpoints = member.checkpoints();

@@ -8,11 +8,13 @@ use std::sync::Arc;
 use futures::TryFutureExt as _;
 use reckon_api::{Reason, v1};
 use tokio::time::Instant;
+use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use v1::cluster_client::ClusterClient;
 
+use super::decide::Arrival;
 use super::forward::{
-    Decider, Forwarder, MEMBERSHIP_TIMEOUT, deadline_exceeded, membership_log_id,
+    Forwarder, MEMBERSHIP_TIMEOUT, Route, deadline_exceeded, membership_log_id, was_forwarded,
 };
 use super::{deadline, not_decided, outcome_or_status};
 use crate::engine::{Command, Outcome};
@@ -40,24 +42,17 @@ macro_rules! decide {
     ($self:ident, $request:ident, $method:ident, |$member:ident, $message:ident| $here:expr) => {{
         let $member = $self.member()?;
         let deadline = deadline::of($request.metadata(), MEMBERSHIP_TIMEOUT);
-        match $self.forwarder.find_decider_for_request(&$member, &$request, deadline).await? {
-            Decider::Here => {
-                let $message = $request.into_inner();
-                with_deadline(deadline, $here).await.map(Response::new)
-            }
-            Decider::Leader(leader) => {
-                let mut client = ClusterClient::new(leader.channel.clone());
-                $self
-                    .forwarder
-                    .send(
-                        &leader,
-                        $request.into_inner(),
-                        deadline,
-                        Reason::OutcomeUnknown,
-                        |request| async move { client.$method(request).await },
-                    )
-                    .await
-            }
+        let arrival = Arrival { forwarded: was_forwarded($request.metadata()), deadline };
+        let route = Route::without_retries(&$self.forwarder, &$member, arrival);
+        let call = |leader: Channel, request: Request<_>| async move {
+            ClusterClient::new(leader).$method(request).await
+        };
+        let answer = route.forward($request.get_ref(), Reason::OutcomeUnknown, &call).await?;
+        if let Some(response) = answer {
+            Ok(response)
+        } else {
+            let $message = $request.into_inner();
+            with_deadline(deadline, $here).await.map(Response::new)
         }
     }};
 }

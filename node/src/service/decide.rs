@@ -12,8 +12,8 @@ use tonic::{Request, Response, Status};
 use super::admission::Admission;
 use crate::engine::Outcome;
 use crate::raft::proposer::ProposeError;
-use crate::service::forward::{Decider, Unsent, deadline_exceeded};
-use crate::service::{deadline, outcome_or_status, wire};
+use crate::service::forward::{Route, deadline_exceeded};
+use crate::service::{outcome_or_status, wire};
 
 /// The origin and the deadline of a request.
 #[derive(Debug, Clone, Copy)]
@@ -57,43 +57,35 @@ impl Admission {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let Decision { request, command, effect } = decision;
-        let Arrival { forwarded, deadline } = arrival;
+        let deadline = arrival.deadline;
         let member = self.open_store()?;
         let _slot = self.appends.enter()?;
-        let give_up = deadline::of_leader_wait(deadline);
+        let route = Route::new(&self.forwarder, &member, arrival);
         loop {
-            let leader = match self.forwarder.find_decider(&member, forwarded, deadline).await? {
-                Decider::Leader(leader) => leader,
-                Decider::Here => {
-                    super::admission::check_activated(&member)?;
-                    let command =
-                        self.conditions.checked(&member, command.clone(), deadline).await?;
-                    let proposer = member.proposer();
-                    let proposing = async {
-                        match effect {
-                            Effect::UsesSpace => proposer.propose(command).await,
-                            Effect::FreesSpace => proposer.propose_removal(command).await,
-                        }
-                    };
-                    let decided = tokio::time::timeout_at(deadline, proposing)
-                        .await
-                        .map_err(|_elapsed| deadline_exceeded())?;
-                    if decided == Err(ProposeError::NotLeader) && Instant::now() < deadline {
-                        // The command was certainly not executed, so it can be sent to the new leader.
-                        tokio::time::sleep(LEADER_POLL).await;
-                        continue;
-                    }
-                    let outcome = outcome_or_status(decided)?;
-                    return answer(request, outcome).ok_or_else(wire::outcome_mismatch);
+            if let Some(response) =
+                route.forward(&request, Reason::OutcomeUnknown, &forward).await?
+            {
+                return Ok(response.into_inner());
+            }
+            super::admission::check_activated(&member)?;
+            let command = self.conditions.checked(&member, command.clone(), deadline).await?;
+            let proposer = member.proposer();
+            let proposing = async {
+                match effect {
+                    Effect::UsesSpace => proposer.propose(command).await,
+                    Effect::FreesSpace => proposer.propose_removal(command).await,
                 }
             };
-            let channel = leader.channel.clone();
-            let send = |request| forward(channel, request);
-            let (message, lost) = (request.clone(), Reason::OutcomeUnknown);
-            match self.forwarder.try_send(&leader, message, deadline, lost, send).await {
-                Ok(answered) => return answered.map(Response::into_inner),
-                Err(Unsent(status)) => deadline::pause_or_give_up(give_up, status).await?,
+            let decided = tokio::time::timeout_at(deadline, proposing)
+                .await
+                .map_err(|_elapsed| deadline_exceeded())?;
+            if decided == Err(ProposeError::NotLeader) && Instant::now() < deadline {
+                // The command was certainly not executed, so it can be sent to the new leader.
+                tokio::time::sleep(LEADER_POLL).await;
+                continue;
             }
+            let outcome = outcome_or_status(decided)?;
+            return answer(request, outcome).ok_or_else(wire::outcome_mismatch);
         }
     }
 }

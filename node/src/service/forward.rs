@@ -14,6 +14,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::consistency::no_leader;
 use super::deadline;
+use super::decide::Arrival;
 use crate::environment::Dial;
 use crate::raft::Member;
 use crate::raft::network::Connections;
@@ -28,9 +29,19 @@ pub struct Forwarder {
     channels: Arc<Mutex<HashMap<String, Channel>>>,
 }
 
+/// The way of one request to the leader. Every call that only the leader can execute uses it.
+#[derive(Debug)]
+pub(super) struct Route<'a> {
+    forwarder: &'a Forwarder,
+    member: &'a Member,
+    arrival: Arrival,
+    /// No retry begins after this time.
+    give_up: Instant,
+}
+
 /// The node that must execute a request.
 #[derive(Debug)]
-pub enum Decider {
+enum Decider {
     /// This node.
     Here,
     /// The leader, over this connection.
@@ -44,6 +55,71 @@ pub struct Leader {
     address: String,
 }
 
+impl<'a> Route<'a> {
+    /// Creates a route that retries for at most `LEADER_WAIT` while the leader is unreachable.
+    pub fn new(forwarder: &'a Forwarder, member: &'a Member, arrival: Arrival) -> Self {
+        Self { forwarder, member, arrival, give_up: deadline::of_leader_wait(arrival.deadline) }
+    }
+
+    /// Creates a route that waits for an election, but refuses the request if the leader is unreachable.
+    pub fn without_retries(forwarder: &'a Forwarder, member: &'a Member, arrival: Arrival) -> Self {
+        Self { forwarder, member, arrival, give_up: Instant::now() }
+    }
+
+    /// Forwards a request and returns the leader's answer. `None`: this node is the leader and must execute it.
+    /// If the connection breaks, the status has the reason `lost`: the leader may have executed the request.
+    pub async fn forward<M, T, F>(
+        &self,
+        message: &M,
+        lost: Reason,
+        call: &impl Fn(Channel, Request<M>) -> F,
+    ) -> Result<Option<Response<T>>, Status>
+    where
+        M: Clone,
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let (forwarder, deadline) = (self.forwarder, self.arrival.deadline);
+        let attempt = move |leader: Leader| async move {
+            let channel = leader.channel.clone();
+            let send = |request| call(channel, request);
+            forwarder.try_send(&leader, M::clone(message), deadline, lost, send).await
+        };
+        self.forward_with(attempt).await
+    }
+
+    /// Like [`Self::forward`], but `attempt` sends the request. Streaming calls need this.
+    pub async fn forward_with<T, F>(
+        &self,
+        attempt: impl Fn(Leader) -> F,
+    ) -> Result<Option<T>, Status>
+    where
+        F: Future<Output = Result<Result<T, Status>, Unsent>>,
+    {
+        let Arrival { forwarded, deadline } = self.arrival;
+        loop {
+            let leader = match self.forwarder.find_decider(self.member, forwarded, deadline).await?
+            {
+                Decider::Here => return Ok(None),
+                Decider::Leader(leader) => leader,
+            };
+            let refused = match attempt(leader).await {
+                Ok(answered) => return answered.map(Some),
+                Err(Unsent(status)) => status,
+            };
+            deadline::pause_or_give_up(self.give_up, refused).await?;
+        }
+    }
+
+    /// Waits before a retry if this node refused the request because it lost the leadership: the request was certainly
+    /// not executed. Returns the refusal if it has another reason, or if no time is left.
+    pub async fn pause_if_leader_changed(&self, refused: Status) -> Result<(), Status> {
+        if Reason::of(&refused) != Some(Reason::NotLeader) {
+            return Err(refused);
+        }
+        deadline::pause_or_give_up(self.give_up, refused).await
+    }
+}
+
 impl Forwarder {
     /// Creates a forwarder without connections.
     pub fn new(dial: Arc<dyn Dial>) -> Self {
@@ -51,17 +127,8 @@ impl Forwarder {
     }
 
     /// Finds the leader. During an election it waits at most `LEADER_WAIT`, and not longer than the deadline.
-    pub async fn find_decider_for_request<T>(
-        &self,
-        member: &Member,
-        request: &Request<T>,
-        deadline: Instant,
-    ) -> Result<Decider, Status> {
-        self.find_decider(member, was_forwarded(request.metadata()), deadline).await
-    }
-
-    /// Like [`Self::find_decider_for_request`]. `forwarded`: another member has already forwarded the request.
-    pub async fn find_decider(
+    /// `forwarded`: another member has already forwarded the request.
+    async fn find_decider(
         &self,
         member: &Member,
         forwarded: bool,
@@ -97,23 +164,6 @@ impl Forwarder {
         Ok(Leader { channel, address })
     }
 
-    /// Forwards a request. A refusal by the leader is returned unchanged. If the connection breaks, the status has the
-    /// reason `lost`, because it is unknown whether the leader executed the request.
-    pub async fn send<T, R, F>(
-        &self,
-        leader: &Leader,
-        message: T,
-        deadline: Instant,
-        lost: Reason,
-        call: impl FnOnce(Request<T>) -> F,
-    ) -> Result<Response<R>, Status>
-    where
-        F: Future<Output = Result<Response<R>, Status>>,
-    {
-        let sent = self.try_send(leader, message, deadline, lost, call).await;
-        sent.unwrap_or_else(|Unsent(status)| Err(status))
-    }
-
     /// Checks the first answer to a forwarded streaming call. Returns [`Unsent`] if the leader has not received the
     /// call; it can then be sent to the next leader.
     pub fn check_first_answer<R>(
@@ -135,9 +185,9 @@ impl Forwarder {
         Ok(Err(status))
     }
 
-    /// Like [`Self::send`], but returns [`Unsent`] if the leader has certainly not received the request. It can then be
-    /// sent to the next leader.
-    pub async fn try_send<T, R, F>(
+    /// Sends a request once. A refusal by the leader is returned unchanged. Returns [`Unsent`] if the leader has
+    /// certainly not received the request; it can then be sent to the next leader.
+    async fn try_send<T, R, F>(
         &self,
         leader: &Leader,
         message: T,

@@ -9,8 +9,8 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::admission::{Admission, check_activated};
-use super::forward::{Decider, Unsent};
-use super::{consistency, deadline};
+use super::consistency;
+use super::forward::Route;
 use crate::raft::Member;
 
 /// This node after it has confirmed its leadership.
@@ -51,38 +51,20 @@ impl Admission {
         let message = request.into_inner();
         let member = self.open_store()?;
         let _slot = self.reads.enter()?;
-        let give_up = deadline::of_leader_wait(arrival.deadline);
+        let route = Route::new(&self.forwarder, &member, arrival);
         loop {
-            let forwarder = &self.forwarder;
-            let decider =
-                forwarder.find_decider(&member, arrival.forwarded, arrival.deadline).await?;
-            let refused = match decider {
-                Decider::Here => {
-                    let answering = async {
-                        let leading = Leading::confirm(&member, arrival.deadline).await?;
-                        here(leading, message.clone()).await
-                    };
-                    match answering.await {
-                        // The call was certainly not executed, so it can be sent to the new leader.
-                        Err(status) if Reason::of(&status) == Some(Reason::NotLeader) => status,
-                        answered => return answered.map(Response::new),
-                    }
-                }
-                Decider::Leader(leader) => {
-                    let channel = leader.channel.clone();
-                    let call = |request| there(channel, request);
-                    let lost = Reason::OutcomeUnknown;
-                    let sent =
-                        forwarder.try_send(&leader, message.clone(), arrival.deadline, lost, call);
-                    match sent.await {
-                        Ok(answered) => {
-                            return answered.map(|answer| Response::new(answer.into_inner()));
-                        }
-                        Err(Unsent(status)) => status,
-                    }
-                }
+            if let Some(response) = route.forward(&message, Reason::OutcomeUnknown, &there).await? {
+                return Ok(Response::new(response.into_inner()));
+            }
+            let answering = async {
+                let leading = Leading::confirm(&member, arrival.deadline).await?;
+                here(leading, message.clone()).await
             };
-            deadline::pause_or_give_up(give_up, refused).await?;
+            let refused = match answering.await {
+                Ok(answer) => return Ok(Response::new(answer)),
+                Err(status) => status,
+            };
+            route.pause_if_leader_changed(refused).await?;
         }
     }
 }

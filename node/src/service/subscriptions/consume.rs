@@ -20,8 +20,8 @@ use crate::delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order, Sent
 use crate::engine::RecordedEvent;
 use crate::raft::Member;
 use crate::service::answer::Pages;
-use crate::service::forward::{self, Decider, Unsent, deadline_exceeded};
-use crate::service::{deadline, wire};
+use crate::service::forward::{self, Leader, Route, deadline_exceeded};
+use crate::service::wire;
 
 impl SubscriptionsService {
     pub(super) async fn consume_events(
@@ -33,49 +33,37 @@ impl SubscriptionsService {
         let mut requests = request.into_inner();
         let open = receive_open(&mut requests, arrival.deadline).await?;
         let member = self.admission.open_store()?;
-        let give_up = deadline::of_leader_wait(arrival.deadline);
-        loop {
-            let forwarder = &self.admission.forwarder;
-            let decider =
-                forwarder.find_decider(&member, arrival.forwarded, arrival.deadline).await?;
-            let refused = match decider {
-                Decider::Here => match self.attach(&member, &open, arrival.deadline).await {
-                    Ok((emitter, attached, opened)) => {
-                        let messages = requests;
-                        let requests = Requests { messages, is_forwarded: arrival.forwarded };
-                        return Ok(serve(slot, requests, emitter, attached, opened));
-                    }
-                    Err(status) if Reason::of(&status) == Some(Reason::NotLeader) => status,
-                    Err(status) => return Err(status),
-                },
-                Decider::Leader(leader) => {
-                    // Forward only the first message until the leader has accepted the consumer. If it does not, the
-                    // other messages can still go to the next leader.
-                    let (rest, following) = oneshot::channel();
-                    let first =
-                        v1::ConsumeRequest { message: Some(FromConsumer::Open(open.clone())) };
-                    let messages = stream::once(async { first }).chain(forward_requests(following));
-                    let asking = async {
-                        let mut asked = Request::new(messages);
-                        forward::mark_forwarded(&mut asked);
-                        client(leader.channel.clone()).consume(asked).await
-                    };
-                    let asked = tokio::time::timeout_at(arrival.deadline, asking).await;
-                    match forwarder
-                        .check_first_answer(&leader, asked.map_err(|_elapsed| deadline_exceeded())?)
-                    {
-                        Ok(answer) => {
-                            let _ = rest.send(requests);
-                            return Ok(forward_answers(
-                                slot,
-                                answer.map_err(|status| leader_status(&status))?,
-                            ));
-                        }
-                        Err(Unsent(status)) => status,
-                    }
-                }
+        let (forwarder, open) = (&self.admission.forwarder, &open);
+        // Forward only the first message until the leader has accepted the consumer. If it does not, the other messages
+        // can still go to the next leader.
+        let attempt = move |leader: Leader| async move {
+            let (rest, following) = oneshot::channel();
+            let first = v1::ConsumeRequest { message: Some(FromConsumer::Open(open.clone())) };
+            let messages = stream::once(async { first }).chain(forward_requests(following));
+            let asking = async {
+                let mut asked = Request::new(messages);
+                forward::mark_forwarded(&mut asked);
+                client(leader.channel.clone()).consume(asked).await
             };
-            deadline::pause_or_give_up(give_up, refused).await?;
+            let Ok(asked) = tokio::time::timeout_at(arrival.deadline, asking).await else {
+                return Ok(Err(deadline_exceeded()));
+            };
+            forwarder.check_first_answer(&leader, asked).map(|answer| Ok((rest, answer)))
+        };
+        let route = Route::new(forwarder, &member, arrival);
+        loop {
+            if let Some((rest, answer)) = route.forward_with(attempt).await? {
+                let _ = rest.send(requests);
+                return Ok(forward_answers(slot, answer.map_err(|status| leader_status(&status))?));
+            }
+            let refused = match self.attach(&member, open, arrival.deadline).await {
+                Ok((emitter, attached, opened)) => {
+                    let requests = Requests { messages: requests, is_forwarded: arrival.forwarded };
+                    return Ok(serve(slot, requests, emitter, attached, opened));
+                }
+                Err(status) => status,
+            };
+            route.pause_if_leader_changed(refused).await?;
         }
     }
 
