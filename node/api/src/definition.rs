@@ -1,4 +1,4 @@
-//! The settings of subscriptions, with their defaults, limits and help texts.
+//! The settings of subscriptions, with their defaults, limits, feature levels and help texts.
 //!
 //! A setting is a field of a definition with a number, a text, or yes or no. The node checks definitions by this list,
 //! the operator reads resources by it, and the command line has one option for each setting.
@@ -14,6 +14,9 @@ pub const RETRY_BACKOFF_MS_MAX: u64 = 24 * HOUR_MS;
 
 const HOUR_MS: u64 = 3_600 * 1_000;
 
+/// The feature level that every store has.
+const FIRST_LEVEL: u32 = 1;
+
 /// A setting of a definition.
 #[derive(Debug)]
 pub struct Setting<'a> {
@@ -21,6 +24,9 @@ pub struct Setting<'a> {
     pub name: &'static str,
     /// What the setting does, for the help of the command line.
     pub help: &'static str,
+    /// The feature level from which a store accepts a value other than the default. Below it, members of an older
+    /// version would drop the value.
+    pub feature_level: u32,
     pub field: Field<'a>,
 }
 
@@ -80,6 +86,26 @@ impl Number for Option<u32> {
     }
 }
 
+impl Field<'_> {
+    fn is_default(&self) -> bool {
+        match self {
+            Self::Number { value, default, .. } => {
+                value.get().is_none_or(|number| number == *default)
+            }
+            Self::Text { value, .. } => value.is_empty(),
+            Self::Flag(value) => !**value,
+        }
+    }
+
+    fn reset(self) {
+        match self {
+            Self::Number { value, default, .. } => value.set(default),
+            Self::Text { value, .. } => value.clear(),
+            Self::Flag(value) => *value = false,
+        }
+    }
+}
+
 impl<'a> Setting<'a> {
     fn number(
         name: &'static str,
@@ -88,7 +114,12 @@ impl<'a> Setting<'a> {
         within: RangeInclusive<u64>,
         help: &'static str,
     ) -> Self {
-        Self { name, help, field: Field::Number { value, default, within } }
+        Self {
+            name,
+            help,
+            feature_level: FIRST_LEVEL,
+            field: Field::Number { value, default, within },
+        }
     }
 
     /// Whether the setting is a time in milliseconds.
@@ -109,6 +140,7 @@ impl v1::SubscriptionDefinition {
             Setting {
                 name: "description",
                 help: "A text for people. It has no effect.",
+                feature_level: 2,
                 field: Field::Text { value: &mut self.description, bytes_max: 1_024 },
             },
             Setting::number(
@@ -172,6 +204,7 @@ impl v1::SubscriptionDefinition {
             Setting {
                 name: "hold_key",
                 help: "When an event is parked, also park the later events of its key.",
+                feature_level: FIRST_LEVEL,
                 field: Field::Flag(&mut self.hold_key),
             },
         ];
@@ -194,6 +227,23 @@ impl v1::SubscriptionDefinition {
         }
         if let Some(sink) = self.sink.as_mut().filter(|sink| sink.mode == 0) {
             sink.set_mode(v1::SinkMode::Binary);
+        }
+    }
+
+    /// The lowest feature level at which a store accepts this definition.
+    pub fn needed_feature_level(&self) -> u32 {
+        let mut definition = self.clone();
+        let settings = definition.settings();
+        let used = settings.iter().filter(|setting| !setting.field.is_default());
+        used.map(|setting| setting.feature_level).max().unwrap_or(FIRST_LEVEL)
+    }
+
+    /// Resets the settings that need a higher feature level to their defaults. 0 means the first level.
+    pub fn reset_settings_above(&mut self, feature_level: u32) {
+        for setting in self.settings() {
+            if setting.feature_level > feature_level.max(FIRST_LEVEL) {
+                setting.field.reset();
+            }
         }
     }
 
@@ -267,6 +317,20 @@ mod tests {
         assert_eq!(definition.retry_backoff_ms_max, 60_000);
         assert_eq!(definition.strategy(), v1::BufferStrategy::Error);
         assert_eq!(definition.buffer_size, 1_000);
+    }
+
+    #[test]
+    fn only_settings_above_the_level_are_reset() {
+        let plain =
+            v1::SubscriptionDefinition { pool_size: 7, hold_key: true, ..Default::default() };
+        let described =
+            v1::SubscriptionDefinition { description: "orders".to_owned(), ..plain.clone() };
+        for (level, expected, needed) in [(0, &plain, 1), (1, &plain, 1), (2, &described, 2)] {
+            let mut definition = described.clone();
+            definition.reset_settings_above(level);
+            assert_eq!(&definition, expected, "level {level}");
+            assert_eq!(definition.needed_feature_level(), needed, "level {level}");
+        }
     }
 
     #[test]

@@ -28,9 +28,6 @@ use crate::store::observe::{Error, address, bounded, is_ready};
 use crate::store::plan::{Role, is_same_image};
 use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY, LABEL_ROLE, selector_text};
 
-/// The feature level from which stores accept descriptions of subscriptions. Below it, some members would drop them.
-const DESCRIPTION_LEVEL: u32 = 2;
-
 /// The finalizer of a `Subscription`.
 pub const FINALIZER: &str = "reckon.dev/subscription";
 
@@ -75,10 +72,8 @@ pub async fn observe(
     let mut desired = desired(&subscription, &secrets);
     let status = store.as_ref().and_then(|store| store.status.as_ref());
     let level = status.and_then(|status| status.feature_level).unwrap_or_default();
-    if let Ok(definition) = &mut desired.definition
-        && level < DESCRIPTION_LEVEL
-    {
-        definition.description.clear();
+    if let Ok(definition) = &mut desired.definition {
+        definition.reset_settings_above(level);
     }
     let existing = store.as_ref().filter(|store| store.metadata.deletion_timestamp.is_none());
     let nodes = match existing {

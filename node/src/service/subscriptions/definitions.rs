@@ -64,8 +64,9 @@ pub(super) fn find(
 
 /// Refuses fields that members of an older version would drop when they change the subscription.
 fn check_level(leading: &Leading, definition: &v1::SubscriptionDefinition) -> Result<(), Status> {
-    let (needed, current) = (FeatureLevel::LEVELS, leading.member.levels().current());
-    if definition.description.is_empty() || current >= needed {
+    let needed = FeatureLevel::from_number(definition.needed_feature_level());
+    let current = leading.member.levels().current();
+    if current >= needed {
         return Ok(());
     }
     Err(not_decided(&ProposeError::Level { needed, current }))
