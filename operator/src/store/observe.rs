@@ -33,7 +33,7 @@ use crate::ownership;
 use crate::requests;
 use crate::store::controller::Context;
 use crate::store::plan::{
-    Checked, LogId, Membership, NodeView, Observed, PodView, may_have_lost_quorum,
+    Answers, Checked, Membership, NodeView, Observed, PodView, may_have_lost_quorum,
 };
 use crate::store::resources::{LABEL_STORE, revision, selector_text};
 
@@ -131,21 +131,24 @@ pub async fn observe(
     let addresses: Vec<Address> = pods.iter().filter_map(|pod| address(pod, namespace)).collect();
     let answers = join_all(addresses.iter().map(|address| context.nodes.status(address))).await;
     let cluster_id = store.status.as_ref().and_then(|status| status.cluster_id.clone());
-    let (mut membership, mut checked, mut leader_has_commits, mut retention) = tokio::join!(
+    let (membership, checked, leader_has_commits, retention) = tokio::join!(
         ask_for_membership(context, cluster_id.as_deref(), &addresses, &answers),
         ask_for_consistency(context, cluster_id.as_deref(), &addresses, &answers),
         ask_for_fenced_commits(context, cluster_id.as_deref(), &addresses, &answers),
         ask_for_retention(context, &store, &addresses, &answers),
     );
 
-    let superseded = membership
-        .as_ref()
-        .and_then(|led| find_superseded_leader(cluster_id.as_deref()?, led, &addresses, &answers));
-    if superseded.is_some() {
-        // The answers of a superseded leader do not count.
-        (membership, checked, retention) = (None, None, None);
-        leader_has_commits.fill(None);
-    }
+    let nodes = answers
+        .iter()
+        .zip(leader_has_commits)
+        .map(|(answer, leader_has_commits)| {
+            answer.as_ref().map(|answer| NodeView { leader_has_commits, ..node_view(answer) })
+        })
+        .collect();
+    // The planner's rules run here because the next requests depend on whether the store has a valid leader.
+    let received = Answers { nodes, membership, checked, retention };
+    let Answers { nodes, membership, checked, retention } =
+        received.discard_superseded(cluster_id.as_deref());
     let status = store.status.clone().unwrap_or_default();
     let leaderless = membership.is_none() && may_have_lost_quorum(&status, Timestamp::now());
     let holdings = if leaderless {
@@ -156,13 +159,7 @@ pub async fn observe(
 
     let node = |uid: &str| {
         let position = addresses.iter().position(|address| address.uid == uid)?;
-        let answer = answers[position].as_ref()?;
-        let newer = superseded.filter(|(leader, _)| *leader == uid).map(|(_, newer)| newer);
-        let view = NodeView {
-            leader_has_commits: leader_has_commits[position],
-            superseded_by: newer,
-            ..node_view(answer)
-        };
+        let view = nodes[position].clone()?;
         Some(match holdings[position] {
             Some(whole) => with_end_of_whole_log(view, whole),
             None => view,
@@ -347,27 +344,6 @@ async fn ask_for_membership(
     None
 }
 
-/// Detects a leader on a stale volume: it is the sole voter of its membership, but other members already had a newer
-/// one before it was asked. A sole voter makes each membership itself, so later memberships are missing on its volume.
-/// Returns the UID of its pod and the newest membership of the other members.
-fn find_superseded_leader<'a>(
-    cluster_id: &'a str,
-    membership: &Membership,
-    addresses: &'a [Address],
-    answers: &'a [Option<v1::StatusResponse>],
-) -> Option<(&'a str, LogId)> {
-    let leader_id = membership.leader_id;
-    if membership.voters().any(|voter| voter.node_id != leader_id) {
-        return None;
-    }
-    let nodes = || nodes_of_store(cluster_id, addresses, answers);
-    let (address, leader) = nodes().find(|(_, answer)| answer.node_id == leader_id)?;
-    let others =
-        nodes().filter(|(_, answer)| answer.node_id != leader_id && answer.epoch >= leader.epoch);
-    let newest = others.map(|(_, answer)| membership_seen(answer)).max()?;
-    (newest > membership.seen).then_some((address.uid.as_str(), newest))
-}
-
 /// The address of a pod, if the pod is running.
 pub(crate) fn address(pod: &Pod, namespace: &str) -> Option<Address> {
     let status = pod.status.as_ref()?;
@@ -386,65 +362,4 @@ pub(crate) fn is_ready(pod: &Pod) -> bool {
     conditions.is_some_and(|conditions| {
         conditions.iter().any(|one| one.type_ == "Ready" && one.status == "True")
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store::plan::Member;
-
-    const STORE: &str = "store";
-
-    fn answer(node_id: u64, epoch: u64, log_index: u64) -> v1::StatusResponse {
-        let membership = v1::Membership { log_term: 1, log_index, ..v1::Membership::default() };
-        v1::StatusResponse {
-            cluster_id: STORE.to_owned(),
-            node_id,
-            epoch,
-            membership: Some(membership),
-            ..v1::StatusResponse::default()
-        }
-    }
-
-    fn led(voters: &[u64], log_index: u64) -> Membership {
-        let voter = |&node_id: &u64| Member { node_id, voter: true, ..Member::default() };
-        Membership {
-            seen: LogId { log_term: 1, log_index },
-            leader_id: 1,
-            joint: false,
-            members: voters.iter().map(voter).collect(),
-        }
-    }
-
-    #[test]
-    fn only_sole_voters_can_be_superseded() {
-        let addresses: Vec<Address> = (0..2)
-            .map(|ordinal| Address {
-                namespace: "ns".to_owned(),
-                pod: format!("orders-{ordinal}"),
-                uid: format!("uid-{ordinal}"),
-                ip: IpAddr::from([10, 0, 0, ordinal]),
-            })
-            .collect();
-        let fence = Some(v1::FenceStatus::default());
-        let fenced = |answer| v1::StatusResponse { fence, ..answer };
-        for (led, other, expected) in [
-            (led(&[1], 4), Some(answer(2, 1, 9)), true),
-            (led(&[1], 4), Some(answer(2, 2, 9)), true),
-            // The leader has the newer membership by now.
-            (led(&[1], 9), Some(answer(2, 1, 9)), false),
-            (led(&[1], 4), Some(answer(2, 1, 3)), false),
-            // The other member is in an old epoch, fenced, or does not answer.
-            (led(&[1], 4), Some(answer(2, 0, 9)), false),
-            (led(&[1], 4), Some(fenced(answer(2, 1, 9))), false),
-            (led(&[1], 4), None, false),
-            // With other voters, the leader may simply learn of a newer membership later.
-            (led(&[1, 2], 4), Some(answer(2, 1, 9)), false),
-        ] {
-            let answers = [Some(answer(1, 1, 4)), other];
-            let found =
-                find_superseded_leader(STORE, &led, &addresses, &answers).map(|(leader, _)| leader);
-            assert_eq!(found, expected.then_some("uid-0"), "{led:?} {answers:?}");
-        }
-    }
 }

@@ -7,6 +7,7 @@
 //! Terms: to latch a fact is to record it in the status for good. A fenced member is excluded from Raft. An epoch is a
 //! generation of the store's history. The nonce of a remediation plan identifies it in its approval.
 
+mod answers;
 mod backup;
 mod deletion;
 mod formation;
@@ -31,6 +32,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use reckon_api::v1;
 use reckon_crds::{BackupStatus, InitialisationIntent, Keep, Operation, Remediation, RestoreFrom};
 
+pub use answers::Answers;
 pub use backup::Backups;
 pub use observed::{
     AutoGrow, BackupWanted, Checked, ClaimView, Desired, DiskView, Ended, Failure, FenceView,
