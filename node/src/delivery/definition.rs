@@ -33,13 +33,6 @@ pub enum DefinitionError {
     Key(FilterError),
 }
 
-impl DefinitionError {
-    /// Never: the same definition fails again.
-    pub const fn retryable(&self) -> bool {
-        false
-    }
-}
-
 impl Definition {
     /// Compiles a definition in which every default is filled in. Parsing expressions takes long: do not call this on a
     /// thread that drives requests.
