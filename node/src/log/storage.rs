@@ -274,6 +274,7 @@ impl Driver {
         waiting
     }
 
+    /// Writes a group. An error is only logged here: the writer has already sent it to the callers of the operations.
     fn write(&mut self, group: Vec<Op>) {
         if let Err(error) = self.writer.run(group) {
             tracing::error!(%error, "the log has failed; the node must stop");

@@ -428,7 +428,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_event_ends_once_in_key_order(
+    fn every_event_is_settled_once_in_key_order(
         settings in settings(),
         steps in prop::collection::vec(step(), 0..120),
     ) {

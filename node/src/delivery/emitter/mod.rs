@@ -7,9 +7,9 @@
 //! A parked event is excluded from delivery, for example after too many failures, until it is replayed or
 //! discarded.
 
+mod handle_orders;
 mod order;
 mod report;
-mod take_in;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

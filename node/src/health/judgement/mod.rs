@@ -4,16 +4,16 @@
 //! at one log index, or different contents at one seal. The result is degraded if a state is only temporary, such as a
 //! member that has not received the newest membership yet.
 
+mod capacity;
 mod clock;
 mod digests;
-mod room;
 mod views;
 
 use reckon_api::v1::{
     self, CheckKind, ConsistencyResult, LeaderReport, LogReport, Role, check::Data,
 };
 
-pub use room::omits_append_room;
+pub use capacity::omits_append_room;
 pub use views::{MemberAnswer, Observer};
 use views::{Regressed, Views, join_ids, name_members};
 
@@ -299,7 +299,7 @@ fn log_consistency(views: &Views<'_>, at_us: u64) -> Verdict {
         let (node_id, files) = (view.node_id, view.fenced_files.len());
         findings.degraded(format!("member {node_id} is replacing damaged files: {files}"));
     }
-    for message in room::describe_full_members(&views.answered) {
+    for message in capacity::describe_full_members(&views.answered) {
         findings.degraded(message);
     }
     let newest_us = clock::newest_event_us(&views.answered);

@@ -134,9 +134,7 @@ pub fn subscription_not_found(name: &str) -> Status {
 
 /// The refusal of a scavenge during which subscriptions were created, changed, reset or replayed.
 pub fn subscriptions_changed() -> Status {
-    Reason::SubscriptionChanged.plain(
-        "subscriptions were changed by other requests each time that the events to remove were chosen; retry",
-    )
+    Reason::SubscriptionChanged.plain("subscriptions changed during every scavenge attempt; retry")
 }
 
 /// The refusal of a request about a stream that has never had an event.
