@@ -1,5 +1,7 @@
 //! Retention rules: how they are set, what they remove in the background, and what they report.
 
+use std::collections::BTreeSet;
+
 use reckon_api::client::Client;
 use reckon_api::v1;
 
@@ -103,4 +105,16 @@ async fn new_leader_applies_the_rules() {
     let rest = client_of(&store.nodes[(leader + 1) % 3]);
     append(&rest, "a", 1).await;
     until_stream_has(&rest, "a", &[2, 3]).await;
+
+    store.nodes[leader].start();
+    accepts_scavenges(&store).await;
+    rest.checkpoint(true).await.expect("a checkpoint");
+    eventually("all members have the same digest", || async {
+        let mut digests = BTreeSet::new();
+        for node in &store.nodes {
+            digests.insert(node.status().await.ok()?.digest);
+        }
+        (digests.len() == 1).then_some(())
+    })
+    .await;
 }
