@@ -347,7 +347,7 @@ impl<'a> Checker<'a> {
         for (place, note) in self.notes.iter().enumerate() {
             match note {
                 Note::Delivered { call, at, delivery } if delivery.seen.position == position => {
-                    let Delivered { id, attempt, replayed, epoch, .. } = delivery;
+                    let Delivered { id, attempt, replayed, epoch, .. } = &**delivery;
                     deliveries.insert((*call, *id), place);
                     add(
                         place,

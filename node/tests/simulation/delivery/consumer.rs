@@ -204,7 +204,11 @@ impl Consumer {
             key: if delivery.key.is_empty() { &event.stream_id } else { &delivery.key }.clone(),
             epoch: delivery.epoch,
         };
-        self.ledger.note(Note::Delivered { call: call.number, at: now(), delivery: delivered });
+        self.ledger.note(Note::Delivered {
+            call: call.number,
+            at: now(),
+            delivery: Box::new(delivered),
+        });
         call.wanted = call.wanted.saturating_sub(1);
         for (after, reaction) in self.choose_reactions() {
             call.last_reaction += 1;

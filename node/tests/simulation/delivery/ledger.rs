@@ -37,7 +37,7 @@ pub enum Note {
     Delivered {
         call: usize,
         at: Duration,
-        delivery: Delivered,
+        delivery: Box<Delivered>,
     },
     Settled {
         call: usize,
