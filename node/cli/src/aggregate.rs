@@ -7,7 +7,7 @@ use reckon_api::{Client, v1};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use crate::append::content;
+use crate::append::{content, json};
 use crate::consistency::ConsistencyArgs;
 use crate::event_json;
 use crate::failure::Failure;
@@ -89,7 +89,7 @@ impl Aggregate {
         let request = v1::AggregateRequest {
             events,
             direction: direction.into(),
-            initial_state: content(&initial, true)?.into(),
+            initial_state: json("initial", &content(&initial, true)?)?.into(),
             tagged,
             from_snapshot,
             snapshot_schema_version: schema_version,

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 
 use crate::append::{content, json};
 use crate::consistency::ConsistencyArgs;
-use crate::event_json::{JSON, inline};
+use crate::event_json::{JSON, inline, is_json};
 use crate::failure::Failure;
 use crate::output::{self, Output};
 use crate::subscription::print_existence;
@@ -178,7 +178,7 @@ impl Snapshot {
 impl Save {
     async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let mut data = content(&self.data, true)?;
-        if self.content_type == JSON {
+        if is_json(&self.content_type) {
             data = json("data", &data)?;
         }
         let request = v1::SaveSnapshotRequest {
