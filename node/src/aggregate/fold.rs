@@ -26,13 +26,13 @@ const FIELD_BYTES: usize = 100;
 
 #[derive(Debug, Clone)]
 struct State {
-    tag: Tag,
+    last_change: LastChange,
     value: Value,
 }
 
 /// How a field got its value. A tagged state contains it, so that it can be applied to an earlier state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Tag {
+enum LastChange {
     /// Only by additions.
     Sum,
     Overwrite,
@@ -75,9 +75,9 @@ impl Fold {
             json.push(if json.is_empty() { b'{' } else { b',' });
             serde_json::to_writer(&mut json, name).expect("a text can be written to memory");
             json.push(b':');
-            let tag = match state.tag {
-                Tag::Sum if is_tagged => Some(SUM),
-                Tag::Overwrite if is_tagged => Some(OVERWRITE),
+            let tag = match state.last_change {
+                LastChange::Sum if is_tagged => Some(SUM),
+                LastChange::Overwrite if is_tagged => Some(OVERWRITE),
                 _ => None,
             };
             if let Some(tag) = tag {
@@ -102,8 +102,8 @@ impl Fold {
         for Field { name, value } in fields {
             match Change::of(value) {
                 Change::Add(value) => self.add(name, value)?,
-                Change::Overwrite(value) => self.replace(name, Tag::Overwrite, value),
-                Change::Replace(value) => self.replace(name, Tag::Plain, value),
+                Change::Overwrite(value) => self.replace(name, LastChange::Overwrite, value),
+                Change::Replace(value) => self.replace(name, LastChange::Plain, value),
             }
         }
         if self.bytes > limits::AGGREGATE_STATE_BYTES_MAX {
@@ -117,7 +117,10 @@ impl Fold {
         let added = number(&name, value)?;
         let Some(state) = self.fields.get_mut(&*name) else {
             self.bytes += name.len() + FIELD_BYTES;
-            self.fields.insert(name.into(), State { tag: Tag::Sum, value: Value::Number(added) });
+            self.fields.insert(
+                name.into(),
+                State { last_change: LastChange::Sum, value: Value::Number(added) },
+            );
             return Ok(());
         };
         let before = match &state.value {
@@ -138,15 +141,15 @@ impl Fold {
         Ok(())
     }
 
-    fn replace(&mut self, name: Cow<'_, str>, tag: Tag, value: &str) {
+    fn replace(&mut self, name: Cow<'_, str>, last_change: LastChange, value: &str) {
         self.bytes += value.len();
         let Some(state) = self.fields.get_mut(&*name) else {
             self.bytes += name.len() + FIELD_BYTES;
             let value = Value::Text(value.to_owned());
-            self.fields.insert(name.into(), State { tag, value });
+            self.fields.insert(name.into(), State { last_change, value });
             return;
         };
-        state.tag = tag;
+        state.last_change = last_change;
         match &mut state.value {
             Value::Text(text) => {
                 self.bytes -= text.len();

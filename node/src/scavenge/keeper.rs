@@ -96,7 +96,7 @@ enum PassError {
     Retention(#[from] RetentionError),
     #[error(transparent)]
     Scavenge(#[from] ScavengeError),
-    #[error("a page took longer than {} s", limits::RETENTION_PAGE_TIMEOUT.as_secs())]
+    #[error("a batch of streams took longer than {} s", limits::RETENTION_PAGE_TIMEOUT.as_secs())]
     Timeout,
 }
 

@@ -77,7 +77,7 @@ pub enum ScavengeError {
     #[error(transparent)]
     Propose(#[from] ProposeError),
     /// Subscriptions were created, changed, reset or replayed during each attempt.
-    #[error("subscriptions changed each time that the events to remove were chosen; retry")]
+    #[error("subscriptions changed during every scavenge attempt; retry")]
     SubscriptionsChanged,
     /// The job applies retention rules that were replaced.
     #[error("the retention rules have changed")]

@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn unread_removals_exclude_no_stream() {
+    fn unread_removals_may_include_every_stream() {
         let removals = Removals::unread(5);
         assert_eq!(removed(&removals), ["a", "b", "c", "d"]);
         removals.add("c");

@@ -94,7 +94,7 @@ impl StateSummary {
 
 /// Converts the state of a checkpoint to the first state of another store, with the same events, counters and
 /// subscriptions. New node ids continue after the last one, and only volumes of the new store have any. The terms of
-/// the new store begin anew. Therefore the terms in which old leaders reported delivery results are removed;
+/// the new store restart. Therefore the terms in which old leaders reported delivery results are removed;
 /// otherwise the reports of new leaders would be ignored. The retention rules are removed too: they could delete the
 /// old events for which the backup is restored. `activated`: whether the new store is open to clients.
 pub fn restored_state(state: &[u8], activated: bool) -> Result<Bytes, CorruptState> {

@@ -83,7 +83,7 @@ pub enum StoreError {
         found: std::ops::Range<u64>,
     },
     /// A file that was written or received has other contents than expected.
-    #[error("{file} has other contents than were written or sent")]
+    #[error("{file} does not match the data that was written or sent")]
     Contents {
         /// The file.
         file: String,
