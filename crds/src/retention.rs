@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{duration, schema};
 
-/// Five cron fields. This is a rough check; the node parses the schedule exactly.
-const SCHEDULE_IS_CRON: &str = "self.matches('^ *[-0-9*/,]+( +[-0-9A-Za-z*/,#]+){4} *$')";
+/// Five cron fields or a name such as `@daily`. This is a rough check; the node parses the schedule exactly.
+const SCHEDULE_IS_CRON: &str = "self.matches('^ *([-0-9*/,]+( +[-0-9A-Za-z*/,#?]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly)) *$')";
 
 /// Which events the store removes in the background, and when.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -82,11 +82,12 @@ const fn require_snapshot_default() -> bool {
 #[serde(rename_all = "camelCase")]
 #[x_kube(cel)]
 pub struct RetentionWindow {
-    /// When the window begins: five cron fields in UTC (minute, hour, day of month, month, day of week).
+    /// When the window begins: five cron fields in UTC (minute, hour, day of month, month, day of week), or `@hourly`,
+    /// `@daily`, `@weekly`, `@monthly` or `@yearly`.
     #[schemars(schema_with = "schema::schedule")]
     #[x_kube(
         validation = Rule::new(SCHEDULE_IS_CRON)
-            .message("retention.window.schedule must be five fields of cron in UTC, such as `0 2 * * *` for 02:00 every day")
+            .message("retention.window.schedule must be five fields of cron in UTC, such as `0 2 * * *` for 02:00 every day, or @hourly, @daily, @weekly, @monthly or @yearly")
     )]
     pub schedule: String,
 

@@ -273,10 +273,12 @@ fn retention_window_needs_schedule_and_length() {
         let window = json!({ "schedule": schedule, "duration": duration });
         retention(json!({ "rules": [{ "pattern": "*" }], "window": window }))
     };
-    check(window("0 2 * * *", "4h"), None);
+    for schedule in ["0 2 * * *", "0 2 ? * MON", "@daily"] {
+        check(window(schedule, "4h"), None);
+    }
     check(window("*/30 22 * * MON-FRI", "1m"), None);
     check(window("0 2 * * *", "59s"), Some("retention.window.duration must be at least 1m"));
-    for schedule in ["", "@daily", "0 2 * *", "every night"] {
+    for schedule in ["", "@every 6h", "0 2 * *", "every night"] {
         check(window(schedule, "4h"), Some("five fields of cron in UTC, such as `0 2 * * *`"));
     }
 }

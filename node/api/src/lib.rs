@@ -10,6 +10,7 @@ mod failure;
 mod json;
 mod listen;
 mod reason;
+mod schedule;
 pub mod selector;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -19,6 +20,7 @@ pub use client::Client;
 pub use event_id::{FOREIGN_ID_NAMESPACE, canonical_id, event_id, foreign_event_id};
 pub use listen::{everywhere, listen};
 pub use reason::{CLIENT_CONNECTIONS, ERROR_DOMAIN, Reason};
+pub use schedule::cron_fields;
 
 /// The generated messages, clients and servers of `reckon.v1`.
 #[allow(clippy::pedantic, clippy::large_enum_variant, deprecated, missing_debug_implementations)]

@@ -167,16 +167,17 @@ impl Window {
     }
 }
 
-/// Parses five cron fields in UTC, and checks that they occur.
+/// Parses five cron fields in UTC or a name such as `@daily`, and checks that the time occurs.
 fn crontab(schedule: &str) -> Result<Crontab, String> {
     let one_line =
         |error: cronexpr::Error| error.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+    let schedule = reckon_api::cron_fields(schedule);
     if schedule.split_whitespace().count() != 5 {
-        return Err("it must have five fields, such as `0 2 * * *` for 02:00 UTC".to_owned());
+        return Err("it must have five fields, such as `0 2 * * *` for 02:00 UTC, or be a name such as @daily".to_owned());
     }
     let mut options = ParseOptions::default();
     options.fallback_timezone_option = FallbackTimezoneOption::UTC;
-    let parsed = parse_crontab_with(schedule, options).map_err(one_line)?;
+    let parsed = parse_crontab_with(&schedule, options).map_err(one_line)?;
     let begin = MakeTimestamp::from_second(0).map_err(one_line)?;
     parsed.find_next(begin).map_err(one_line)?;
     Ok(parsed)
@@ -243,7 +244,11 @@ mod tests {
             assert_eq!(nightly.is_open_at(at(hour)), is_open, "{hour}");
         }
         assert!(Retention::default().is_open_at(at(12)));
-        for invalid in ["@daily", "0 25 * * *", "0 0 31 2 *", "* * * *"] {
+        for schedule in ["@daily", "0 0 ? * *"] {
+            let daily = window(schedule, 1).unwrap();
+            assert!(daily.is_open_at(at(24)) && !daily.is_open_at(at(25)), "{schedule}");
+        }
+        for invalid in ["@every 6h", "0 25 * * *", "0 0 31 2 *", "* * * *"] {
             let error = window(invalid, 1).unwrap_err().to_string();
             assert!(error.contains(invalid), "{error}");
         }

@@ -83,7 +83,7 @@ async fn invalid_retention_is_refused_with_field() {
         (window("0 2 * * *", 1), LimitExceeded, "retention.window_ms"),
         (window("0 2 * * *", 0), InvalidArgument, "retention.window_ms"),
         (window("", 60_000), InvalidArgument, "retention.schedule"),
-        (window("@daily", 60_000), InvalidArgument, "retention.schedule"),
+        (window("@every 6h", 60_000), InvalidArgument, "retention.schedule"),
     ] {
         let request = v1::SetRetentionRequest { retention: Some(retention) };
         refused_field(client.set_retention(request).await, reason, field);

@@ -52,17 +52,6 @@ pub fn backoff(attempts: u32) -> SignedDuration {
     BACKOFF_MIN.saturating_mul(1 << doublings).min(BACKOFF_MAX)
 }
 
-/// Schedule names that a `CronJob` accepts too, with their meaning.
-const NAMED: [(&str, &str); 7] = [
-    ("@yearly", "0 0 1 1 *"),
-    ("@annually", "0 0 1 1 *"),
-    ("@monthly", "0 0 1 * *"),
-    ("@weekly", "0 0 * * 0"),
-    ("@daily", "0 0 * * *"),
-    ("@midnight", "0 0 * * *"),
-    ("@hourly", "0 * * * *"),
-];
-
 /// The beginning of a schedule with an interval, such as `@every 6h`, which a `CronJob` accepts too.
 const EVERY: &str = "@every ";
 
@@ -74,9 +63,7 @@ pub fn next_scheduled_time(schedule: &str, moment: Timestamp) -> Result<Timestam
     if let Some(interval) = schedule.trim().strip_prefix(EVERY) {
         return moment.checked_add(parse_interval(interval.trim())?).map_err(|it| it.to_string());
     }
-    let named = NAMED.iter().find(|(name, _)| *name == schedule.trim());
-    // In a `CronJob`, `?` means the same as `*`.
-    let schedule = named.map_or(schedule, |(_, fields)| fields).replace('?', "*");
+    let schedule = reckon_api::cron_fields(schedule);
     if schedule.split_whitespace().count() != 5 {
         return Err("it must have five fields, or be a name such as @daily or @every 6h".to_owned());
     }
