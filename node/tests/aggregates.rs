@@ -216,6 +216,26 @@ async fn too_many_aggregations_at_once_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn critical_memory_slows_long_aggregations() {
+    let store = Store::start(1);
+    store.ready().await;
+    let node = &store.nodes[0];
+    append(node, "a", &vec!["{}"; limits::READ_PAGE_EVENTS_MAX + 1]).await;
+    let whole = fold(of_stream("a", None, None));
+    node.use_memory(88);
+    node.cluster().check_memory(v1::CheckMemoryRequest {}).await.unwrap();
+    assert_eq!(state(node, fold(of_stream("a", None, Some(1)))).await.1, 2);
+    let mut request = tonic::Request::new(whole.clone());
+    request.set_timeout(limits::MEMORY_READ_PAUSE_MAX / 2);
+    let code = client(node).aggregate(request).await.unwrap_err().code();
+    // The transport has the same timeout, and may end the call first.
+    assert!(matches!(code, tonic::Code::DeadlineExceeded | tonic::Code::Cancelled), "{code:?}");
+    node.use_memory(75);
+    node.cluster().check_memory(v1::CheckMemoryRequest {}).await.unwrap();
+    assert_eq!(state(node, whole).await.1, limits::READ_PAGE_EVENTS_MAX as u64 + 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn truncation_never_gives_a_wrong_sum() {
     const EVENTS: u64 = 20_000;
     let store = Store::start(1);

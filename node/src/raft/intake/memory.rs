@@ -87,6 +87,15 @@ impl MemoryGate {
         let _ = pressure.wait_for(|pressure| !pressure.pauses_background()).await;
     }
 
+    /// Pauses a read or an aggregation between two pages while memory is critical, at most for
+    /// [`limits::MEMORY_READ_PAUSE_MAX`].
+    pub async fn pause_read(&self) {
+        if self.pressure().pauses_background() {
+            let _ =
+                tokio::time::timeout(limits::MEMORY_READ_PAUSE_MAX, self.wait_for_relief()).await;
+        }
+    }
+
     /// Whether merges and reclaiming have to wait. They continue after [`limits::MEMORY_PAUSE_MAX`], because each
     /// further run takes memory too.
     pub fn pauses_background(&self) -> bool {

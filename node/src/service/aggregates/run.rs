@@ -1,8 +1,9 @@
-//! Reads the selected events page by page and aggregates them. While one page is aggregated, the next one is read.
+//! Reads the selected events page by page and aggregates them. While one page is aggregated, the next one is read,
+//! unless memory is short.
 
 use std::sync::Arc;
 
-use reckon_api::v1;
+use reckon_api::{Reason, v1};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -93,14 +94,36 @@ impl Run<'_> {
                 (partial, added)
             });
             let Some(next) = next else { return adding.await };
-            let (added, following) = tokio::join!(adding, self.read_page(events, next));
+            let memory = self.member.intake().memory();
+            memory.count_taken(limits::READ_PAGE_BYTES_MAX as u64);
+            let (added, following) = if memory.pressure().reads_ahead() {
+                let (added, following) = tokio::join!(adding, self.read_page(events, next));
+                (added, Some(following))
+            } else {
+                (adding.await, None)
+            };
             let (updated, outcome) = added?;
             partial = updated;
             if outcome.is_err() {
                 return Ok((partial, outcome));
             }
-            read = following?;
+            read = if let Some(following) = following {
+                following?
+            } else {
+                self.pause_for_memory().await?;
+                self.read_page(events, next).await?
+            };
         }
+    }
+
+    /// Pauses while memory is critical, at most until the deadline.
+    async fn pause_for_memory(&self) -> Result<(), Status> {
+        let pause = self.member.intake().memory().pause_read();
+        tokio::time::timeout_at(self.deadline, pause).await.map_err(|_elapsed| {
+            Reason::DeadlineExceeded.plain(
+                "the deadline passed while critical memory slowed the aggregation; retry later or use another node",
+            )
+        })
     }
 
     async fn read_page(

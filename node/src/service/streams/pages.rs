@@ -106,13 +106,10 @@ where
 async fn slow_down<T: Send + 'static>(member: &Member, answer: &Answer<T>) -> Result<(), Unread> {
     let memory = member.intake().memory();
     memory.count_taken(limits::READ_PAGE_BYTES_MAX as u64);
-    let pressure = memory.pressure();
-    if !pressure.reads_ahead() {
+    if !memory.pressure().reads_ahead() {
         answer.wait_until_read().await?;
     }
-    if pressure.pauses_background() {
-        let _ = tokio::time::timeout(limits::MEMORY_READ_PAUSE_MAX, memory.wait_for_relief()).await;
-    }
+    memory.pause_read().await;
     Ok(())
 }
 
