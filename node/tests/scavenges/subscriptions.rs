@@ -3,9 +3,12 @@
 use reckon_api::client::Client;
 use reckon_api::v1;
 use reckon_api::v1::KeptReason::Subscription;
+use reckon_node::engine::NOTICES_STREAM;
 
 use crate::processes::eventually;
-use crate::support::{TestConsumer, ack_upto, all_events, create, events, get, reset, selects};
+use crate::support::{
+    TestConsumer, ack_upto, all_events, create, events, get, read_stream, reset, selects,
+};
 use crate::{append, below, kept, matching, one_node, removed, scavenge, versions};
 
 /// A stream of which no event was removed, because the subscription needs this version.
@@ -87,6 +90,9 @@ async fn parked_and_replayed_events_remain() {
 async fn reset_during_a_scavenge_loses_no_event() {
     let (_store, client) = one_node(&[]).await;
     let names: Vec<_> = (0..200).map(|number| format!("s-{number:03}")).collect();
+    // Creates the stream of notices, in case the first reset precedes its scavenge.
+    append(&client, "other", 1).await;
+    assert_eq!(scavenge(&client, below("other", 1)).await, [removed("other", 0..=0)]);
     create(&client, all_events("mail")).await.expect("a subscription");
     for round in 0..5_u64 {
         let mut last = 0;
@@ -97,6 +103,15 @@ async fn reset_during_a_scavenge_loses_no_event() {
         let scavenging = scavenge(&client, matching("s-*", round * 2 + 1));
         let resetting = reset(&client, "mail", v1::start_from::Kind::Beginning(true));
         let (scavenged, ()) = tokio::join!(scavenging, resetting);
+        // Both times are those of log entries, which never decrease.
+        let checkpoint = get(&client, "mail").await.expect("a subscription").checkpoint;
+        let reset_at_us = checkpoint.expect("a checkpoint").at_us;
+        let notice = read_stream(&client, NOTICES_STREAM).await.pop().expect("a notice");
+        assert!(notice.epoch_us <= reset_at_us, "removed after the reset: {scavenged:?}");
+        // The newest events were acknowledged, so only the reset protects them.
+        let repeated = scavenge(&client, matching("s-*", round * 2 + 2)).await;
+        assert_eq!(repeated.len(), names.len());
+        assert!(repeated.iter().all(|stream| stream.events == 0), "{repeated:?}");
         let mut expected = Vec::new();
         for name in &names {
             expected.extend(versions(&client, name).await.into_iter().map(|it| (name.clone(), it)));
