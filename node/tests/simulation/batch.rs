@@ -18,6 +18,8 @@ use crate::run::Report;
 
 /// The number of seeds in a batch that run twice, to compare their traces.
 const REPEATED_SEEDS: usize = 3;
+/// In a batch with this number of seeds, retention rules must remove events.
+const RETENTION_SEEDS_MIN: usize = 100;
 /// The number of error lines that are printed for a failed seed.
 const ERROR_LINES: usize = 40;
 
@@ -46,6 +48,9 @@ pub fn run(arguments: &Arguments) -> Result<(), Failed> {
     }
     totals.print();
     if totals.failed.is_empty() {
+        if seeds.len() >= RETENTION_SEEDS_MIN && totals.expired == 0 {
+            return Err("retention rules removed no event in any seed".into());
+        }
         return Ok(());
     }
     Err(format!("seeds that failed: {:?}", totals.failed).into())
@@ -128,11 +133,12 @@ fn print_report(arguments: &Arguments, report: &Report, errors: &str) {
     let seed = report.seed;
     if report.violations.is_empty() {
         print_line(format!(
-            "seed {seed} ok: {} operations ({} unknown), {} events, {} deliveries, {} seals, {} faults, \
+            "seed {seed} ok: {} operations ({} unknown), {} events, {} expired, {} deliveries, {} seals, {} faults, \
              {} s, recovered in {} ms",
             report.operations,
             report.unknown,
             report.events,
+            report.expired,
             report.deliveries.delivered + report.deliveries.followed,
             report.seals,
             report.faults.values().sum::<u64>(),
@@ -167,6 +173,7 @@ struct Totals {
     events: usize,
     undecided: usize,
     seals: u64,
+    expired: u64,
     recovery_ms_max: u64,
     deliveries: Counts,
 }
@@ -189,6 +196,7 @@ impl Totals {
         self.events += report.events;
         self.undecided += report.undecided;
         self.seals += report.seals;
+        self.expired += report.expired;
         self.recovery_ms_max = self.recovery_ms_max.max(report.recovery_ms);
         self.deliveries.add(&report.deliveries);
     }
@@ -209,6 +217,7 @@ impl Totals {
             "slowest recovery {} ms; {} undecided searches for an order",
             self.recovery_ms_max, self.undecided,
         ));
+        print_line(format!("retention rules removed {} events", self.expired));
         let it = &self.deliveries;
         print_line(format!(
             "{} consumer calls received {} events, {} of them redelivered and {} replayed; {} resets; \

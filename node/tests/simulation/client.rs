@@ -300,36 +300,38 @@ pub fn seen(event: &v1::Event) -> Seen {
         epoch_us: event.epoch_us,
         intact: event.event_type == type_of(id) && event.data == data(id),
         tags: event.tags.clone(),
-        notice: notice(event),
+        notices: notices(event).unwrap_or_default(),
         parked: parked(event),
         created: created(event),
     }
 }
 
-/// The removal that a system event reports.
-fn notice(event: &v1::Event) -> Option<Notice> {
+/// The removals that a system event reports.
+fn notices(event: &v1::Event) -> Option<Vec<Notice>> {
     let removed = match event.event_type.as_str() {
         "$StreamDeleted" => Removal::Deleted,
         "$StreamTombstoned" => Removal::Tombstoned,
         "$StreamTruncated" | "$StreamsScavenged" => Removal::Truncated,
         _ => return None,
     };
-    let mut data: serde_json::Value = serde_json::from_slice(&event.data).ok()?;
-    // Each scavenge of the workload is about one stream.
-    let is_scavenge = data.get("streams").is_some();
-    if is_scavenge {
-        data = data["streams"].get(0)?.clone();
+    let data: serde_json::Value = serde_json::from_slice(&event.data).ok()?;
+    match data.get("streams") {
+        Some(streams) => streams.as_array()?.iter().map(|it| notice(it, removed, true)).collect(),
+        None => Some(vec![notice(&data, removed, false)?]),
     }
+}
+
+/// The removal from one stream.
+fn notice(data: &serde_json::Value, removal: Removal, is_scavenge: bool) -> Option<Notice> {
     let stream = data.get("stream_id")?.as_str()?.to_owned();
-    let first_version = match removed {
-        // All events up to the last version are removed. It is null when the stream never had events.
-        Removal::Deleted | Removal::Tombstoned => {
-            data.get("last_version")?.as_i64().map_or(0, |last| last + 1)
-        }
-        Removal::Truncated => data.get("first_version")?.as_i64()?,
+    // The last version is null when the stream never had events.
+    let next_version = data.get("last_version")?.as_u64().map_or(0, |last| last + 1);
+    let first_version = match removal {
+        Removal::Deleted | Removal::Tombstoned => next_version,
+        Removal::Truncated => data.get("first_version")?.as_u64()?,
     };
-    let first_version = u64::try_from(first_version).ok()?;
-    Some(Notice { stream, first_version, removal: removed, is_scavenge })
+    let remaining = next_version.saturating_sub(first_version);
+    Some(Notice { stream, first_version, remaining, removal, is_scavenge })
 }
 
 /// The subscription whose creation a system event reports.

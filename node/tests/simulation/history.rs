@@ -142,8 +142,8 @@ pub struct Seen {
     /// Whether type and data are those that clients send with this id.
     pub intact: bool,
     pub tags: Vec<String>,
-    /// The removal that a system event reports.
-    pub notice: Option<Notice>,
+    /// The removals that a system event reports, one for each stream.
+    pub notices: Vec<Notice>,
     /// The parked event that an entry of a subscription's journal reports.
     pub parked: Option<ParkedAt>,
     /// The subscription whose creation a system event reports.
@@ -156,6 +156,8 @@ pub struct Notice {
     pub stream: String,
     /// The first version that can still be read.
     pub first_version: u64,
+    /// The number of events that remain.
+    pub remaining: u64,
     pub removal: Removal,
     /// Whether a scavenge removed them, which keeps the events that subscriptions need.
     pub is_scavenge: bool,

@@ -344,7 +344,7 @@ impl Machines {
                 reads_in_flight_max: 100,
                 condition_work_max: 100_000,
                 subscription_health_interval: Duration::from_secs(10),
-                retention_interval: Duration::from_secs(5),
+                retention_interval: Duration::from_secs(1),
             },
             health,
             stop,

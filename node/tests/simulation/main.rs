@@ -11,7 +11,7 @@
 //! - `world` replaces the clock and the randomness of the process.
 //! - `run` steps the simulation.
 //! - `machine` is a node with its volume, and `network` connects the machines.
-//! - `operator`, `client`, `workload` and `snapshots` send requests. `delivery` receives events.
+//! - `operator`, `client`, `workload`, `snapshots` and `retention` send requests. `delivery` receives events.
 //! - `nemesis` injects the faults of `faults`.
 //! - `history` records the requests and their outcomes, and `checks` verifies them.
 
@@ -28,6 +28,7 @@ mod nemesis;
 mod network;
 mod one;
 mod operator;
+mod retention;
 mod run;
 mod scenario;
 mod snapshots;

@@ -15,7 +15,7 @@ use turmoil::Sim;
 use v1::streams_client::StreamsClient;
 
 use crate::checks::replicas::{self, Replica};
-use crate::checks::{Violation, consumers, followers, order, scavenges};
+use crate::checks::{Violation, consumers, followers, order, retention, scavenges};
 use crate::client::{Client, read_all};
 use crate::delivery::{Counts, Deliveries};
 use crate::history::{History, Outcome};
@@ -23,6 +23,7 @@ use crate::machine::Machines;
 use crate::nemesis::Nemesis;
 use crate::network::SimulatedDial;
 use crate::operator::{self, Operator, Task};
+use crate::retention::Retention;
 use crate::scenario::Scenario;
 use crate::snapshots::{Snapshots, read_snapshots};
 use crate::trace::{self, Kind};
@@ -55,6 +56,8 @@ pub struct Report {
     /// The time from the last fault until the store had recovered, milliseconds.
     pub recovery_ms: u64,
     pub seals: u64,
+    /// The number of events that retention rules removed.
+    pub expired: u64,
     pub deliveries: Counts,
 }
 
@@ -67,6 +70,7 @@ struct Run<'s> {
     history: History,
     deliveries: Deliveries,
     snapshots: Snapshots,
+    retention: Retention,
     ending: Rc<Cell<bool>>,
 }
 
@@ -142,6 +146,7 @@ impl Run<'_> {
             history: History::default(),
             deliveries: Deliveries::default(),
             snapshots: Snapshots::default(),
+            retention: Retention::default(),
             ending,
         }
     }
@@ -209,6 +214,10 @@ impl Run<'_> {
         violations.extend(self.snapshots.violations());
         let subscriptions = &self.deliveries.subscriptions;
         violations.extend(scavenges::check(subscriptions, &self.history, contents, &delivered));
+        let (forbidden, expired) =
+            retention::check(&self.history, contents, self.scenario.retained_events_min);
+        violations.extend(forbidden);
+        report.expired = expired;
         for consumed in &self.deliveries.subscriptions {
             let broken = consumers::check(consumed, &self.history, contents);
             violations.extend(broken);
@@ -271,6 +280,7 @@ impl Run<'_> {
         self.deliveries =
             Deliveries::start(&mut self.sim, &self.scenario, nodes, &self.history, &self.ending);
         self.snapshots = Snapshots::start(&mut self.sim, &self.scenario, nodes, &self.ending);
+        self.retention = Retention::start(&mut self.sim, &self.scenario, nodes, &self.ending);
     }
 
     /// Waits until clients and operator have ended, all events are delivered and every member serves. Then reads the
@@ -280,11 +290,13 @@ impl Run<'_> {
         let (result, operator) = (Rc::clone(&found), self.operator.clone());
         let (history, deliveries) = (self.history.clone(), self.deliveries.clone());
         let (snapshots, streams) = (self.snapshots.clone(), self.scenario.mix.streams);
+        let rules = self.retention.clone();
         self.sim.client("auditor", async move {
             while !operator.is_idle()
                 || history.has_open_requests()
                 || !deliveries.is_done()
                 || !snapshots.is_done()
+                || !rules.is_done()
             {
                 tokio::time::sleep(AUDIT_AGAIN).await;
             }

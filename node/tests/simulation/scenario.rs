@@ -37,6 +37,8 @@ pub struct Scenario {
     pub small_memory: bool,
     /// Whether some members start with the previous version, which supports only the first feature level.
     pub versions: bool,
+    /// The number of events that all retention rules keep in a stream. `None`: the run has no rules.
+    pub retained_events_min: Option<u64>,
     /// The planted bug.
     pub bug: Option<Bug>,
 }
@@ -73,6 +75,7 @@ impl Scenario {
             deliveries: Plan::draw(&mut rng, streams),
             small_memory: rng.random() || bug == Some(Bug::SealRefused),
             versions: rng.random(),
+            retained_events_min: rng.random_ratio(1, 3).then(|| rng.random_range(1..=6)),
         }
     }
 

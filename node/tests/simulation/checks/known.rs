@@ -25,7 +25,7 @@ pub struct Order<'h> {
     /// Every event id that was sent, with its part of the append.
     pub sent: HashMap<Uuid, &'h Part>,
     /// Notices of removals, by position.
-    pub notices: BTreeMap<u64, Notice>,
+    pub notices: BTreeMap<u64, Vec<Notice>>,
     by_version: HashMap<(String, u64), u64>,
 }
 
@@ -119,8 +119,8 @@ impl<'h> Order<'h> {
 
     fn add_seen(&mut self, seen: &Seen, who: &str, violations: &mut Vec<Violation>) {
         if seen.stream.starts_with('$') {
-            if let Some(notice) = &seen.notice {
-                self.notices.insert(seen.position, notice.clone());
+            if !seen.notices.is_empty() {
+                self.notices.insert(seen.position, seen.notices.clone());
             }
             return;
         }
@@ -180,13 +180,15 @@ impl<'h> Order<'h> {
 
     /// The position of the notice that removed the event, if it is below `end`.
     pub fn removal_position(&self, position: u64, known: &Known, end: u64) -> Option<u64> {
-        let later = self.notices.range(position..end.max(position));
-        later
-            .filter(|(_, notice)| {
-                notice.stream == known.stream && known.version < notice.first_version
-            })
-            .map(|(at, _)| *at)
-            .next()
+        self.removal(position, known, end).map(|(at, _)| at)
+    }
+
+    /// The notice that removed the event, with its position, if it is below `end`.
+    pub fn removal(&self, position: u64, known: &Known, end: u64) -> Option<(u64, &Notice)> {
+        self.notices.range(position..end.max(position)).find_map(|(at, notices)| {
+            let notice = notices.iter().find(|notice| notice.stream == known.stream)?;
+            (known.version < notice.first_version).then_some((*at, notice))
+        })
     }
 
     /// The version of an event in its stream.
@@ -200,27 +202,19 @@ impl<'h> Order<'h> {
         let known = self.by_version.keys().filter(|(name, _)| name == stream);
         let (count, end) =
             known.fold((0_u64, 0), |(count, end), (_, version)| (count + 1, end.max(version + 1)));
-        let removed = self.notices.values().filter(|notice| notice.stream == stream);
+        let removed = self.notices.values().flatten().filter(|notice| notice.stream == stream);
         removed.map(|notice| notice.first_version).fold(end, u64::max).saturating_sub(count)
     }
 
     /// Whether a removal of this kind took effect, from any client.
     pub fn was_removed(&self, stream: &str, removal: Removal) -> bool {
-        let mut notices = self.notices.values();
+        let mut notices = self.notices.values().flatten();
         notices.any(|notice| notice.stream == stream && notice.removal == removal)
-    }
-
-    /// The first versions that a scavenge without a known outcome may have left in a stream.
-    pub fn possible_scavenges(&self, stream: &str, before: u64) -> Vec<u64> {
-        let notices = self.notices.values().filter(|notice| {
-            notice.is_scavenge && notice.stream == stream && notice.first_version <= before
-        });
-        notices.map(|notice| notice.first_version).collect()
     }
 
     /// The number of removals in a stream.
     pub fn removals(&self, stream: &str) -> usize {
-        self.notices.values().filter(|notice| notice.stream == stream).count()
+        self.notices.values().flatten().filter(|notice| notice.stream == stream).count()
     }
 
     /// The first position of an append's events, if it is known. After a removal and a repeated append, the last of

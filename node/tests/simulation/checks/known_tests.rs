@@ -37,7 +37,7 @@ fn reports_event_with_other_tags() {
             epoch_us: 0,
             intact: true,
             tags: tags.into_iter().map(str::to_owned).collect(),
-            notice: None,
+            notices: Vec::new(),
             parked: None,
             created: None,
         };

@@ -7,6 +7,7 @@ pub mod linearizable;
 pub mod linearizable_tests;
 pub mod order;
 pub mod replicas;
+pub mod retention;
 pub mod scavenges;
 
 mod known;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use reckon_api::Reason;
 
 use super::known::{Known, Order};
-use super::{Violation, linearizable, reads};
+use super::{Violation, linearizable, reads, retention};
 use crate::client::ATTEMPTS;
 use crate::history::{
     Action, Condition, Expected, Freshness, History, Operation, Outcome, Part, Removal, Seen,
@@ -220,6 +220,11 @@ fn check_streams(
             streams.entry(stream).or_default().push(step);
         }
     }
+    for found in retention::unacknowledged_scavenges(order, operations) {
+        let action = scavenge(found.notice.first_version);
+        let step = Step { invoked: found.earliest, completed: Some(found.latest), action };
+        streams.entry(found.notice.stream.as_str()).or_default().push(step);
+    }
     let mut undecided = 0;
     for (stream, steps) in streams {
         match linearizable::check(&steps) {
@@ -287,19 +292,8 @@ fn steps<'h>(
                 *outcome == Outcome::Unknown && order.was_removed(stream, removal);
             if removed || may_have_removed { vec![(stream, completed, action)] } else { Vec::new() }
         }
-        (Action::Scavenge { stream, before }, outcome) => {
-            let removed = match outcome {
-                Outcome::Scavenged { first_version } => first_version.iter().copied().collect(),
-                Outcome::Unknown => order.possible_scavenges(stream, *before),
-                _ => Vec::new(),
-            };
-            let step = |first_version| StepAction::Remove {
-                removal: Removal::Truncated,
-                expected: Expected::Any,
-                first_version: Some(first_version),
-                last: None,
-            };
-            removed.into_iter().map(|first| (stream.as_str(), completed, step(first))).collect()
+        (Action::Scavenge { stream, .. }, Outcome::Scavenged { first_version: Some(first) }) => {
+            vec![(stream.as_str(), completed, scavenge(*first))]
         }
         (
             Action::ReadStream { stream, freshness: Freshness::Linearizable },
@@ -340,6 +334,15 @@ fn append(
 ) -> (&str, Option<Duration>, StepAction) {
     let events = part.events.clone();
     (&part.stream, completed, StepAction::Append { expected: part.expected, events, last })
+}
+
+const fn scavenge(first_version: u64) -> StepAction {
+    StepAction::Remove {
+        removal: Removal::Truncated,
+        expected: Expected::Any,
+        first_version: Some(first_version),
+        last: None,
+    }
 }
 
 fn removal(operation: &Operation) -> (&str, Option<Duration>, StepAction) {

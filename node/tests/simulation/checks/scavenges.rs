@@ -31,8 +31,7 @@ pub fn check(
             if !is_selected || finished.contains(position) {
                 continue;
             }
-            let removed_at = order.removal_position(*position, known, u64::MAX);
-            let notice = removed_at.map(|at| (at, &order.notices[&at]));
+            let notice = order.removal(*position, known, u64::MAX);
             if let Some((at, notice)) = notice.filter(|(at, it)| it.is_scavenge && *at > created) {
                 let what = format!(
                     "{}: {known:?} at {position} was never settled, but {notice:?} at {at} removed it",
