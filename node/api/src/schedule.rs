@@ -12,7 +12,6 @@ const NAMED: [(&str, &str); 7] = [
 ];
 
 /// Replaces a name such as `@daily` by its five fields, and `?` by `*`, as a `CronJob` does. Does not check the result.
-#[must_use]
 pub fn cron_fields(schedule: &str) -> String {
     let named = NAMED.iter().find(|(name, _)| *name == schedule.trim());
     named.map_or(schedule, |(_, fields)| fields).replace('?', "*")
