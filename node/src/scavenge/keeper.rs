@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::cut::Kept;
-use super::job::Job;
+use super::job::{Holding, Job};
 use super::page::{Page, ScavengeError, Scavenger, Tally};
 use super::retention::{Retention, RetentionError, notices_job_at};
 use crate::engine::{FeatureLevel, NOTICES_STREAM};
@@ -152,12 +152,12 @@ impl Keeper {
     /// Applies all rules once, or continues an interrupted pass.
     async fn pass(&self, progress: &mut Progress) -> Result<PassEnd, PassError> {
         let now_us = (self.clock)();
-        self.remove_old_notices(now_us).await?;
         let definition = self.member.reader().retention();
         progress.use_rules(&definition);
         let retention = Retention::decode(definition)?;
         let retries = self.interval.min(limits::RETENTION_RETRIES);
         let job = Arc::new(retention.job_at(now_us, retries));
+        self.remove_old_notices(now_us, job.holding).await?;
         let mut scavenger = self.scavenger();
         let mut has_more = !retention.is_empty();
         while has_more {
@@ -182,11 +182,11 @@ impl Keeper {
     }
 
     /// Removes old notices about streams, if there are many. Reads what subscriptions need only then.
-    async fn remove_old_notices(&self, now_us: u64) -> Result<(), PassError> {
+    async fn remove_old_notices(&self, now_us: u64, holding: Holding) -> Result<(), PassError> {
         let reader = self.member.reader();
         let reading = self.member.offload().run(move || reader.stream(NOTICES_STREAM));
         let notices = reading.await.map_err(ScavengeError::from)?;
-        if let Some(job) = notices.summary().and_then(|it| notices_job_at(now_us, it)) {
+        if let Some(job) = notices.summary().and_then(|it| notices_job_at(now_us, it, holding)) {
             self.next_page(&mut self.scavenger(), &Arc::new(job), None).await?;
         }
         Ok(())

@@ -130,7 +130,7 @@ impl Retention {
 /// The removal of old notices about streams from the stream of notices. Without it, every truncation and scavenge would
 /// leave one for good. `None` while only few are too old: the removal writes a notice too, so a store without other
 /// changes would write one at each interval.
-pub fn notices_job_at(now_us: u64, notices: &StreamSummary) -> Option<Job> {
+pub fn notices_job_at(now_us: u64, notices: &StreamSummary, holding: Holding) -> Option<Job> {
     let oldest_us = now_us.saturating_sub(limits::STREAM_NOTICES_AGE_US_MAX);
     let are_many =
         notices.events >= limits::STREAM_NOTICES_KEPT + limits::STREAM_NOTICES_EXCESS_MIN;
@@ -145,7 +145,7 @@ pub fn notices_job_at(now_us: u64, notices: &StreamSummary) -> Option<Job> {
     Some(Job {
         streams: Streams::One(NOTICES_STREAM.to_owned()),
         rules: vec![Rule { names: StreamNameFilter::default(), removal, needs_snapshot: false }],
-        holding: Holding::Since(0),
+        holding,
         retried_since_us: None,
         dry_run: false,
         retention: None,
@@ -283,7 +283,8 @@ mod tests {
                 first_epoch_us: now_us - age_hours * HOUR_US,
                 last_epoch_us: now_us,
             };
-            notices_job_at(now_us, &notices).is_some()
+            let holding = Holding::Since(HOUR_US);
+            notices_job_at(now_us, &notices, holding).is_some_and(|job| job.holding == holding)
         };
         assert!(is_due(kept + 100, 8 * 24));
         // Each pass would replace the oldest notice by a new one.
