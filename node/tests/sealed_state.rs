@@ -25,6 +25,9 @@ const FREQUENT_SEALS: [&str; 3] =
 /// The number of events in one append.
 const EVENTS: u64 = 20;
 
+/// Free disk space, in bytes, that is enough for consumers' progress and removals, but not for appends.
+const FREE_FOR_PROGRESS: u64 = 80 << 20;
+
 /// Appends until the node has made this number of further seals. Returns the number of appended events.
 async fn append_until_sealed(node: &NodeProcess, stream: &str, seals: u64) -> u64 {
     let goal = node.status().await.expect("a status").seal + seals;
@@ -363,8 +366,6 @@ async fn acknowledge_next(node: &NodeProcess, name: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_disk_refuses_appends_but_serves_reads() {
-    /// Enough for consumers' progress, but not for appends.
-    const FREE_FOR_PROGRESS: u64 = 80 << 20;
     /// Enough for seals and votes only.
     const FREE_FOR_LOG: u64 = 30 << 20;
 
@@ -454,6 +455,33 @@ async fn appends_resume_after_memory_pressure_and_restarts() {
     }
     let leader = store.ready().await;
     append(&store.nodes[leader], "small").await.expect("an idle store accepts appends");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_disk_accepts_progress_truncation_and_tombstone() {
+    let mut store = Store::prepare(1, 1, &FREQUENT_SEALS);
+    let Some(_disks) = SmallDisks::mount(&store, 320 << 20) else { return };
+    store.nodes[0].start();
+    store.ready().await;
+    let node = &store.nodes[0];
+    append(node, "old").await.expect("the disk has free space");
+    subscribe(node, "progress").await;
+    fill_disk(node, FREE_FOR_PROGRESS);
+    eventually("appends are refused with DISK_FULL", || async {
+        let refused = append(node, "new").await.err()?;
+        (Reason::of(&refused) == Some(Reason::DiskFull)).then_some(())
+    })
+    .await;
+
+    let acknowledged = acknowledge_next(node, "progress");
+    tokio::time::timeout(DEADLINE, acknowledged).await.expect("it is recorded in time");
+    let request =
+        v1::TruncateRequest { stream_id: "old".to_owned(), before_version: 5, expectation: None };
+    node.streams().truncate(request).await.expect("a truncation succeeds on a full disk");
+    let request = v1::TombstoneRequest { stream_id: "old".to_owned(), expectation: None };
+    node.streams().tombstone(request).await.expect("a tombstone succeeds on a full disk");
+    let refused = append(node, "new").await.expect_err("the disk is still full");
+    assert_eq!(Reason::of(&refused), Some(Reason::DiskFull), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,9 +5,10 @@ use reckon_api::v1::{self, SubscriptionRef, selector};
 
 use futures::TryStreamExt as _;
 
+use crate::processes::Store;
 use crate::support::{
-    TestConsumer, ack_upto, all_events, append, create, delete, events, exists, get, one_node,
-    reason_of, reset, selects, update,
+    TestConsumer, ack_upto, all_events, append, client, create, delete, events, exists, get,
+    one_node, reason_of, reset, selects, update,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -184,4 +185,27 @@ async fn subscriptions_are_listed_in_pages_by_type() {
     assert_eq!(all, ["sub-0", "sub-1", "sub-2", "sub-3", "sub-4"]);
     let streams = v1::ListSubscriptionsRequest { r#type: "by_stream".into(), ..Default::default() };
     assert_eq!(names(streams).await, ["sub-1", "sub-3"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn description_is_refused_while_level_is_held() {
+    let mut store = Store::prepare(1, 1, &["updates.hold_feature_level=true"]);
+    store.nodes[0].start();
+    store.ready().await;
+    let client = client(&store.nodes);
+    let described = |name: &str| v1::SubscriptionDefinition {
+        description: "Sends mail".to_owned(),
+        ..all_events(name)
+    };
+    create(&client, all_events("old")).await.unwrap();
+    let of_create = create(&client, described("new")).await.unwrap_err();
+    let of_update = update(&client, described("old")).await.unwrap_err();
+    for refused in [of_create, of_update] {
+        assert_eq!(reason_of(&refused), Some(Reason::FeatureLevel), "{refused}");
+        assert_eq!((refused.value("needed"), refused.value("known")), (Some("2"), Some("1")));
+    }
+
+    client.raise_feature_level().await.unwrap();
+    assert!(create(&client, described("new")).await.unwrap().created);
+    assert!(update(&client, described("old")).await.unwrap().changed);
 }

@@ -189,6 +189,7 @@ fn trials(shared: &Shared) -> Vec<Trial> {
         appends_are_refused_under_memory_pressure,
         reads_of_damaged_files_are_refused,
         expensive_condition_is_refused_and_continued,
+        expensive_condition_in_batch_is_refused_alone,
     ));
     trials
 }

@@ -414,9 +414,8 @@ fn damage_all(folder: &Path) {
     }
 }
 
-/// The leader checks a condition before it proposes the append, within `limits.condition_work_max`. A retry continues the
-/// check, and the proposed command carries how far it came.
-pub async fn expensive_condition_is_refused_and_continued() {
+/// Starts a store in which the condition of [`expensive_append`] exceeds `limits.condition_work_max`.
+async fn start_with_many_tagged_events() -> (Store, Calls) {
     let mut store = Store::prepare(1, 1, &["limits.condition_work_max=1000"]);
     store.nodes[0].start();
     store.ready().await;
@@ -428,11 +427,22 @@ pub async fn expensive_condition_is_refused_and_continued() {
             events.enumerate().map(|(n, event)| stream(&format!("many-{n}"), vec![event]));
         calls.append(append(streams.collect())).await.unwrap();
     }
+    (store, calls)
+}
+
+fn expensive_append() -> v1::AppendRequest {
+    let query = Some(query(vec![item(&["T"], &["a", "b"])]));
+    let condition = Some(v1::AppendCondition { query, ..Default::default() });
+    v1::AppendRequest { condition, ..events_to("one", 1) }
+}
+
+/// The leader checks a condition before it proposes the append, within `limits.condition_work_max`. A retry continues the
+/// check, and the proposed command carries how far it came.
+pub async fn expensive_condition_is_refused_and_continued() {
+    let (mut store, calls) = start_with_many_tagged_events().await;
     let mut checked = Vec::new();
     let appended = loop {
-        let query = Some(query(vec![item(&["T"], &["a", "b"])]));
-        let condition = Some(v1::AppendCondition { query, ..Default::default() });
-        let answer = calls.append(v1::AppendRequest { condition, ..events_to("one", 1) }).await;
+        let answer = calls.append(expensive_append()).await;
         let Err(status) = answer else { break answer.unwrap() };
         let status = expect_refusal(Err::<(), _>(status), Reason::LimitExceeded);
         assert_eq!(value(&status, "limit"), "condition_work_max");
@@ -444,4 +454,15 @@ pub async fn expensive_condition_is_refused_and_continued() {
     store.nodes[0].kill();
     let starts = proposed_starts(&store.nodes[0].data).await;
     assert!(starts.len() == 1 && starts[0] > checked.last().copied(), "{starts:?}, {checked:?}");
+}
+
+pub async fn expensive_condition_in_batch_is_refused_alone() {
+    let (_store, calls) = start_with_many_tagged_events().await;
+    let appends = [events_to("before", 1), expensive_append(), events_to("after", 1)];
+    let mut answers = calls.append_batch(Vec::from(appends.map(in_batch))).await.into_iter();
+    let mut next = || answers.next().expect("every append is answered");
+    assert_eq!(next().unwrap().streams[0].stream_id, "before");
+    let status = expect_refusal(next(), Reason::LimitExceeded);
+    assert_eq!(value(&status, "limit"), "condition_work_max");
+    assert_eq!(next().unwrap().streams[0].stream_id, "after");
 }

@@ -114,6 +114,26 @@ fn files_of_another_member_hide_removed_events() {
 }
 
 #[test]
+fn removed_streams_are_not_read_at_the_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(&folder);
+    let mut tested = Tested::with_two_streams();
+    tested.truncate("a", 2);
+    tested.delete("b");
+    seal(&mut tested, &store);
+
+    let sealed = store.checkpoint().unwrap();
+    let engine =
+        Engine::from_checkpoint(&sealed.state, &sealed.local_state, store.sealed()).unwrap();
+    let unread = engine.unread_removals().expect("opening reads no removals");
+    *tested.shared.write() = engine;
+    assert_eq!(tested.all_ids(), [3]);
+    unread.read();
+    assert!(tested.shared.read().unread_removals().is_none());
+    assert_eq!(tested.all_ids(), [3]);
+}
+
+#[test]
 fn replacement_of_files_ends_a_reclaim() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(&folder);
