@@ -94,6 +94,26 @@ pub async fn api_server_accepts_charts_with_every_value(fixture: Arc<Fixture>) -
     Ok(())
 }
 
+pub async fn chart_sets_no_user_on_openshift(fixture: Arc<Fixture>) -> Result<()> {
+    let chart = chart("reckon");
+    let openshift = "--api-versions=security.openshift.io/v1";
+    let cases: [(&[&str], &str); 3] =
+        [(&[], "65532"), (&[openshift], "none"), (&[openshift, "--set=podUser=1234"], "1234")];
+    for (flags, user) in cases {
+        let template = ["template", "reckon", &chart];
+        let manifest = fixture.kubernetes.helm(&[&template[..], flags].concat()).await?;
+        let argument = format!("--pod-user={user}");
+        ensure!(manifest.contains(&argument), "{flags:?}: the operator lacks {argument}");
+        let expected = BTreeSet::from_iter((user != "none").then_some(user));
+        for field in ["runAsUser: ", "runAsGroup: ", "fsGroup: "] {
+            let found: BTreeSet<&str> =
+                manifest.lines().filter_map(|line| line.trim().strip_prefix(field)).collect();
+            ensure!(found == expected, "{flags:?}: {field}{found:?}");
+        }
+    }
+    Ok(())
+}
+
 /// Checks that the API server accepts the manifests of the chart `reckon` with these flags of helm.
 async fn check_chart(fixture: &Fixture, flags: &[&str]) -> Result<()> {
     let chart = chart("reckon");

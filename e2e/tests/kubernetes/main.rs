@@ -64,6 +64,7 @@ fn main() -> ExitCode {
         subscriptions::subscription_without_store_reports_it_and_is_deletable,
         backups::destroyed_store_is_restored_from_its_backup,
         charts::api_server_accepts_charts_with_every_value,
+        charts::chart_sets_no_user_on_openshift,
         lifecycle::invalid_specifications_are_refused_with_a_reason,
         lifecycle::deleted_store_keeps_volumes_only_with_policy_retain,
         plugin::kubectl_plugin_reaches_store_from_outside_the_cluster,

@@ -16,6 +16,13 @@ pub fn everywhere(port: u16) -> SocketAddr {
 
 /// Listens on an address. `[::]` also accepts IPv4 connections; on a system without IPv6 it means `0.0.0.0`.
 pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    open_with_fallback(address, open)
+}
+
+fn open_with_fallback<T>(
+    address: SocketAddr,
+    open: impl Fn(SocketAddr) -> io::Result<T>,
+) -> io::Result<T> {
     let refused = match open(address) {
         Ok(listener) => return Ok(listener),
         Err(error) => error,
@@ -62,5 +69,23 @@ mod tests {
         let holder = listen((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let taken = holder.local_addr().unwrap();
         assert_eq!(listen(taken).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+    }
+
+    #[test]
+    fn everywhere_falls_back_to_ipv4_without_ipv6() {
+        let fallback = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 7430));
+        let loopback = SocketAddr::from((Ipv6Addr::LOCALHOST, 7430));
+        for (address, kind, expected) in [
+            (everywhere(7430), io::ErrorKind::Unsupported, Some(fallback)),
+            (everywhere(7430), io::ErrorKind::AddrNotAvailable, Some(fallback)),
+            (everywhere(7430), io::ErrorKind::AddrInUse, None),
+            (everywhere(7430), io::ErrorKind::PermissionDenied, None),
+            (loopback, io::ErrorKind::Unsupported, None),
+        ] {
+            let opened = open_with_fallback(address, |tried| {
+                if tried.is_ipv4() { Ok(tried) } else { Err(io::Error::from(kind)) }
+            });
+            assert_eq!(opened.map_err(|error| error.kind()), expected.ok_or(kind), "{address}");
+        }
     }
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
 use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,6 +16,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use reckon_api::testing::{Broker, Outcome};
 use reckon_api::v1;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
@@ -131,6 +134,10 @@ fn sink_to(address: SocketAddr) -> v1::Sink {
 
 /// Starts the program. It is killed at the end of the test.
 fn start(broker: &Broker, arguments: &[&str]) -> Child {
+    prepare(broker, arguments).spawn().unwrap()
+}
+
+fn prepare(broker: &Broker, arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_reckon"));
     for name in ["RECKON_ENDPOINTS", "RECKON_OUTPUT", "RECKON_TIMEOUT"] {
         command.env_remove(name);
@@ -141,9 +148,8 @@ fn start(broker: &Broker, arguments: &[&str]) -> Child {
         .args(arguments)
         .env("TOKEN", "secret-of-this-test")
         .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap()
+        .kill_on_drop(true);
+    command
 }
 
 /// Sends SIGTERM, as Kubernetes does, and returns the log.
@@ -438,4 +444,54 @@ async fn got(address: &str, path: &str) -> String {
     stream.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     answer
+}
+
+/// Answers one request with the body `{}` over TLS. The certificate is for 127.0.0.1, is signed by
+/// `certificates/issuer`, and is valid until 2120.
+fn answer_over_tls(socket: std::net::TcpStream) -> io::Result<()> {
+    let certificate =
+        CertificateDer::from_pem_slice(include_bytes!("certificates/server.crt")).unwrap();
+    let key = PrivateKeyDer::from_pem_slice(include_bytes!("certificates/server.key")).unwrap();
+    let config = rustls::ServerConfig::builder()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], key)
+        .unwrap();
+    let connection = rustls::ServerConnection::new(Arc::new(config)).unwrap();
+    socket.set_nonblocking(false)?;
+    let mut stream = rustls::StreamOwned::new(connection, socket);
+    let mut request: Vec<u8> = Vec::new();
+    while !request.ends_with(b"\r\n\r\n{}") {
+        let mut byte = [0];
+        io::Read::read_exact(&mut stream, &mut byte)?;
+        request.extend(byte);
+    }
+    io::Write::write_all(&mut stream, b"HTTP/1.1 204 No Content\r\n\r\n")?;
+    io::Write::flush(&mut stream)
+}
+
+#[tokio::test]
+async fn https_sink_trusts_only_the_configured_authority() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/certificates");
+    for (authority, is_trusted) in [("issuer", true), ("other", false)] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("https://{}/", listener.local_addr().unwrap());
+        let broker = broker(v1::Sink { url, ..v1::Sink::default() }).await;
+        offer(&broker, "orders-1", "{}");
+        // The operator sets two folders: the public authorities, then the private ones.
+        let mut child = prepare(&broker, &[])
+            .env_remove("SSL_CERT_FILE")
+            .env("SSL_CERT_DIR", format!("{folder}/other:{folder}/{authority}"))
+            .spawn()
+            .unwrap();
+        let socket = tokio::select! {
+            accepted = listener.accept() => accepted.unwrap().0.into_std().unwrap(),
+            status = child.wait() => panic!("the program ended: {status:?}"),
+        };
+        let answered = tokio::task::spawn_blocking(move || answer_over_tls(socket)).await.unwrap();
+        assert_eq!(answered.is_ok(), is_trusted, "{authority}: {answered:?}");
+        if is_trusted {
+            broker.until_done(1).await;
+            assert_eq!(outcomes(&broker), [(0, Outcome::Ack)]);
+        }
+    }
 }

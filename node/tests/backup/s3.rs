@@ -74,6 +74,22 @@ async fn store_is_restored_from_multipart_s3_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_sends_sha256_checksums_when_configured() {
+    let server = S3Server::start_requiring_checksums().await;
+    let mut store = one_node(&server, &FREQUENT_SEALS).await;
+    let url = S3Server::url();
+    back_up(&store.nodes[0], &url).await.expect_err("the bucket requires checksums");
+
+    store.nodes[0].kill();
+    store.nodes[0].set_variable("AWS_CHECKSUM_ALGORITHM", "sha256");
+    store.nodes[0].start();
+    store.ready().await;
+    // The server compares each checksum with the object.
+    let backup = back_up(&store.nodes[0], &url).await.expect("a backup").backup.expect("one");
+    verify(&store.nodes[0], &url, &backup.id).await.expect("the backup is complete");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interrupted_backup_leaves_no_manifest() {
     let server = S3Server::start().await;
     let mut store = one_node(&server, &FREQUENT_SEALS).await;

@@ -32,6 +32,15 @@ pub struct S3Server {
 
 impl S3Server {
     pub async fn start() -> Self {
+        Self::start_with(false).await
+    }
+
+    /// Starts a server that refuses uploads without a SHA-256 checksum.
+    pub async fn start_requiring_checksums() -> Self {
+        Self::start_with(true).await
+    }
+
+    async fn start_with(requires_checksums: bool) -> Self {
         let folder = TempDir::new().expect("a temporary folder");
         std::fs::create_dir(folder.path().join(BUCKET)).expect("a bucket");
         let mut builder = S3ServiceBuilder::new(FileSystem::new(folder.path()).expect("a folder"));
@@ -52,6 +61,11 @@ impl S3Server {
                         let (mut method_to_delay, delayed_requests) =
                             (method_to_delay.clone(), delayed_requests.clone());
                         async move {
+                            if requires_checksums && lacks_checksum(&request) {
+                                let mut refusal = http::Response::new(s3s::Body::empty());
+                                *refusal.status_mut() = http::StatusCode::BAD_REQUEST;
+                                return Ok(refusal);
+                            }
                             let is_file = request.uri().path().contains("/files/");
                             let method = request.method().clone();
                             let waits = |delayed_method: &Option<http::Method>| {
@@ -118,4 +132,9 @@ impl S3Server {
     pub const fn secret() -> &'static str {
         SECRET
     }
+}
+
+fn lacks_checksum<B>(request: &http::Request<B>) -> bool {
+    request.method() == http::Method::PUT
+        && !request.headers().contains_key("x-amz-checksum-sha256")
 }
