@@ -7,6 +7,8 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::time::check_microseconds;
+
 /// The content type that the store assumes by default.
 pub const JSON: &str = "application/json";
 
@@ -138,8 +140,8 @@ pub struct Line {
     occurred_at_us: Option<i64>,
     #[serde(default, rename = "version")]
     _version: Option<IgnoredAny>,
-    #[serde(default, rename = "position")]
-    _position: Option<IgnoredAny>,
+    #[serde(default)]
+    position: Option<IgnoredAny>,
     /// When the store recorded the printed event.
     #[serde(default)]
     epoch_us: Option<i64>,
@@ -158,6 +160,7 @@ impl Line {
     /// Parses one line. The error is a message for the user.
     pub fn parse(line: &str) -> Result<Read, String> {
         let line: Self = serde_json::from_str(line).map_err(|error| error.to_string())?;
+        line.check_time()?;
         let event = v1::NewEvent {
             event_id: line.event_id,
             event_type: line.event_type,
@@ -174,6 +177,20 @@ impl Line {
         };
         let dated_by_store = line.occurred_at_us.is_none() && line.epoch_us.is_some();
         Ok(Read { stream: line.stream, event, dated_by_store })
+    }
+
+    /// Refuses a time in seconds or milliseconds. Printed lines are not checked, because a stored event may have any
+    /// time.
+    fn check_time(&self) -> Result<(), String> {
+        if self.position.is_some() && self.epoch_us.is_some() {
+            return Ok(());
+        }
+        let field = if self.occurred_at_us.is_some() { "occurred_at_us" } else { "epoch_us" };
+        let time = self.occurred_at_us.or(self.epoch_us);
+        let Some(Ok(number)) = time.map(u64::try_from) else { return Ok(()) };
+        check_microseconds(field, number).map_err(|error| {
+            format!("{error}. A line with `position` and `epoch_us` may have any time")
+        })
     }
 }
 
@@ -311,5 +328,24 @@ mod tests {
             let error = Line::parse(line).unwrap_err();
             assert!(error.contains(expected), "{line}: {error}");
         }
+    }
+
+    #[test]
+    fn time_in_seconds_is_refused_unless_printed() {
+        for field in ["occurred_at_us", "epoch_us"] {
+            let parse = |time: i64| {
+                Line::parse(&format!(r#"{{"stream": "s", "type": "T", "{field}": {time}}}"#))
+            };
+            for time in [1_700_000_000, 1_700_000_000_000] {
+                let error = parse(time).unwrap_err();
+                assert!(error.contains(field) && error.contains("1700000000000000"), "{error}");
+            }
+            for time in [-5, 0, 1_700_000_000_000_000] {
+                assert_eq!(parse(time).unwrap().event.occurred_at_us, Some(time));
+            }
+        }
+        let stored = v1::Event { occurred_at_us: Some(1_700_000_000), ..event("1", JSON) };
+        let read = Line::parse(&printed(&stored)).unwrap();
+        assert_eq!(read.event.occurred_at_us, stored.occurred_at_us);
     }
 }

@@ -48,6 +48,17 @@ impl Moment {
     }
 }
 
+/// Refuses a value of a field in microseconds that has the size of seconds or milliseconds since 1970. The error is a
+/// message for the user.
+pub fn check_microseconds(field: &str, number: u64) -> Result<(), String> {
+    match microseconds(number) {
+        Some(scaled) if scaled != number => Err(format!(
+            "`{field}` must be in microseconds since 1970, but {number} has the size of seconds or milliseconds: write {scaled}"
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// Converts a number of seconds, milliseconds or microseconds since 1970 to microseconds.
 fn microseconds(number: u64) -> Option<u64> {
     let units = [1_000_000, 1_000, 1];

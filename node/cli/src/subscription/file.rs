@@ -2,6 +2,8 @@
 
 use reckon_api::v1;
 
+use crate::time::check_microseconds;
+
 /// Parses YAML or JSON. Missing fields get the store's defaults. The error is a message for the user.
 pub fn parse(text: &str) -> Result<v1::SubscriptionDefinition, String> {
     let definition: v1::SubscriptionDefinition =
@@ -10,6 +12,16 @@ pub fn parse(text: &str) -> Result<v1::SubscriptionDefinition, String> {
         return Err("missing field `selector`".to_owned());
     }
     Ok(definition)
+}
+
+/// Refuses a start time in seconds or milliseconds. Only for new subscriptions: an update repeats the stored time.
+pub fn check_start(definition: &v1::SubscriptionDefinition) -> Result<(), String> {
+    match definition.start_from.as_ref().and_then(|start| start.kind.as_ref()) {
+        Some(v1::start_from::Kind::TimeUs(time_us)) => {
+            check_microseconds("start_from.time_us", *time_us)
+        }
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]
@@ -88,5 +100,17 @@ sink: {url: 'https://billing/', mode: structured, batch_max: 10, headers: {a: b}
             let error = parse(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn start_time_in_seconds_is_refused() {
+        let check = |time: u64| {
+            let text =
+                format!("{{name: n, selector: {{all: true}}, start_from: {{time_us: {time}}}}}");
+            check_start(&parse(&text).unwrap())
+        };
+        assert!(check(1_700_000_000).unwrap_err().contains("start_from.time_us"));
+        assert_eq!(check(1_700_000_000_000_000), Ok(()));
+        assert_eq!(check(0), Ok(()));
     }
 }

@@ -233,7 +233,10 @@ impl Subscription {
 impl Create {
     async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let definition = if let Some(file) = self.file {
-            read(&file)?
+            let definition = read(&file)?;
+            file::check_start(&definition)
+                .map_err(|error| Failure::usage(format!("`{file}`: {error}")))?;
+            definition
         } else {
             let name = self.name.unwrap_or_default();
             let mut definition =
