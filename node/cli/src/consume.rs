@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use reckon_api::client::{ConsumerOptions, Progress, Settlement};
 use reckon_api::{Client, v1};
-use tokio::sync::Notify;
 
 use crate::args::duration;
 use crate::events::{Shown, print};
@@ -85,12 +84,6 @@ impl Consume {
             });
         let exec = Exec::new(self.exec, self.park_on, &self.subscription);
         let first_failure = FirstFailure::default();
-        let shutdown = async {
-            tokio::select! {
-                () = termination_signal => {}
-                () = first_failure.recorded.notified() => {}
-            }
-        };
         let output = RefCell::new(output);
         let handler = async |delivery: v1::Delivery| {
             if let Some(exec) = &exec {
@@ -109,7 +102,7 @@ impl Consume {
                 |delivery| async move {
                     handler(delivery).await.unwrap_or_else(|failure| first_failure.record(failure))
                 },
-                shutdown,
+                termination_signal,
             )
             .await;
         match first_failure.failure.take() {
@@ -123,16 +116,13 @@ impl Consume {
 #[derive(Debug, Default)]
 struct FirstFailure {
     failure: RefCell<Option<Failure>>,
-    recorded: Notify,
 }
 
 impl FirstFailure {
-    /// Records the failure, which ends the consumer. The event is returned for redelivery.
+    /// Records the failure, which ends the consumer. The event is redelivered without counting as a retry.
     fn record(&self, failure: Failure) -> Settlement {
-        let settlement = Settlement::retry(failure.to_string());
         self.failure.borrow_mut().get_or_insert(failure);
-        self.recorded.notify_one();
-        settlement
+        Settlement::Stop
     }
 }
 

@@ -2,6 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+
 use reckon_api::testing::{Broker, Outcome};
 use reckon_api::{Reason, v1};
 use tokio::process::Command;
@@ -114,7 +118,20 @@ async fn missing_command_ends_the_consumer() {
     let (code, _, stderr) = consumed(&broker, &["--exec", "/does/not/exist"]).await;
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("/does/not/exist"), "{stderr}");
-    assert!(matches!(outcomes(&broker)[0], (0, Outcome::Retry(..))));
+    assert_eq!(outcomes(&broker), [], "no retry is counted");
+    assert_eq!(broker.calls().1, 1, "the client must end the call properly");
+}
+
+#[tokio::test]
+async fn closed_output_counts_no_failure() {
+    let broker = broker(&["a", "a", "b"]).await;
+    // Unlike closing a pipe, a shutdown also affects the copies in processes that other tests are starting.
+    let (output, _peer) = UnixStream::pair().unwrap();
+    output.shutdown(Shutdown::Write).unwrap();
+    let status = consume(&broker, &[]).stdout(OwnedFd::from(output)).status().await.unwrap();
+    assert_eq!(status.code(), Some(0));
+    assert_eq!(outcomes(&broker), []);
+    assert_eq!(broker.calls().1, 1, "the client must end the call properly");
 }
 
 #[tokio::test]

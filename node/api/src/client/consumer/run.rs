@@ -67,13 +67,15 @@ pub(super) struct Run<M, W: Future<Output = Done>> {
     settled: u64,
     /// In the current call, all stored events have been delivered.
     caught_up: bool,
+    /// A handler has returned [`Settlement::Stop`].
+    stopped: bool,
     /// The backoff between calls that break before they deliver an event.
     backoff: Backoff,
 }
 
 /// Why a call ends.
 enum End {
-    /// The caller requested a shutdown, or a condition in the options is met.
+    /// The caller or a handler requested a shutdown, or a condition in the options is met.
     Finished,
     Broken(Error),
 }
@@ -98,6 +100,7 @@ where
             pace: Pace::new(options.concurrency, options.window, Instant::now()),
             settled: 0,
             caught_up: false,
+            stopped: false,
             backoff: new_backoff(&client),
             client,
             subscription,
@@ -214,9 +217,10 @@ where
         }
     }
 
-    /// Whether a condition in the options for the end of the consumer is met.
+    /// Whether a handler has stopped the consumer, or a condition in the options for its end is met.
     fn is_finished(&self) -> bool {
-        self.options.limit.is_some_and(|limit| self.settled >= limit)
+        self.stopped
+            || self.options.limit.is_some_and(|limit| self.settled >= limit)
             || self.options.until_caught_up && self.caught_up && self.order.held() == 0
     }
 
@@ -224,7 +228,7 @@ where
     fn start_handlers(&mut self) -> bool {
         let mut started = 0;
         let began = Instant::now();
-        while self.running.len() < self.options.concurrency {
+        while !self.stopped && self.running.len() < self.options.concurrency {
             if started == BURST_EVENTS_MAX || began.elapsed() > BURST_TIME_MAX {
                 return self.order.is_ready();
             }
@@ -249,6 +253,11 @@ where
     fn record_result(&mut self, done: Option<Done>) {
         let (ticket, settlement) = done.expect("a slot with a handler ends with its result");
         self.pace.record_end();
+        if matches!(settlement, Settlement::Stop) {
+            // The event stays unsettled. The server releases it when the call ends.
+            self.stopped = true;
+            return;
+        }
         let retry = matches!(settlement, Settlement::Retry { .. });
         if self.order.finish(ticket, retry) {
             settlement.add_to(&mut self.results, ticket.id);
