@@ -16,12 +16,26 @@ type Boxed<'a> = Box<dyn Val + 'a>;
 
 /// Decodes JSON; `None` if the bytes are not JSON. If a key occurs twice, the last one counts. A whole number becomes
 /// an `int`, or a `uint` if it is too large for `int`; every other number becomes a `double`. [`repaired_json`]
-/// describes how invalid values are replaced.
+/// describes how invalid values are replaced. The text may be UTF-8 or UTF-16.
 pub(super) fn parse(bytes: &[u8]) -> Option<Boxed<'_>> {
     read(serde_json::Deserializer::from_slice(bytes)).or_else(|| {
-        let repaired = repaired_json(bytes)?;
+        let decoded = decode_utf16(bytes);
+        let repaired = repaired_json(decoded.as_deref().map_or(bytes, str::as_bytes))?;
         read(serde_json::Deserializer::from_reader(&*repaired))
     })
+}
+
+/// Decodes UTF-16; `None` for other encodings. Without a byte order mark, the zero byte of the first character shows
+/// the byte order, because JSON begins with an ASCII character.
+fn decode_utf16(bytes: &[u8]) -> Option<String> {
+    let decode_unit: fn([u8; 2]) -> u16 = match bytes {
+        [0xff, 0xfe, ..] | [_, 0, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] | [0, ..] => u16::from_be_bytes,
+        _ => return None,
+    };
+    let (pairs, []) = bytes.as_chunks::<2>() else { return None };
+    let units: Vec<u16> = pairs.iter().copied().map(decode_unit).collect();
+    Some(String::from_utf16_lossy(&units))
 }
 
 fn read<'de, R: Read<'de>>(mut deserializer: serde_json::Deserializer<R>) -> Option<Boxed<'de>> {

@@ -284,3 +284,28 @@ fn error_contains_the_written_function_name() {
     let ExpressionError::Invalid { offset: 5, reason } = &error else { panic!("{error:?}") };
     assert_eq!(reason, "calls math.greatest with list, string");
 }
+
+#[test]
+fn json_in_utf16_is_evaluated() {
+    let orders: [fn(u16) -> [u8; 2]; 2] = [u16::to_le_bytes, u16::to_be_bytes];
+    for order in orders {
+        for mark in ["", "\u{feff}"] {
+            let text = format!(r#"{mark}{{"user": "é🧺", "odd": NaN, "total": 12}}"#);
+            let bytes: Vec<u8> = text.encode_utf16().flat_map(order).collect();
+            check(
+                &Given::default().event_with(&bytes, &bytes),
+                &["event.data.total == 12", "event.metadata.user == 'é🧺'"],
+                &["event.data == null"],
+            );
+        }
+    }
+}
+
+#[test]
+fn malformed_json_is_found_by_an_expression() {
+    let malformed = "event.data == null && event.data_content_type.contains('json')";
+    for data in ["{\"total\": 12", "{'total': 12}", "text", "{\0}\0\0"] {
+        check(&Given::data(data), &[malformed], &["event.data.total == 12"]);
+    }
+    check(&Given::data("{}"), &[], &[malformed]);
+}
