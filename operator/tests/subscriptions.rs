@@ -26,6 +26,7 @@ use support::subscriptions::FakeSubscriptions;
 
 const OURS: &str = "/apis/reckon.dev/v1alpha1/namespaces/shop";
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/shop/deployments/billing-sink";
+const ACCOUNT: &str = "/api/v1/namespaces/shop/serviceaccounts/billing-sink";
 const SECRET: &str = "/api/v1/namespaces/shop/secrets/billing";
 const STORE_POD: &str = "/api/v1/namespaces/shop/pods/orders-0";
 const SINK_POD: &str = "/api/v1/namespaces/shop/pods/billing-sink-1";
@@ -172,6 +173,12 @@ impl Cluster {
     fn expect_event(&self, type_: &str, reason: &str) {
         let events = self.events();
         assert!(events.contains(&(type_.to_owned(), reason.to_owned())), "{reason}: {events:?}");
+    }
+
+    fn set_cloud_role(&self, role: &str) {
+        self.server.change(&path("eventstores", "orders"), |store| {
+            store["spec"]["serviceAccount"] = json!({ "annotations": { "role": role } });
+        });
     }
 
     /// Simulates the rollout of the sink's deployment.
@@ -586,6 +593,41 @@ async fn sink_is_upgraded_after_its_store() {
     run(&cluster, next);
     cluster.settle().await;
     assert_eq!(image(&cluster), next);
+}
+
+#[tokio::test]
+async fn sink_account_has_annotations_of_the_store() {
+    let cluster = Cluster::new().await;
+    cluster.subscribe(json!({ "sink": { "url": "http://a" } }));
+    cluster.settle().await;
+    let template = || cluster.server.get(DEPLOYMENT).unwrap()["spec"]["template"].clone();
+    assert_eq!(template()["spec"]["serviceAccountName"], Value::Null);
+    assert_eq!(cluster.server.get(ACCOUNT), None);
+    for role in ["one", "another"] {
+        let before = template();
+        cluster.set_cloud_role(role);
+        cluster.settle().await;
+        let account = cluster.server.get(ACCOUNT).unwrap();
+        assert_eq!(account["metadata"]["annotations"]["role"], role);
+        assert_eq!(account["metadata"]["ownerReferences"][0]["kind"], "Subscription");
+        assert_eq!(template()["spec"]["serviceAccountName"], "billing-sink");
+        assert_ne!(template(), before, "the pods are replaced");
+    }
+}
+
+#[tokio::test]
+async fn foreign_account_is_neither_changed_nor_used() {
+    let cluster = Cluster::new().await;
+    cluster.subscribe(json!({ "sink": { "url": "http://a" } }));
+    cluster.settle().await;
+    cluster.server.create(ACCOUNT, json!({ "metadata": { "name": "billing-sink" } }));
+    let objects = || [ACCOUNT, DEPLOYMENT].map(|path| cluster.server.get(path));
+    let before = objects();
+    cluster.set_cloud_role("one");
+    cluster.try_step("billing").await.unwrap_err();
+    assert_eq!(objects(), before);
+    let condition = cluster.condition("SinkReady").to_string();
+    assert!(condition.contains("ServiceAccount billing-sink"), "{condition}");
 }
 
 #[tokio::test]

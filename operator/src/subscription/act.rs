@@ -2,6 +2,7 @@
 //!
 //! This module decides nothing. Before each action the lease is checked.
 
+use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::ResourceExt;
 use reckon_api::{Reason, v1};
 use reckon_crds::Subscription;
@@ -34,6 +35,12 @@ pub enum Error {
     /// update for ever.
     #[error("{action}: the store did not take over the specified values of {}", fields.join(", "))]
     NotAccepted { action: &'static str, fields: Vec<String> },
+    /// The name of the sink's `ServiceAccount` is in use.
+    #[error(
+        "ServiceAccount {name} exists but does not belong to this subscription. The operator does not change it. \
+         Delete it, or choose another name for the subscription"
+    )]
+    ForeignAccount { name: String },
     /// No node of the store answered the observation.
     #[error("{action}: no node of the store answers")]
     NoNode { action: &'static str },
@@ -54,6 +61,7 @@ impl Error {
             Self::Kubernetes { action, .. } => {
                 *action == APPLY_SINK || *action == Action::DeleteSink.name()
             }
+            Self::ForeignAccount { .. } => true,
             _ => false,
         }
     }
@@ -70,6 +78,7 @@ impl ActionError for Error {
             },
             // An invalid definition stays invalid.
             Self::Store { source, .. } => source.code() != tonic::Code::InvalidArgument,
+            Self::ForeignAccount { .. } => false,
             Self::NotAccepted { .. } | Self::NoNode { .. } | Self::NotLeading => true,
         }
     }
@@ -78,7 +87,7 @@ impl ActionError for Error {
         match self {
             Self::Kubernetes { source, .. } => source.conflict(),
             // These use the backoff, even if the state of the store has changed.
-            Self::Store { .. } | Self::NotAccepted { .. } => false,
+            Self::Store { .. } | Self::NotAccepted { .. } | Self::ForeignAccount { .. } => false,
             Self::NoNode { .. } | Self::NotLeading => true,
         }
     }
@@ -173,7 +182,7 @@ async fn apply_sink(context: &Context, seen: &Observation) -> Result<bool, Error
     let (Some(sink), Some(defined), Some(needs)) = (&subscription.spec.sink, defined, needs) else {
         return Ok(false);
     };
-    let deployment = sink::deployment(Inputs {
+    let inputs = Inputs {
         subscription,
         sink,
         defined,
@@ -182,7 +191,8 @@ async fn apply_sink(context: &Context, seen: &Observation) -> Result<bool, Error
         node_image: &seen.node_image,
         pods: &context.operator.pods,
         secrets_digest: &seen.secrets_digest,
-    });
+    };
+    let deployment = sink::deployment(inputs);
     let uid = subscription.uid().unwrap_or_default();
     let exists = seen.observed.sink.as_ref().is_some_and(|found| found.replicas == needs.replicas);
     if exists && context.sinks.fresh(&uid, &deployment) {
@@ -191,12 +201,33 @@ async fn apply_sink(context: &Context, seen: &Observation) -> Result<bool, Error
     if !context.operator.leadership.holds() {
         return Err(Error::NotLeading);
     }
+    if let Some(account) = sink::service_account(inputs) {
+        apply_account(context, subscription, &account).await?;
+    }
     let namespace = subscription.namespace().unwrap_or_default();
     let (client, seen_uid) = (&context.operator.client, seen.sink_uid.as_ref());
     let applied = requests::apply(client, &namespace, &deployment, seen_uid).await;
     let applied = kubernetes(APPLY_SINK, applied)?;
     context.sinks.note(uid, deployment);
     Ok(applied.metadata.generation != seen.sink_generation)
+}
+
+/// Applies the `ServiceAccount` of the sink. Kubernetes deletes it with the subscription.
+async fn apply_account(
+    context: &Context,
+    subscription: &Subscription,
+    account: &ServiceAccount,
+) -> Result<(), Error> {
+    let client = &context.operator.client;
+    let (namespace, name) = (subscription.namespace().unwrap_or_default(), account.name_any());
+    let found = requests::metadata::<ServiceAccount>(client, &namespace, &name).await;
+    let uid = match kubernetes(APPLY_SINK, found)? {
+        Some(found) if sink::is_own(&found, subscription) => found.uid,
+        Some(_) => return Err(Error::ForeignAccount { name }),
+        None => None,
+    };
+    let applied = requests::apply(client, &namespace, account, uid.as_ref()).await;
+    kubernetes(APPLY_SINK, applied).map(drop)
 }
 
 fn service<'a>(

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::{
     Container, ContainerPort, EnvVar, EnvVarSource, PodSpec, PodTemplateSpec, SecretKeySelector,
+    ServiceAccount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube::{Resource, ResourceExt};
@@ -19,7 +20,8 @@ use reckon_crds::{EventStore, Sink, Subscription, TrustedCertificates};
 
 use super::definition;
 use crate::store::resources::{
-    ANNOTATION_CONFIGURATION, FIELD_MANAGER, PORT_CLIENT, PORT_HTTP, PodDefaults, digest, pod,
+    ANNOTATION_CONFIGURATION, FIELD_MANAGER, LABEL_MANAGED_BY, PORT_CLIENT, PORT_HTTP, PodDefaults,
+    digest, pod,
 };
 
 /// The label with the subscription of an object. Sink pods must not have the label of the store, which selects the
@@ -35,6 +37,10 @@ pub const CONTAINER: &str = "sink";
 
 /// The annotation of a pod with the digest of the secrets with which it started.
 const ANNOTATION_SECRETS: &str = "reckon.dev/secrets";
+
+/// The annotation of a pod with the digest of its `ServiceAccount`'s annotations. Clouds inject an identity only when a
+/// pod is created.
+const ANNOTATION_IDENTITY: &str = "reckon.dev/identity";
 
 /// How long a pod may take to finish its requests when it stops, in seconds.
 const TERMINATION_GRACE_S: i64 = 30;
@@ -63,7 +69,7 @@ pub fn configuration(defined: &v1::Sink) -> String {
     digest(&defined.encode_to_vec())
 }
 
-/// The name of a sink's deployment.
+/// The name of a sink's deployment and `ServiceAccount`.
 pub fn name(subscription: &str) -> String {
     format!("{subscription}-sink")
 }
@@ -72,31 +78,33 @@ pub fn name(subscription: &str) -> String {
 pub fn deployment(inputs: Inputs<'_>) -> Deployment {
     let subscription = inputs.subscription;
     let labels = labels(&subscription.name_any());
-    let mut of_all = labels.clone();
-    of_all.insert("app.kubernetes.io/managed-by".to_owned(), FIELD_MANAGER.to_owned());
-    let annotations = BTreeMap::from([
+    let metadata = metadata(subscription);
+    let of_all = metadata.labels.clone();
+    let mut annotations = BTreeMap::from([
         (ANNOTATION_CONFIGURATION.to_owned(), configuration(inputs.defined)),
         (ANNOTATION_SECRETS.to_owned(), inputs.secrets_digest.to_owned()),
     ]);
+    let account = service_account(inputs).unwrap_or_default().metadata;
+    if let Some(identity) = &account.annotations {
+        let encoded = serde_json::to_vec(identity).expect("a map of strings is JSON");
+        annotations.insert(ANNOTATION_IDENTITY.to_owned(), digest(&encoded));
+    }
     Deployment {
-        metadata: ObjectMeta {
-            name: Some(name(&subscription.name_any())),
-            namespace: subscription.namespace(),
-            labels: Some(of_all.clone()),
-            owner_references: subscription.controller_owner_ref(&()).map(|owner| vec![owner]),
-            ..ObjectMeta::default()
-        },
+        metadata,
         spec: Some(DeploymentSpec {
             replicas: Some(i32::try_from(inputs.replicas).unwrap_or(i32::MAX)),
             selector: LabelSelector { match_labels: Some(labels), ..LabelSelector::default() },
             template: PodTemplateSpec {
                 metadata: Some(ObjectMeta {
-                    labels: Some(of_all),
+                    labels: of_all,
                     annotations: Some(annotations),
                     ..ObjectMeta::default()
                 }),
                 spec: Some(PodSpec {
                     containers: vec![container(inputs)],
+                    // The API server fills a removed name from this deprecated alias, so the operator manages both.
+                    service_account: account.name.clone(),
+                    service_account_name: account.name,
                     automount_service_account_token: Some(false),
                     enable_service_links: Some(false),
                     termination_grace_period_seconds: Some(TERMINATION_GRACE_S),
@@ -112,6 +120,45 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
             ..DeploymentSpec::default()
         }),
         ..Deployment::default()
+    }
+}
+
+/// Builds the `ServiceAccount` of a sink, with the annotations of its store's account; `None` if there are none.
+///
+/// Sinks do not share the store's account: it may have access to backups, and a subscription chooses the sink's image.
+pub fn service_account(inputs: Inputs<'_>) -> Option<ServiceAccount> {
+    let annotations = &inputs.store?.spec.service_account.annotations;
+    (!annotations.is_empty()).then(|| ServiceAccount {
+        metadata: ObjectMeta {
+            annotations: Some(annotations.clone()),
+            ..metadata(inputs.subscription)
+        },
+        automount_service_account_token: Some(false),
+        ..ServiceAccount::default()
+    })
+}
+
+/// Whether the subscription controls an object, or the object has the labels of its sink and no owner.
+pub fn is_own(object: &ObjectMeta, subscription: &Subscription) -> bool {
+    let owners = object.owner_references.as_deref().unwrap_or_default();
+    let label = |name: &str| object.labels.as_ref().and_then(|labels| labels.get(name));
+    let is_orphan = owners.is_empty()
+        && label(LABEL_MANAGED_BY).is_some_and(|manager| manager == FIELD_MANAGER)
+        && label(LABEL_SUBSCRIPTION) == Some(&subscription.name_any());
+    let uid = subscription.metadata.uid.as_ref();
+    is_orphan
+        || owners.iter().any(|owner| owner.controller == Some(true) && Some(&owner.uid) == uid)
+}
+
+fn metadata(subscription: &Subscription) -> ObjectMeta {
+    let mut labels = labels(&subscription.name_any());
+    labels.insert(LABEL_MANAGED_BY.to_owned(), FIELD_MANAGER.to_owned());
+    ObjectMeta {
+        name: Some(name(&subscription.name_any())),
+        namespace: subscription.namespace(),
+        labels: Some(labels),
+        owner_references: subscription.controller_owner_ref(&()).map(|owner| vec![owner]),
+        ..ObjectMeta::default()
     }
 }
 
