@@ -1,5 +1,7 @@
 //! Compiled filters.
 
+use std::sync::LazyLock;
+
 use memchr::{memchr, memmem};
 use reckon_api::v1;
 
@@ -12,6 +14,10 @@ use crate::limits;
 
 const TERMS: Limit = Limit { name: "filter_terms_max", maximum: limits::FILTER_TERMS_MAX };
 
+/// Every JSON object in UTF-16 that has a field contains these bytes, in both byte orders.
+static UTF16_COLON: LazyLock<memmem::Finder<'static>> =
+    LazyLock::new(|| memmem::Finder::new(b"\0:\0"));
+
 /// Selects the events for which every term holds.
 #[derive(Debug)]
 pub struct Filter {
@@ -20,7 +26,7 @@ pub struct Filter {
     candidates: Option<Vec<QueryItem>>,
     /// Bytes that every selected event contains.
     needle: Option<memmem::Finder<'static>>,
-    /// Bytes that every selected event contains, unless it has a backslash. Without a backslash, JSON contains
+    /// Bytes that every selected event contains, unless it has a backslash or is UTF-16. Other JSON contains
     /// strings verbatim.
     json_needle: Option<memmem::Finder<'static>>,
 }
@@ -86,7 +92,9 @@ impl Select for Filter {
     fn rules_out(&self, event: &[u8]) -> bool {
         let lacks = |needle: &memmem::Finder<'_>| needle.find(event).is_none();
         self.needle.as_ref().is_some_and(lacks)
-            || self.json_needle.as_ref().is_some_and(lacks) && memchr(b'\\', event).is_none()
+            || self.json_needle.as_ref().is_some_and(lacks)
+                && memchr(b'\\', event).is_none()
+                && UTF16_COLON.find(event).is_none()
     }
 
     fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {

@@ -479,6 +479,20 @@ fn json(text: &str, escaped: bool) -> String {
     format!("\"{}\"", units.concat())
 }
 
+#[test]
+fn utf16_is_selected_and_not_ruled_out() {
+    let object = r#"{"state":"open"}"#;
+    let eq = v1::PayloadOperator::Eq;
+    let by_data = compiled(payload(vec![condition("state", eq, r#""open""#)], ""));
+    let orders: [fn(u16) -> [u8; 2]; 2] = [u16::to_le_bytes, u16::to_be_bytes];
+    for order in orders {
+        let bytes: Vec<u8> = object.encode_utf16().flat_map(order).collect();
+        let event = Given::default().event_with(&bytes, &bytes);
+        assert!(selects(&by_data, &event));
+        assert!(selects(&compiled(fields(object)), &event));
+    }
+}
+
 /// The inside of a JSON string as other programs write it: some of them escape half a character, or do not write UTF-8.
 fn raw_text() -> impl Strategy<Value = Vec<u8>> {
     let pieces =
