@@ -11,6 +11,7 @@ FROM --platform=$BUILDPLATFORM rust:1.95-slim-trixie AS build
 ARG TARGETARCH
 WORKDIR /reckon
 # A C compiler and libc for the target: cryptography is partly C and assembly, and libc is linked in.
+# The allocator jemalloc is built with make.
 RUN case "$TARGETARCH" in \
       amd64) triple=x86_64-unknown-linux-gnu gnu=x86-64-linux-gnu cc=x86_64-linux-gnu-gcc ;; \
       arm64) triple=aarch64-unknown-linux-gnu gnu=aarch64-linux-gnu cc=aarch64-linux-gnu-gcc ;; \
@@ -18,8 +19,8 @@ RUN case "$TARGETARCH" in \
     esac \
     && apt-get update \
     && if [ "$(dpkg --print-architecture)" = "$TARGETARCH" ]; \
-       then packages="ca-certificates gcc libc6-dev"; \
-       else packages="ca-certificates gcc-$gnu libc6-dev-$TARGETARCH-cross"; fi \
+       then packages="ca-certificates make gcc libc6-dev"; \
+       else packages="ca-certificates make gcc-$gnu libc6-dev-$TARGETARCH-cross"; fi \
     && apt-get install --yes --no-install-recommends $packages \
     && rm -rf /var/lib/apt/lists/* \
     && rustup target add "$triple" \
