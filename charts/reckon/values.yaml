@@ -1,6 +1,9 @@
 # Replicas of the operator. One is active, the others are on standby. Stores keep running without an operator.
 replicas: 2
 
+# Both images are built from Reckon's repository, with `docker buildx bake --file e2e/docker-bake.hcl` or `cargo images`.
+# The defaults are the names that these commands give them. Push the images to a registry that the cluster can pull
+# from, and set `image.repository` and `nodeImage.repository`; see operator/docs/install.md.
 image:
   repository: reckon.dev/operator
   # Empty: the chart's appVersion.
