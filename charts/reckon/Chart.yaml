@@ -5,7 +5,7 @@ type: application
 # Both equal the version of the Cargo workspace, which is also the tag of the images. A test compares them.
 version: 0.2.0
 appVersion: 0.2.0
-# The oldest version whose API server is tested. A test compares them.
+# 1.31 to 1.36 are supported. 1.30 is not tested, but accepted, so that existing installations can be upgraded.
 kubeVersion: ">=1.30.0-0"
 home: https://reckon.dev
 keywords: [event-store, event-sourcing, raft, operator]
