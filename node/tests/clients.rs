@@ -1,5 +1,6 @@
 //! Runs the programs of `docs/clients.md` as the page describes it, each with its own node. A test is ignored if its
-//! toolchain is missing, or if its packages cannot be installed.
+//! toolchain is missing, or if its packages cannot be installed. With `RECKON_E2E=require` a failed installation fails
+//! the test.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -54,6 +55,8 @@ fn run_documented_program(language: &str, tools: &[&str]) -> Result<Completion, 
     let installed = run_script(folder.path(), &format!("install-{language}.sh"));
     if !installed.status.success() {
         let errors = String::from_utf8_lossy(&installed.stderr);
+        let required = std::env::var("RECKON_E2E").is_ok_and(|value| value == "require");
+        assert!(!required, "RECKON_E2E is require, but install-{language}.sh failed:\n{errors}");
         let error = errors.trim().lines().next().unwrap_or_default();
         return Ok(Completion::ignored_with(format!("skipped: cannot install packages: {error}")));
     }
