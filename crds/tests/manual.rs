@@ -8,19 +8,11 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// The starts of commands that are tested without a cluster.
-const TESTED: [&str; 6] = [
-    // By this file.
-    "cargo ",
-    "docker ",
-    // By `node/tests/discovery.rs`.
-    "head -c 32 /dev/urandom ",
-    // It takes minutes, so this file checks only its path.
-    "node/bench/compare ",
-    // The programs parse their arguments in `node/cli/src/args.rs` and `node/src/command.rs`.
-    "reckon ",
-    "reckon-node ",
-];
+/// The starts of the commands that no test runs, each with the reason.
+const NOT_RUN: &str = "node/tests/manual/not_run.txt";
+
+/// The only command of `node/docs/discovery.md`. `node/tests/discovery.rs` runs it.
+const CREATE_SECRET: &str = "head -c 32 /dev/urandom ";
 
 /// The files whose first lines show how to use them with docker.
 const DOCKER_FILES: [&str; 4] =
@@ -66,6 +58,12 @@ fn commands(text: &str) -> Vec<String> {
     let code: String = shell.flat_map(|(_, code)| [code, "\n"]).collect();
     let lines = code.replace("\\\n", " ");
     lines.lines().map(|line| line.trim_start_matches("$ ").to_owned()).collect()
+}
+
+/// The starts of the commands that no test runs.
+fn exceptions() -> Vec<String> {
+    let list = read(Path::new(NOT_RUN));
+    list.lines().filter_map(|line| Some(line.split_once(" # ")?.0.trim().to_owned())).collect()
 }
 
 /// The code in the sentences and tables of a page.
@@ -160,18 +158,32 @@ fn install_commands_have_the_workspace_version() {
 }
 
 #[test]
-fn every_documented_command_is_tested() {
-    let run_on_cluster = read(Path::new("e2e/src/manual.rs"));
+fn every_page_with_commands_is_run() {
+    let mut tests = read(Path::new("e2e/src/manual.rs"));
+    for entry in fs::read_dir(root().join("node/tests/manual")).unwrap() {
+        tests.push_str(&read(&entry.unwrap().path()));
+    }
+    let exceptions = exceptions();
     for page in pages() {
         let name = page.display().to_string();
-        // `node/tests/tutorial.rs` runs the tutorial.
-        if run_on_cluster.contains(&format!("\"{name}\"")) || name == "node/docs/tutorial.md" {
+        if tests.contains(&format!("\"{name}\"")) {
             continue;
         }
         for command in commands(&read(&page)) {
-            let tested = TESTED.iter().any(|start| command.starts_with(start));
-            assert!(tested, "{name}: no test runs `{command}`");
+            let listed = exceptions.iter().any(|start| command.starts_with(start));
+            assert!(
+                listed || command.starts_with(CREATE_SECRET),
+                "{name}: no test runs `{command}`"
+            );
         }
+    }
+}
+
+#[test]
+fn exceptions_are_documented_commands() {
+    let manual: String = pages().iter().map(|page| read(page)).collect();
+    for start in exceptions() {
+        assert!(manual.contains(&start), "{NOT_RUN}: no page has `{start}`");
     }
 }
 

@@ -11,7 +11,8 @@ pub struct Page {
     pub path: &'static str,
     /// A script that creates what the page assumes.
     before: &'static str,
-    /// Parts of the commands and manifests, each with its replacement. A command after `:` does not run.
+    /// Parts of the commands and manifests, each with its replacement. A command after `:` does not run: another
+    /// test runs it, or `node/tests/manual/not_run.txt` lists it.
     changes: &'static [(&'static str, &'static str)],
 }
 
@@ -33,13 +34,13 @@ pub const INSTALLATION: [Page; 3] = [
     Page {
         path: "README.md",
         before: START_OVER,
-        // These start a store without Kubernetes. `crds/tests/manual.rs` checks the arguments of cargo.
+        // These start a store without Kubernetes. `node/tests/manual` runs them.
         changes: &[IMAGES[0], IMAGES[1], ("cargo run", ": cargo run")],
     },
     Page {
         path: "operator/docs/upgrade.md",
         before: "",
-        // For stores without an operator.
+        // For stores without an operator. `node/tests/manual` runs it.
         changes: &[("reckon raise-feature-level", ": reckon raise-feature-level")],
     },
 ];
@@ -64,7 +65,7 @@ pub const STORE: [Page; 9] = [
     Page {
         path: "node/docs/fenced-members.md",
         before: "",
-        // No member has data that is set aside.
+        // No member has data that is set aside. `node/tests/manual` runs the command without kubectl.
         changes: &[("kubectl reckon aside delete", ": kubectl reckon aside delete")],
     },
     Page {

@@ -1,22 +1,19 @@
-//! Tests every call of `reckon.v1.Aggregates` through gRPC on real nodes, with its refusals, and runs the commands of
-//! the manual.
+//! Tests every call of `reckon.v1.Aggregates` through gRPC on real nodes, with its refusals.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod processes;
 
 use std::collections::BTreeMap;
-use std::process::Command;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use processes::{NodeProcess, Store, command_line, eventually};
+use processes::{NodeProcess, Store, eventually};
 use reckon_api::v1::aggregates_client::AggregatesClient;
 use reckon_api::v1::event_selection::Source;
 use reckon_api::v1::snapshots_client::SnapshotsClient;
 use reckon_api::{Reason, v1};
 use reckon_node::engine::FeatureLevel;
 use reckon_node::limits;
-use tempfile::TempDir;
 use tonic::Status;
 use tonic::transport::Channel;
 use tonic_types::StatusExt as _;
@@ -276,31 +273,6 @@ async fn truncation_never_gives_a_wrong_sum() {
         }
     }
     truncating.await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_of_the_aggregation_manual_succeed() {
-    let page = include_str!("../docs/aggregation.md");
-    let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let commands: String = blocks.collect();
-    let store = store_with_snapshots().await;
-    let folder = TempDir::new().expect("a temporary folder");
-    let program = command_line();
-    let programs = program.parent().expect("a program is in a folder").display().to_string();
-    let path = std::env::var("PATH").expect("a search path");
-    let finished = Command::new("sh")
-        .args(["-e", "-c", &commands])
-        .current_dir(folder.path())
-        .env("PATH", format!("{programs}:{path}"))
-        .env("RECKON_ENDPOINTS", format!("127.0.0.1:{}", store.nodes[0].client))
-        .output()
-        .expect("a shell starts");
-    let printed = String::from_utf8_lossy(&finished.stdout);
-    let errors = String::from_utf8_lossy(&finished.stderr);
-    assert!(finished.status.success(), "{printed}\n{errors}");
-    for expected in page.split("```text\n").skip(1).filter_map(|rest| rest.split("```").next()) {
-        assert!(printed.contains(expected), "no {expected} in:\n{printed}");
-    }
 }
 
 const ADD_ONE: &str = r#"{"n":{"$sum":1}}"#;

@@ -3,9 +3,8 @@
 mod processes;
 
 use std::fs;
-use std::process::Command;
 
-use processes::{DEADLINE, NodeProcess, Store, append, command_line, eventually, read_all};
+use processes::{DEADLINE, NodeProcess, Store, append, eventually, read_all};
 use reckon_api::Reason;
 use reckon_api::client::{Client, Options};
 use reckon_api::v1::watch_health_response::Message;
@@ -168,25 +167,4 @@ async fn thresholds_change_at_run_time() {
     let refused = client.configure_health(&endpoint, bad).await.expect_err("a bad threshold");
     assert_eq!(refused.reason(), Some(Reason::LimitExceeded));
     assert_eq!(refused.value("minimum"), Some("41"));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn documented_commands_succeed() {
-    let page = include_str!("../docs/health.md");
-    let (_, section) = page.split_once("\n## Memory\n").expect("the section about memory");
-    let commands = section.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next());
-    let (store, _) = start_store(1).await;
-    let program = command_line();
-    let programs = program.parent().expect("a program is in a folder").display().to_string();
-    let path = std::env::var("PATH").expect("a search path");
-    let finished = Command::new("sh")
-        .args(["-e", "-c", commands.expect("commands")])
-        .env("PATH", format!("{programs}:{path}"))
-        .env("RECKON_ENDPOINTS", format!("127.0.0.1:{}", store.nodes[0].client))
-        .output()
-        .expect("a shell starts");
-    let printed = String::from_utf8_lossy(&finished.stdout);
-    let errors = String::from_utf8_lossy(&finished.stderr);
-    assert!(finished.status.success(), "{printed}\n{errors}");
-    assert!(printed.contains("normal") && printed.contains("elevated from 60 %"), "{printed}");
 }

@@ -1,5 +1,4 @@
-//! Tests `reckon.v1.Causation` through gRPC against real processes: each call and its refusals, also on followers, and
-//! the commands of `docs/causation.md`.
+//! Tests `reckon.v1.Causation` through gRPC against real processes: each call and its refusals, also on followers.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -8,6 +7,5 @@ mod processes;
 
 mod calls;
 mod graph;
-mod page;
 mod refusals;
 mod spelling;

@@ -2,7 +2,6 @@
 
 mod calls;
 mod members;
-mod page;
 #[path = "../processes/mod.rs"]
 mod processes;
 mod refusals;

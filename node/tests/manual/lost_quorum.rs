@@ -2,13 +2,13 @@
 //!
 //! A *fenced* member must not take part in Raft.
 
-mod processes;
-
 use std::process::Command;
 
-use processes::{NodeProcess, Store, append, command_line, eventually, read_all};
 use serde_json::Value;
 use uuid::Uuid;
+
+use crate::page::{self, Page, endpoint};
+use crate::processes::{NodeProcess, Store, append, command_line, eventually, read_all};
 
 /// Runs a command of the command line. Returns its JSON output, or its error message.
 fn run<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Value, String> {
@@ -23,8 +23,7 @@ fn run<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Value, String> {
 /// Runs the documented lines of a command on this node, in their order. `NONCE` is replaced with the nonce in the
 /// output of the previous line. Returns the output of the last line.
 fn run_documented(command: &str, node: &NodeProcess) -> Result<Value, String> {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/lost-quorum.md");
-    let page = std::fs::read_to_string(page).expect("the page");
+    let page = page::read("node/docs/lost-quorum.md");
     let lines = page.lines().filter_map(|line| line.strip_prefix("reckon "));
     let endpoint = endpoint(node);
     let mut printed = Value::Null;
@@ -38,10 +37,6 @@ fn run_documented(command: &str, node: &NodeProcess) -> Result<Value, String> {
     }
     assert!(!printed.is_null(), "the page has no line for {command}");
     Ok(printed)
-}
-
-fn endpoint(node: &NodeProcess) -> String {
-    format!("127.0.0.1:{}", node.client)
 }
 
 /// Waits until the process of a fenced member exits, and restarts it.
@@ -111,4 +106,11 @@ async fn lost_quorum_is_recovered_as_documented() {
     let kept = node.data.join("aside").join(set_aside["name"].as_str().expect("a name"));
     eventually("the state is kept", || async { kept.join("store.redb").exists().then_some(()) })
         .await;
+
+    eventually("the node answers", || async { node.status().await.ok() }).await;
+    let mut page = Page::open("node/docs/fenced-members.md", node);
+    page.change("kubectl reckon", "reckon");
+    page.change("NAME", set_aside["name"].as_str().expect("a name"));
+    page.run_rest().await;
+    assert!(!kept.exists(), "the data that was set aside is deleted");
 }

@@ -1,0 +1,11 @@
+//! Runs the commands of the manual that need no Kubernetes, with real nodes on loopback. `not_run.txt` lists the
+//! exceptions.
+
+#[path = "../processes/mod.rs"]
+mod processes;
+
+mod events;
+mod first_steps;
+mod lost_quorum;
+mod operations;
+mod page;
