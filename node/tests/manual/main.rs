@@ -4,6 +4,7 @@
 #[path = "../processes/mod.rs"]
 mod processes;
 
+mod demo;
 mod events;
 mod first_steps;
 mod lost_quorum;
