@@ -53,14 +53,14 @@ async fn subscription_commands_deliver_and_park_events() {
         append_order(node).await;
     }
     page.change("follow --from end", "follow --from end --until-caught-up");
-    page.change("consume billing", "consume billing --until-caught-up");
+    page.change("consume billing\n", "consume billing --limit 13\n");
     let followed = page.run_until("reckon subscription create billing").await;
     assert_eq!(followed.matches("Tested").count(), 1, "{followed}");
-    let consumed = page.run_until("reckon consume billing --until-caught-up --concurrency").await;
+    let consumed = page.run_until("reckon consume billing --concurrency").await;
     assert_contains(&consumed, &["Tested"]);
 
     // The program parks two further events.
-    page.change("./bill", "sh -c 'cat; exit 65'");
+    page.change("--exec ./bill", "--limit 2 --exec sh -c 'cat; exit 65'");
     for documented in ["--position 1204", "--position 1310"] {
         let position = append_order(node).await;
         page.change(documented, &format!("--position {position}"));
