@@ -83,7 +83,8 @@ impl Consume {
                 }
             });
         let exec = Exec::new(self.exec, self.park_on, &self.subscription);
-        let first_failure = FirstFailure::default();
+        // A failure of this process ends the consumer. Neither the event nor the store causes it.
+        let first_failure = RefCell::new(None::<Failure>);
         let output = RefCell::new(output);
         let handler = async |delivery: v1::Delivery| {
             if let Some(exec) = &exec {
@@ -98,31 +99,20 @@ impl Consume {
         };
         let (handler, first_failure) = (&handler, &first_failure);
         let ended = consumer
-            .run(
+            .run_while(
                 |delivery| async move {
-                    handler(delivery).await.unwrap_or_else(|failure| first_failure.record(failure))
+                    let record = |failure| {
+                        first_failure.borrow_mut().get_or_insert(failure);
+                    };
+                    handler(delivery).await.map_err(record).ok()
                 },
                 termination_signal,
             )
             .await;
-        match first_failure.failure.take() {
+        match first_failure.take() {
             Some(failure) => Err(failure),
             None => Ok(ended?),
         }
-    }
-}
-
-/// The first failure that prevents this process from handling events. Neither the event nor the store causes it.
-#[derive(Debug, Default)]
-struct FirstFailure {
-    failure: RefCell<Option<Failure>>,
-}
-
-impl FirstFailure {
-    /// Records the failure, which ends the consumer. The event is redelivered without counting as a retry.
-    fn record(&self, failure: Failure) -> Settlement {
-        self.failure.borrow_mut().get_or_insert(failure);
-        Settlement::Stop
     }
 }
 

@@ -100,6 +100,5 @@ fn log_settlement(delivery: &v1::Delivery, settlement: &Settlement) {
         Settlement::Ack | Settlement::Skip => {
             tracing::debug!(position, stream, attempt, "the event was delivered");
         }
-        Settlement::Stop => {}
     }
 }

@@ -132,6 +132,24 @@ impl Consumer {
         H: Fn(v1::Delivery) -> F,
         F: Future<Output: IntoSettlement>,
     {
+        let settle = move |delivery| {
+            let handling = handler(delivery);
+            async move { Some(handling.await.into_settlement()) }
+        };
+        self.run_while(settle, shutdown).await
+    }
+
+    /// Like [`Self::run`], but a handler can return `None` if it fails for a reason other than its event. The consumer
+    /// then ends as on a shutdown, and the event is redelivered without counting as a retry.
+    pub async fn run_while<H, F>(
+        self,
+        handler: H,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<(), Error>
+    where
+        H: Fn(v1::Delivery) -> F,
+        F: Future<Output = Option<Settlement>>,
+    {
         let handler = &handler;
         Run::new(self, |ticket, delivery| work(handler, ticket, delivery)).run(shutdown).await
     }

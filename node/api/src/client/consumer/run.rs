@@ -12,7 +12,7 @@ use super::consumption::{Consumed, Consumption};
 use super::options::ConsumerOptions;
 use super::order::{KeyOrder, Ticket};
 use super::pace::Pace;
-use super::settlement::{IntoSettlement, Settlement};
+use super::settlement::Settlement;
 use super::{Consumer, Progress};
 use crate::client::backoff::Backoff;
 use crate::client::{Client, Error};
@@ -28,8 +28,8 @@ const BURST_TIME_MAX: Duration = Duration::from_millis(2);
 /// one message requests many events.
 const WINDOW_FREE_DIVISOR: usize = 4;
 
-/// The result of a handler and its delivery.
-type Done = (Ticket, Settlement);
+/// The result of a handler and its delivery. `None`: the handler stops the consumer.
+type Done = (Ticket, Option<Settlement>);
 
 /// A running handler. If it ends immediately, its memory is reused for the next handler.
 type Slot<W> = Pin<Box<OptionFuture<W>>>;
@@ -38,12 +38,12 @@ type Slot<W> = Pin<Box<OptionFuture<W>>>;
 pub(super) async fn work<H, F>(handler: &H, ticket: Ticket, delivery: v1::Delivery) -> Done
 where
     H: Fn(v1::Delivery) -> F,
-    F: Future<Output: IntoSettlement>,
+    F: Future<Output = Option<Settlement>>,
 {
-    let handling = async { handler(delivery).await.into_settlement() };
+    let handling = async { handler(delivery).await };
     // Unwind safety: the handler shares state only with the caller's code, not with the consumer.
     let settlement = AssertUnwindSafe(handling).catch_unwind().await;
-    (ticket, settlement.unwrap_or_else(|panic| Settlement::of_panic(&*panic)))
+    (ticket, settlement.unwrap_or_else(|panic| Some(Settlement::of_panic(&*panic))))
 }
 
 /// A running consumer.
@@ -67,7 +67,7 @@ pub(super) struct Run<M, W: Future<Output = Done>> {
     settled: u64,
     /// In the current call, all stored events have been delivered.
     caught_up: bool,
-    /// A handler has returned [`Settlement::Stop`].
+    /// A handler has stopped the consumer.
     stopped: bool,
     /// The backoff between calls that break before they deliver an event.
     backoff: Backoff,
@@ -253,11 +253,11 @@ where
     fn record_result(&mut self, done: Option<Done>) {
         let (ticket, settlement) = done.expect("a slot with a handler ends with its result");
         self.pace.record_end();
-        if matches!(settlement, Settlement::Stop) {
+        let Some(settlement) = settlement else {
             // The event stays unsettled. The server releases it when the call ends.
             self.stopped = true;
             return;
-        }
+        };
         let retry = matches!(settlement, Settlement::Retry { .. });
         if self.order.finish(ticket, retry) {
             settlement.add_to(&mut self.results, ticket.id);

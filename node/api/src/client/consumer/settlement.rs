@@ -29,9 +29,6 @@ pub enum Settlement {
     },
     /// The event is processed, but was not handled. The store counts such events separately.
     Skip,
-    /// The consumer cannot handle events, for a reason that is not the event. It ends as on a shutdown, and the event is
-    /// redelivered without counting as a retry.
-    Stop,
 }
 
 impl Settlement {
@@ -60,7 +57,6 @@ impl Settlement {
         match self {
             Self::Ack => message.ack.push(id),
             Self::Skip => message.skip.push(id),
-            Self::Stop => {}
             Self::Park { reason } => {
                 message.park.push(v1::Park { id, reason: shortened(reason) });
             }
