@@ -332,3 +332,20 @@ async fn subscription_delivers_new_events_after_full_restart() {
     let mut consumer = TestConsumer::connect(&client, "mail").await;
     assert_eq!(consumer.take(1).await, events(&[("b", 0)]));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn caught_up_includes_events_appended_between_consumers() {
+    let (_store, client) = one_node().await;
+    create(&client, all_events("mail")).await.unwrap();
+    for version in 0..4 {
+        append(&client, &["a"]).await;
+        let mut consumer = TestConsumer::connect(&client, "mail").await;
+        consumer.wait_until(|it| it.caught_up.is_some()).await;
+        let caught_up = consumer.caught_up.unwrap();
+        let delivery = consumer.next().await;
+        assert_eq!(stream_version(&delivery), ("a".into(), version));
+        assert!(delivery.event.as_ref().unwrap().position < caught_up);
+        consumer.ack(&delivery);
+        consumer.close().await;
+    }
+}

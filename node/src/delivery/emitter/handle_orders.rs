@@ -50,6 +50,8 @@ impl Emitter {
     }
 
     fn attach(&mut self, consumer: NewConsumer) -> Attached {
+        // Events may have been appended since the last read. The consumer must get them before it is told "caught up".
+        self.caught_up = false;
         self.last_consumer += 1;
         let id = ConsumerId(self.last_consumer);
         self.dispatch.attach(id, consumer.demand, consumer.key_window);
