@@ -26,7 +26,7 @@ use crate::ownership;
 use crate::requests::api;
 use crate::store::observe::{Error, address, bounded, is_ready};
 use crate::store::plan::{Role, is_same_image};
-use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY, LABEL_ROLE, selector_text};
+use crate::store::resources::{LABEL_ROLE, selector_text};
 
 /// The finalizer of a `Subscription`.
 pub const FINALIZER: &str = "reckon.dev/subscription";
@@ -303,18 +303,10 @@ const DIGEST_BYTES: usize = 16;
 /// Whether a deployment belongs to a subscription: the subscription controls it, or it was created for a subscription of
 /// this name and has no owner. The latter is adopted, but never deleted, because it may be kept on purpose.
 fn is_own(deployment: &Deployment, subscription: &Subscription) -> bool {
-    let owner = subscription.uid();
-    let is_controlled = deployment.owner_references().iter().any(|reference| {
-        reference.controller == Some(true) && Some(&reference.uid) == owner.as_ref()
-    });
-    let has_label =
-        |name: &str, value: &str| deployment.labels().get(name).is_some_and(|label| label == value);
-    let is_orphan = deployment.owner_references().is_empty()
-        && has_label(LABEL_MANAGED_BY, FIELD_MANAGER)
-        && has_label(sink::LABEL_SUBSCRIPTION, &subscription.name_any());
+    let is_orphan = deployment.owner_references().is_empty();
     let adopts =
         subscription.spec.sink.is_some() && subscription.metadata.deletion_timestamp.is_none();
-    is_controlled || (is_orphan && adopts)
+    sink::is_own(&deployment.metadata, subscription) && (adopts || !is_orphan)
 }
 
 fn sink_view(deployment: &Deployment, subscription: &Subscription) -> SinkView {
