@@ -301,6 +301,12 @@ impl Resources {
         Self::with_requests("100m", "128Mi")
     }
 
+    /// The name of [`Self::default_for_node`] in version 0.1.
+    #[doc(hidden)]
+    pub fn of_a_node() -> Self {
+        Self::default_for_node()
+    }
+
     /// Requests for CPU and memory, without limits.
     pub(crate) fn with_requests(cpu: &str, memory: &str) -> Self {
         let requests = [("cpu", cpu), ("memory", memory)];

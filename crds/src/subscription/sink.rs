@@ -110,6 +110,12 @@ impl Resources {
     pub fn default_for_sink() -> Self {
         Self::with_requests("10m", "32Mi")
     }
+
+    /// The name of [`Self::default_for_sink`] in version 0.1.
+    #[doc(hidden)]
+    pub fn of_a_sink() -> Self {
+        Self::default_for_sink()
+    }
 }
 
 /// A Service and a path.
