@@ -96,8 +96,9 @@ spec:
                       rule: has(self.last) || has(self.within)
                   schedule:
                     description: |-
-                      When to make backups: five cron fields in UTC (minute, hour, day of month, month, day of week), or `@hourly`,
-                      `@daily`, `@weekly`, `@monthly` or `@yearly`. The first backup is made as soon as the store runs.
+                      When to make backups: five cron fields in UTC (minute, hour, day of month, month, day of week), `@hourly`,
+                      `@daily`, `@weekly`, `@monthly` or `@yearly`, or an interval such as `@every 6h`. The first backup is made as soon
+                      as the store runs.
                     maxLength: 128
                     type: string
                   suspend:
@@ -130,10 +131,11 @@ spec:
                   rule: "self.url.matches('^((s3|gs|az)://[^/?#@: ]+(/[^?#]*)?|file:///[^?#]+)$')"
                 - message: >-
                     backup.schedule must be five fields of cron in UTC, such as `0 3 * * *` for
-                    03:00 every day, or @hourly, @daily, @weekly, @monthly or @yearly
+                    03:00 every day, or @hourly, @daily, @weekly, @monthly, @yearly or an interval such
+                    as @every 6h
                   rule: >-
                     self.schedule.matches('^ *([-0-9*/,]+(
-                    +[-0-9A-Za-z*/,#?]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly)) *$')
+                    +[-0-9A-Za-z*/,#?]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly|every +([0-9]{1,5}[smhd])+)) *$')
                 - message: "backup.volume names the claim of a file: URL: it is required with a file: URL and not allowed with others"
                   rule: self.url.startsWith('file:') == has(self.volume)
                 - message: backup.url must be within file:///backups, where backup.volume is mounted
@@ -403,6 +405,101 @@ spec:
                     restoreFrom must have at most one of position, time and backupID; without them
                     the newest backup is used
                   rule: "[has(self.position), has(self.time), has(self.backupID)].filter(given, given).size() <= 1"
+              retention:
+                description: |-
+                  Which old events the store removes in the background. Absent: none, unless rules were set with `reckon
+                  retention`.
+                nullable: true
+                properties:
+                  maxHold:
+                    description: |-
+                      How long subscriptions hold events back, such as `30d`; at least 1 minute. Older events are removed although a
+                      subscription has still to deliver them. Absent: without a limit, so a forgotten subscription can fill the disk.
+                    maxLength: 28
+                    type: string
+                    x-kubernetes-validations:
+                    - message: retention.maxHold must be at least 1m, such as 12h or 30d
+                      rule: >-
+                        self.matches('^[1-9][0-9]{0,3}d$') ||
+                        (self.matches('^([0-9]{1,5}(h|m)|[0-9]{1,9}([.][0-9]{1,9})?(s|ms)){1,4}$') && duration(self) >= duration('1m'))
+                  rules:
+                    description: >-
+                      The first rule whose pattern matches a stream applies to it. Streams without a
+                      rule keep their events.
+                    items:
+                      description: >-
+                        Removes the events of a stream that are too old or too many. Without `maxAge`
+                        and `maxEvents` it keeps all events.
+                      properties:
+                        maxAge:
+                          description: >-
+                            Removes events that are older than this, such as `12h` or `30d`; at least 1
+                            minute.
+                          maxLength: 28
+                          type: string
+                          x-kubernetes-validations:
+                          - message: retention.rules[].maxAge must be at least 1m, such as 12h or 30d
+                            rule: >-
+                              self.matches('^[1-9][0-9]{0,3}d$') ||
+                              (self.matches('^([0-9]{1,5}(h|m)|[0-9]{1,9}([.][0-9]{1,9})?(s|ms)){1,4}$') && duration(self) >= duration('1m'))
+                        maxEvents:
+                          description: Removes the oldest events of a stream until it has this number.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        pattern:
+                          description: |-
+                            A pattern for the whole name of a stream: `*` is any text, `?` one character, and `\` makes the next character
+                            literal.
+                          maxLength: 1024
+                          minLength: 1
+                          type: string
+                        requireSnapshot:
+                          default: true
+                          description: |-
+                            Keeps the events that no snapshot of their stream includes: without them, no program could compute the state of
+                            the stream again.
+                          type: boolean
+                      required:
+                      - pattern
+                      type: object
+                    maxItems: 100
+                    minItems: 1
+                    type: array
+                  window:
+                    description: "When the rules may be applied. Absent: always."
+                    nullable: true
+                    properties:
+                      duration:
+                        description: The length of the window, such as `4h`; at least 1 minute.
+                        maxLength: 28
+                        type: string
+                        x-kubernetes-validations:
+                        - message: retention.window.duration must be at least 1m, such as 30m or 4h
+                          rule: >-
+                            self.matches('^[1-9][0-9]{0,3}d$') ||
+                            (self.matches('^([0-9]{1,5}(h|m)|[0-9]{1,9}([.][0-9]{1,9})?(s|ms)){1,4}$') && duration(self) >= duration('1m'))
+                      schedule:
+                        description: |-
+                          When the window begins: five cron fields in UTC (minute, hour, day of month, month, day of week), or `@hourly`,
+                          `@daily`, `@weekly`, `@monthly` or `@yearly`.
+                        maxLength: 128
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            retention.window.schedule must be five fields of cron in UTC, such as `0 2 * *
+                            *` for 02:00 every day, or @hourly, @daily, @weekly, @monthly or @yearly
+                          rule: >-
+                            self.matches('^ *([-0-9*/,]+(
+                            +[-0-9A-Za-z*/,#?]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly)) *$')
+                    required:
+                    - duration
+                    - schedule
+                    type: object
+                required:
+                - rules
+                type: object
               scheduling:
                 default:
                   antiAffinity: Preferred
@@ -1173,6 +1270,61 @@ spec:
                 description: The number of pods.
                 format: int32
                 type: integer
+              retention:
+                description: What the retention rules have removed. Absent without `spec.retention`.
+                nullable: true
+                properties:
+                  events:
+                    default: 0
+                    description: The number of events that it removed.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  held:
+                    description: "The oldest event that a subscription holds back. Absent: none does."
+                    nullable: true
+                    properties:
+                      progressAt:
+                        description: When the subscription last made progress.
+                        format: date-time
+                        type: string
+                      storedAt:
+                        description: When the event was stored.
+                        format: date-time
+                        type: string
+                      subscription:
+                        description: The subscription.
+                        type: string
+                    required:
+                    - progressAt
+                    - storedAt
+                    - subscription
+                    type: object
+                  lastPass:
+                    description: When the last pass ended. Absent before the first one.
+                    format: date-time
+                    type: string
+                  streams:
+                    default: 0
+                    description: The number of streams from which it removed events.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  streamsHeld:
+                    default: 0
+                    description: >-
+                      The number of streams of which events remain because subscriptions have still
+                      to deliver them.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  streamsWithoutSnapshot:
+                    default: 0
+                    description: The number of streams of which events remain because no snapshot includes them.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                type: object
               selector:
                 description: The label selector of the pods, for the scale subresource.
                 nullable: true
