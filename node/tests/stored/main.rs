@@ -2,7 +2,7 @@
 //!
 //! Each stored format has a folder, which `make` creates with the programs of the first release that writes it. It has
 //! `data.tar.zst` and `backup.tar.zst`, and for each of them the answers of that release: one file for each command in
-//! `asked`. A release with a new format adds its folder. Existing folders are never changed or removed.
+//! its `asked`. A release with a new format adds its folder. Existing folders are never changed or removed.
 
 #[path = "../processes/mod.rs"]
 mod processes;
@@ -51,7 +51,7 @@ fn run_command(node: &NodeProcess, command: &str) -> Vec<String> {
 
 /// Asserts that a node gives the stored answer to every command. Ignores the events of this test.
 fn compare(written: &Path, node: &NodeProcess) {
-    let asked = fs::read_to_string(written.join("../../asked")).expect("the commands");
+    let asked = fs::read_to_string(written.join("../asked")).expect("the commands");
     for (name, command) in asked.lines().filter_map(|line| line.split_once(' ')) {
         let then = fs::read_to_string(written.join(format!("{name}.jsonl"))).expect("answers");
         let own = format!("\"stream\":\"{OWN_STREAM}\"");
