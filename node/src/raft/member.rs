@@ -477,7 +477,12 @@ impl Member {
     /// Waits until there is a leader. Returns false if there is none within `limit`.
     pub async fn wait_for_leader(&self, limit: Duration) -> bool {
         let led = self.raft.wait(Some(limit));
-        led.metrics(|metrics| metrics.current_leader.is_some(), "a leader is known").await.is_ok()
+        // Raft names a new leader before its vote is on disk, but accepts proposals only afterwards.
+        let known = led.metrics(
+            |metrics| metrics.current_leader.is_some() && metrics.vote.is_committed(),
+            "a leader is known",
+        );
+        known.await.is_ok()
     }
 
     /// The leader, if it is known and not this node.
