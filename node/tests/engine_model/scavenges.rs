@@ -62,11 +62,10 @@ impl Model {
         let mut outcomes = Vec::new();
         let mut truncated = BTreeMap::new();
         for cut in cuts {
-            let outcome = match self.outcome_of(&cut) {
-                CutOutcome::Removed if truncated.contains_key(&cut.stream_id) => {
-                    CutOutcome::Changed
-                }
-                outcome => outcome,
+            let outcome = if truncated.contains_key(&cut.stream_id) {
+                CutOutcome::Changed
+            } else {
+                self.outcome_of(&cut)
             };
             if outcome == CutOutcome::Removed {
                 truncated.insert(cut.stream_id, cut.before_version);

@@ -165,9 +165,11 @@ async fn installation_waits_for_one_step_only() {
     drop(installation);
     assert!(futures::poll!(&mut reclaim).is_pending(), "it waits after its first step");
     let next = next.await;
-    assert_eq!(member.compactor.store.checkpoint().unwrap().records.len(), 3);
+    let has_work = || member.compaction.lock().has_work(&member.compactor.store);
+    assert!(has_work(), "the installation does not wait for the whole reclaim");
     drop(next);
     assert!(reclaim.await);
+    assert!(!has_work());
     assert_eq!(member.compactor.store.checkpoint().unwrap().records.len(), 2);
 }
 

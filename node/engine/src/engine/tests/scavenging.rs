@@ -187,7 +187,8 @@ fn command_decodes_to_the_same_scavenge() {
 
 #[test]
 fn retention_rules_are_stored_but_not_restored() {
-    let mut tested = tested();
+    let mut tested = Tested::default();
+    tested.command(Command::RaiseLevel(FeatureLevel::SCAVENGES));
     let set = |rules: &'static str| Command::SetRetention { definition: rules.into() };
     assert_eq!(Command::decode(&set("rules").encode()), Ok(set("rules")));
     assert_eq!(tested.command(set("rules")), Outcome::RetentionSet { changed: true });
