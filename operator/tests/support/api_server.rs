@@ -276,6 +276,11 @@ impl State {
         if sub {
             object["status"] = body["status"].take();
         } else {
+            // An apply removes the fields that its manager no longer sends.
+            let annotations = object.pointer_mut("/spec/template/metadata/annotations");
+            if apply && let Some(Value::Object(annotations)) = annotations {
+                annotations.retain(|name, _| !name.starts_with("reckon.dev/"));
+            }
             merge(&mut object, body);
         }
         (StatusCode::OK, self.store(path, object))
