@@ -175,8 +175,15 @@ impl Kubernetes {
 
     /// Runs `kubectl`.
     pub async fn kubectl(&self, arguments: &[&str]) -> Result<String> {
+        run_async(self.kubectl_command().args(arguments)).await
+    }
+
+    /// `kubectl` with the flags for this cluster, for callers that need its standard input.
+    #[must_use]
+    pub fn kubectl_command(&self) -> tokio::process::Command {
         let mut command = tokio::process::Command::new(&self.access.kubectl);
-        run_async(command.args(&self.access.kubectl_flags).args(arguments)).await
+        command.args(&self.access.kubectl_flags);
+        command
     }
 
     /// Runs `helm`.

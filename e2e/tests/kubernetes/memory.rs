@@ -1,19 +1,23 @@
 //! Tests a store whose containers have little memory.
 
-use std::sync::Arc;
+use std::{process::Stdio, sync::Arc};
 
 use anyhow::{Context, Result, ensure};
 use futures::StreamExt;
 use kube::ResourceExt;
 use reckon_api::{
-    Client,
-    v1::{ConfigureHealthRequest, MemoryLevel, ReadAllRequest},
+    Client, Reason,
+    client::Expect,
+    v1::{
+        AppendRequest, ConfigureHealthRequest, MemoryLevel, NewEvent, ReadAllRequest, StreamAppend,
+        streams_client::StreamsClient,
+    },
 };
 use reckon_e2e::{
     progress::Size,
     workload::{Ledger, fill, start_writers, verify},
 };
-use tokio::task::JoinSet;
+use tokio::{io::AsyncWriteExt, process::Child, task::JoinSet};
 
 use crate::{
     failures::wait_for_appends,
@@ -28,6 +32,9 @@ const FILLED_MIB: usize = 384;
 
 /// The number of concurrent readers, each of which reads the whole store again and again.
 const READERS: usize = 24;
+
+/// The input of each additional process in the container.
+const BALLAST_BYTES: usize = 3 << 20;
 
 /// The kernel ends a container that exceeds its memory limit. The node must refuse appends before.
 pub async fn small_memory_limit_never_kills_a_node(fixture: Arc<Fixture>) -> Result<()> {
@@ -50,22 +57,71 @@ pub async fn small_memory_limit_never_kills_a_node(fixture: Arc<Fixture>) -> Res
     ));
     ensure!(stats.total_bytes == 256 << 20, "the node must find its limit: {stats:?}");
 
-    // With low thresholds the level is critical at once, and appends are slowed down.
-    let thresholds = |elevated, critical| ConfigureHealthRequest {
-        memory_elevated_percent: Some(elevated),
-        memory_critical_percent: Some(critical),
+    readers.shutdown().await;
+
+    // With these thresholds appends are refused at 70 %, which leaves memory for the processes of `kubectl exec`.
+    let thresholds = ConfigureHealthRequest {
+        memory_elevated_percent: Some(30),
+        memory_critical_percent: Some(40),
         ..ConfigureHealthRequest::default()
     };
-    client.configure_health(endpoint.address(), thresholds(10, 11)).await?;
-    let stats = client.check_memory(endpoint.address()).await?;
-    ensure!(stats.level() == MemoryLevel::Critical, "the level must be critical: {stats:?}");
-    readers.shutdown().await;
+    client.configure_health(endpoint.address(), thresholds).await?;
+    use_memory_until_refusal(&fixture, &client, endpoint.address()).await?;
     let writers = start_writers(&client, &ledger, "writer", 2);
-    client.configure_health(endpoint.address(), thresholds(70, 85)).await?;
     wait_for_appends(&ledger, 100).await?;
     writers.finish().await?;
     verify(&client, &ledger).await?;
     ensure_no_restarts(&fixture).await
+}
+
+/// Fills the memory of the container with other processes until the node refuses appends, and then ends them.
+async fn use_memory_until_refusal(fixture: &Fixture, client: &Client, address: &str) -> Result<()> {
+    let mut streams = StreamsClient::connect(format!("http://{address}")).await?;
+    let mut processes = Vec::new();
+    let stats = loop {
+        let stats = client.check_memory(address).await?;
+        let refused = streams.append(impossible_append()).await.err().context("no refusal")?;
+        if Reason::of(&refused) == Some(Reason::MemoryPressure) {
+            break stats;
+        }
+        processes.push(start_ballast(fixture).await?);
+    };
+    ensure!(stats.level() == MemoryLevel::Critical, "the level must be critical: {stats:?}");
+    fixture.progress.print(format_args!("appends are refused at {}", Size(stats.used_bytes)));
+    for mut process in processes {
+        // This also closes the input.
+        process.wait().await?;
+    }
+    Ok(())
+}
+
+/// Starts a command in the container that keeps its input in memory. When the input ends, the command fails because of
+/// its invalid metadata.
+async fn start_ballast(fixture: &Fixture) -> Result<Child> {
+    let mut process = fixture
+        .kubernetes
+        .kubectl_command()
+        .args(["--namespace", &fixture.namespace, "exec", "--stdin", "orders-0", "--"])
+        .args(["/reckon", "append", "ballast", "--type=Ballast", "--content-type=text/plain"])
+        .args(["--data=-", "--metadata=invalid"])
+        .stdin(Stdio::piped())
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()?;
+    let input = process.stdin.as_mut().context("the input is not piped")?;
+    input.write_all(&vec![b'x'; BALLAST_BYTES]).await?;
+    Ok(process)
+}
+
+/// An append that changes nothing, because its stream does not exist.
+fn impossible_append() -> AppendRequest {
+    let event = NewEvent { event_type: "Probed".into(), ..NewEvent::default() };
+    let append = StreamAppend {
+        stream_id: "missing".into(),
+        expectation: Some(Expect::StreamExists.to_message()),
+        events: vec![event],
+    };
+    AppendRequest { appends: vec![append], condition: None }
 }
 
 /// Reads all events until the task is aborted. Errors are those of a busy store.
