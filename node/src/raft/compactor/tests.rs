@@ -113,7 +113,7 @@ fn append(streams: &[&str]) -> Command {
         })
         .take(100_000)
         .collect();
-        let id = Uuid::from_u128(u128::from(seed));
+        let id = Uuid::new_v5(&Uuid::NAMESPACE_OID, stream.as_bytes());
         let record = encode_record(stream, &[EventDraft::new(id, "large", &data)]).unwrap();
         StreamAppend { expectation: Expectation::Any, record }
     });
@@ -165,6 +165,7 @@ async fn installation_waits_for_one_step_only() {
     drop(installation);
     assert!(futures::poll!(&mut reclaim).is_pending(), "it waits after its first step");
     let next = next.await;
+    assert_eq!(member.compactor.store.checkpoint().unwrap().records.len(), 3);
     let has_work = || member.compaction.lock().has_work(&member.compactor.store);
     assert!(has_work(), "the installation does not wait for the whole reclaim");
     drop(next);
