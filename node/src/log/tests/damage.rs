@@ -94,13 +94,13 @@ fn damage_of_open_log_is_reported_to_reader() {
 }
 
 /// A log with an unsynced group, of which one frame is torn and later ones are intact.
-fn torn_log() -> ForgetfulDisk {
+fn torn_log(torn_bytes: usize) -> ForgetfulDisk {
     let disk = ForgetfulDisk::default();
     let (store, mut driver) = open(&disk).unwrap();
     append_durably(&store, &mut driver, vec![group(1, 1, 50)]);
     let torn = written(&disk.bytes(1)).next_multiple_of(8);
     disk.fail_from(disk.operations() + 1);
-    append(&store, vec![group(1, 2, 50), group(1, 3, 50), group(1, 4, 50)]).unwrap();
+    append(&store, vec![group(1, 2, torn_bytes), group(1, 3, 50), group(1, 4, 50)]).unwrap();
     driver.step();
 
     let disk = disk.crash(Survival::Everything);
@@ -110,7 +110,7 @@ fn torn_log() -> ForgetfulDisk {
 
 #[test]
 fn torn_end_is_cut_permanently() {
-    let disk = torn_log();
+    let disk = torn_log(50);
     let (store, mut driver) = open(&disk).unwrap();
     assert_eq!(log_ids(&store), [log_id(1, 1)]);
 
@@ -123,13 +123,18 @@ fn torn_end_is_cut_permanently() {
 /// The zeroes that cut the end are lost, but the next process still reads them from the page cache.
 #[test]
 fn torn_end_stays_cut_after_failed_sync() {
+    // With one of these sizes the next frame begins a sector, which the new frame does not write again.
+    (50..50 + 512).step_by(8).for_each(check_cut_after_failed_sync);
+}
+
+fn check_cut_after_failed_sync(torn_bytes: usize) {
     for n in 0.. {
-        let disk = torn_log();
+        let disk = torn_log(torn_bytes);
         disk.fail_from(n);
         let cut = open(&disk).is_ok();
         let disk = disk.crash(Survival::Process);
         let (store, mut driver) = open(&disk).unwrap();
-        append_durably(&store, &mut driver, vec![group(2, 2, 50)]);
+        append_durably(&store, &mut driver, vec![group(2, 2, torn_bytes)]);
         let (store, _driver) = open(&disk.crash(Survival::Nothing)).unwrap();
         assert_eq!(log_ids(&store), [log_id(1, 1), log_id(2, 2)], "operation {n}");
         if cut {
