@@ -300,6 +300,8 @@ pub const SEAL_RETRY_DELAY: Duration = Duration::from_millis(500);
 pub const INSTALL_ATTEMPTS_MAX: u32 = 60;
 /// Time after which a postponed merge or reclaim is tried again.
 pub const COMPACTION_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// After each file, a reclaim pauses as long as the file took, but at most this long: merges wait during the pause.
+pub const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// Time between two attempts to remove obsolete files that a reader or a transfer to another member still
 /// uses.
 pub const OBSOLETE_RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -147,7 +147,7 @@ impl Compactor {
         let mut done = true;
         while compaction.lock().has_work(&self.store) {
             // Snapshot installations and repairs wait for one step only.
-            let _alone = self.rewriting.lock().await;
+            let alone = self.rewriting.lock().await;
             if self.pauses_for_memory() {
                 return Ok(false);
             }
@@ -161,9 +161,15 @@ impl Compactor {
                     done &= allowed.merges;
                 }
                 Some(Step::Reclaim(task)) => {
+                    let began = Instant::now();
                     let has_space = self.reclaim(compaction, &task, is_short).await?;
                     allowed.reclaims = has_space || is_short;
                     done &= has_space;
+                    drop(alone);
+                    if !is_short {
+                        // A low priority leaves appends the processor, but not the disk.
+                        tokio::time::sleep(began.elapsed().min(limits::RECLAIM_PAUSE_MAX)).await;
+                    }
                 }
                 Some(Step::Reclaimed(remaining)) => {
                     self.engine.write().replace_removals(remaining);
