@@ -130,7 +130,8 @@ impl Node {
         Ok(())
     }
 
-    /// The memory that a container of the node uses, in bytes, without file cache that the kernel can drop at once.
+    /// The anonymous memory of a container of the node, in bytes. File cache does not count: the kernel decides how
+    /// much of the preallocated log it keeps.
     pub fn container_memory(&self, pod_uid: &str, container: &str) -> Result<u64> {
         let find = format!(
             "find /sys/fs/cgroup -type d -path '*{}/*{pod_uid}*/{container}'",
@@ -138,18 +139,13 @@ impl Node {
         );
         let found = run("sh", &["-c", &find])?;
         for folder in found.lines().map(Path::new) {
-            for (usage, inactive) in [
-                ("memory.usage_in_bytes", "total_inactive_file "),
-                ("memory.current", "inactive_file "),
-            ] {
-                let Ok(used) = fs::read_to_string(folder.join(usage)) else { continue };
-                let used: u64 = used.trim().parse()?;
-                let statistics = fs::read_to_string(folder.join("memory.stat"))?;
-                let inactive = statistics
-                    .lines()
-                    .find_map(|line| line.strip_prefix(inactive)?.trim().parse().ok())
-                    .unwrap_or(0);
-                return Ok(used.saturating_sub(inactive));
+            let Ok(statistics) = fs::read_to_string(folder.join("memory.stat")) else { continue };
+            // The names in cgroup v1 and v2.
+            let mut counters = statistics.lines().filter_map(|line| line.split_once(' '));
+            if let Some((_, bytes)) =
+                counters.find(|(name, _)| ["total_rss", "anon"].contains(name))
+            {
+                return Ok(bytes.parse()?);
             }
         }
         anyhow::bail!("{} has no container {container}", self.name())
