@@ -36,6 +36,7 @@ pub mod port;
 pub mod raft;
 pub mod recovery;
 pub mod scavenge;
+pub mod security;
 pub mod serve;
 pub mod service;
 pub mod shutdown;
