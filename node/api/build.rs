@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use prost::Message as _;
 use prost_types::field_descriptor_proto::Type;
 use prost_types::{FieldDescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
@@ -24,13 +23,19 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "health",
         "memory",
         "peer",
+        "rights",
+        "security",
     ]
     .map(|name| root.join(format!("reckon/v1/{name}.proto")));
     println!("cargo::rerun-if-changed={}", root.display());
 
-    let mut descriptors = protox::compile(files, [root])?;
+    let mut compiler = protox::Compiler::new([root])?;
+    compiler.include_source_info(true).include_imports(true).open_files(files)?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    std::fs::write(out.join("reckon_descriptor.bin"), descriptors.encode_to_vec())?;
+    // Only the encoded form contains the option `right` of the methods.
+    std::fs::write(out.join("reckon_descriptor.bin"), compiler.encode_file_descriptor_set())?;
+    let mut descriptors = compiler.file_descriptor_set();
+    descriptors.file.retain(|file| file.package() == "reckon.v1");
     // Fields named `from` in Rust and JSON have another name in the protocol, because `from` is a keyword in Python.
     let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
     for field in messages.flat_map(|message| &mut message.field) {

@@ -49,7 +49,9 @@ mod tests {
     ];
 
     fn files() -> FileDescriptorSet {
-        FileDescriptorSet::decode(v1::FILE_DESCRIPTOR_SET).unwrap()
+        let mut files = FileDescriptorSet::decode(v1::FILE_DESCRIPTOR_SET).unwrap();
+        files.file.retain(|file| file.package() == "reckon.v1");
+        files
     }
 
     /// All fields, each after the name of its message.

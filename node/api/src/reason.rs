@@ -159,6 +159,28 @@ reasons! {
     BackupDamaged = "BACKUP_DAMAGED", DataLoss;
     /// The backup folder belongs to another store; nothing was changed.
     BackupForeign = "BACKUP_FOREIGN", FailedPrecondition;
+    /// The store refuses connections in plain text; connect with TLS.
+    TlsRequired = "TLS_REQUIRED", Unauthenticated;
+    /// The call has neither a token nor a client certificate.
+    CredentialsRequired = "CREDENTIALS_REQUIRED", Unauthenticated;
+    /// The token is malformed or exceeds a limit.
+    ParseError = "PARSE_ERROR", Unauthenticated;
+    /// The signature of the token is wrong, or the store does not know its issuer or key.
+    InvalidSignature = "INVALID_SIGNATURE", Unauthenticated;
+    /// The token has expired; repeat the call with a new token.
+    Expired = "EXPIRED", Unauthenticated;
+    /// The token is not valid yet; compare the clocks of its issuer and of the node.
+    NotYetValid = "NOT_YET_VALID", Unauthenticated;
+    /// The token, one of its proofs or one of their issuers is revoked.
+    Revoked = "REVOKED", Unauthenticated;
+    /// The token is for another audience, or its chain of proofs is invalid.
+    InvalidDelegation = "INVALID_DELEGATION", Unauthenticated;
+    /// The caller lacks a right that the call needs; `action` and `resource` name the right.
+    InsufficientPermissions = "INSUFFICIENT_PERMISSIONS", PermissionDenied;
+    /// A token or a request for authorisation names an invalid resource, or a resource of another store.
+    InvalidResource = "INVALID_RESOURCE", PermissionDenied;
+    /// A token or a request for authorisation names an unknown action.
+    InvalidAction = "INVALID_ACTION", PermissionDenied;
     /// An internal error of the node; its log has the details.
     Internal = "INTERNAL", Internal;
 }
