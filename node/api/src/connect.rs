@@ -6,6 +6,9 @@
 //!
 //! This module must not depend on the protocol of a connection or on its other end.
 
+pub mod tls;
+mod verifier;
+
 use std::fmt;
 use std::future::Future;
 use std::io;
@@ -15,6 +18,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig, ResolverOpts};
 use hickory_resolver::net::NetError;
@@ -353,18 +357,24 @@ pub trait Tunnel: fmt::Debug + Send + Sync {
 /// lost. `timeout` limits the time to open a connection.
 pub fn through(endpoint: &Endpoint, tunnel: Arc<dyn Tunnel>, timeout: Duration) -> Channel {
     endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
-        let (host, port) = (uri.host().unwrap_or_default(), uri.port_u16().unwrap_or_default());
-        let opening = tunnel.open(host, port);
-        async move {
-            let opened = tokio::time::timeout(timeout, opening).await;
-            let limit = timeout.as_millis();
-            let late = |_| {
-                let message = format!("opening a tunnel to `{uri}` took longer than {limit} ms");
-                io::Error::new(io::ErrorKind::TimedOut, message)
-            };
-            opened.map_err(late)?.map(TokioIo::new)
-        }
+        open_tunnel(tunnel.as_ref(), uri, timeout).map_ok(TokioIo::new)
     }))
+}
+
+fn open_tunnel(
+    tunnel: &dyn Tunnel,
+    uri: Uri,
+    timeout: Duration,
+) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    let opening = tunnel.open(uri.host().unwrap_or_default(), uri.port_u16().unwrap_or_default());
+    Box::pin(async move {
+        let opened = tokio::time::timeout(timeout, opening).await;
+        let limit = timeout.as_millis();
+        opened.map_err(|_| {
+            let message = format!("opening a tunnel to `{uri}` took longer than {limit} ms");
+            io::Error::new(io::ErrorKind::TimedOut, message)
+        })?
+    })
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use crate::check::{Check, WatchStatus};
 use crate::cluster::{Checkpoint, Status};
 use crate::consume::Consume;
 use crate::count::{Any, Count, HasEvents};
+use crate::credentials::CredentialArgs;
 use crate::discover::Discover;
 use crate::event::Event;
 use crate::expression::CheckExpression;
@@ -33,11 +34,13 @@ use crate::read::{Read, ReadAll};
 use crate::recover::{Fence, Recover};
 use crate::retention::Retention;
 use crate::scavenge::Scavenge;
+use crate::security::Security;
 use crate::sink::Sink;
 use crate::snapshot::Snapshot;
 use crate::streams::{List, VersionAt};
 use crate::subscription::Subscription;
 use crate::time::parse_duration;
+use crate::token::TokenArgs;
 use crate::transfer_leader::TransferLeader;
 use crate::watch::Watch;
 
@@ -85,6 +88,9 @@ pub struct Connection {
     /// How long to retry before the command fails, such as 500ms, 10s or 1m.
     #[arg(long, global = true, value_name = "TIME", env = "RECKON_TIMEOUT", default_value = "10s", value_parser = duration)]
     timeout: Duration,
+
+    #[command(flatten)]
+    credentials: CredentialArgs,
 }
 
 impl Connection {
@@ -96,7 +102,7 @@ impl Connection {
             follow_health: false,
             ..Options::new(&self.endpoints)
         };
-        Ok(Client::new(options)?)
+        Ok(Client::with_credentials(options, self.credentials.load(None)?)?)
     }
 }
 
@@ -185,6 +191,10 @@ pub enum Command {
     Aside(Aside),
     /// Create a new store from a backup, with an empty node as its first member.
     Restore(Box<Restore>),
+    /// Create, delegate, check and revoke tokens.
+    Token(Box<TokenArgs>),
+    /// Create and renew the certificates of a store without Kubernetes.
+    Security(Box<Security>),
     /// Measure how fast the store appends, reads and delivers events.
     Bench(Box<Bench>),
     /// Print the completion script for a shell.

@@ -58,7 +58,10 @@ impl Status {
         print_status(&answers, &agreement, output)?;
         if no_answer {
             output.flush()?;
-            return Err(Failure::NoAnswer);
+            // A refusal, for example of the credentials, says more than a missing answer.
+            let mut errors = answers.into_iter().filter_map(|(_, answer)| answer.err());
+            let refusal = errors.find(|error| error.reason().is_some() && !error.retryable());
+            return Err(refusal.map_or(Failure::NoAnswer, Failure::from));
         }
         Ok(())
     }

@@ -226,6 +226,9 @@ fn values(error: &Error) -> BTreeMap<&str, &str> {
 fn hint_for(error: &Error) -> Option<String> {
     let hint = match error {
         Error::GaveUp { last, .. } => return hint_for(last),
+        Error::Unreachable { message, .. } if message.contains("TLS handshake") => {
+            "check --ca-file and --server-name; a token also turns TLS on"
+        }
         Error::Unreachable { .. } => ENDPOINT_HINT,
         Error::TimedOut { .. } => "increase --timeout; `reckon status` shows which nodes answer",
         _ => match error.reason()? {
@@ -264,6 +267,10 @@ fn hint_for(error: &Error) -> Option<String> {
                 let event_id = error.value("event_id")?;
                 return Some(format!("`reckon event {event_id}` shows the event"));
             }
+            Reason::TlsRequired => {
+                "set --ca-file to the CA certificates of the store, or set --tls"
+            }
+            Reason::CredentialsRequired => "set --token-file, RECKON_TOKEN or --certificate-file",
             Reason::StreamNotFound => "`reckon streams` lists all streams",
             Reason::NoQuorum | Reason::NotLeader => {
                 "too few voters answer, or an election is in progress: `reckon status` shows which nodes answer"

@@ -8,6 +8,16 @@ use crate::failure::Failure;
 use crate::output::Output;
 
 impl Command {
+    /// Whether the command connects to a store.
+    #[cfg(feature = "kubectl")]
+    pub fn needs_store(&self) -> bool {
+        match self {
+            Self::Security(_) => false,
+            Self::Token(token) => token.needs_store(),
+            _ => true,
+        }
+    }
+
     /// Runs a command with a client from `connect`. Must be called in a tokio runtime.
     pub async fn run(
         self,
@@ -20,8 +30,13 @@ impl Command {
             let message = "--output dot and --output mermaid are only for `reckon cause graph`";
             return Err(Failure::usage(message));
         }
+        let command = match self {
+            Self::Security(security) => return security.run(output),
+            Self::Token(token) => return token.run(connect, output).await,
+            other => other,
+        };
         let client = connect()?;
-        match self {
+        match command {
             Self::Append(append) => append.run(&client, output).await,
             Self::Read(read) => read.run(&client, output).await,
             Self::ReadAll(read) => read.run(&client, output).await,
@@ -59,7 +74,9 @@ impl Command {
             Self::TransferLeader(transfer) => transfer.run(&client, output).await,
             Self::RaiseFeatureLevel(raise) => raise.run(&client, output).await,
             Self::Bench(bench) => bench.run(connect, output).await,
-            Self::Completions { .. } => unreachable!("handled before a client is created"),
+            Self::Completions { .. } | Self::Security(_) | Self::Token(_) => {
+                unreachable!("handled before a client is created")
+            }
         }
     }
 }

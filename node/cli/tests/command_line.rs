@@ -35,6 +35,10 @@ fn usage_errors_exit_with_2() {
         &["read", "s", "--endpoint", "no-port"],
         &["append", "s", "--type", "T", "--data", "{oops"],
         &["append", "--file", "/does/not/exist"],
+        &["read", "s", "--ca-file", "/does/not/exist"],
+        &["read", "s", "--token-file", "/does/not/exist"],
+        &["read", "s", "--key-file", "without-certificate"],
+        &["security", "renew", "/does/not/exist"],
         &["fence", "-e", "127.0.0.1:1", "-e", "127.0.0.1:2"],
     ] {
         let (code, stdout, stderr) = ended(reckon().args(arguments));

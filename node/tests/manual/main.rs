@@ -10,3 +10,4 @@ mod first_steps;
 mod lost_quorum;
 mod operations;
 mod page;
+mod security;

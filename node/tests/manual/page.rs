@@ -17,7 +17,8 @@ pub struct Page {
     text: String,
     /// The lines of the `sh` and `console` blocks that have not run yet.
     commands: String,
-    endpoint: String,
+    /// The environment variables of the commands.
+    variables: Vec<(&'static str, String)>,
     /// The commands that do not end, each with the file of its output.
     started: Vec<(Child, PathBuf)>,
     folder: TempDir,
@@ -34,7 +35,8 @@ impl Page {
             .filter(|line| !is_exception(line))
             .collect();
         let folder = TempDir::new().expect("a temporary folder");
-        Self { text, commands, endpoint: endpoint(node), started: Vec::new(), folder }
+        let variables = vec![("RECKON_ENDPOINTS", endpoint(node))];
+        Self { text, commands, variables, started: Vec::new(), folder }
     }
 
     /// The working folder of the commands.
@@ -52,6 +54,11 @@ impl Page {
     pub fn change(&mut self, documented: &str, replacement: &str) {
         assert_contains(&self.commands, &[documented]);
         self.commands = self.commands.replace(documented, replacement);
+    }
+
+    /// Sets an environment variable for the remaining commands.
+    pub fn set_variable(&mut self, name: &'static str, value: &str) {
+        self.variables.push((name, value.to_owned()));
     }
 
     /// Removes the commands before `start`, and returns them.
@@ -104,7 +111,7 @@ impl Page {
     }
 
     /// Runs commands until the first error, which fails the test.
-    async fn run(&self, script: &str) -> String {
+    pub async fn run(&self, script: &str) -> String {
         assert!(!script.is_empty(), "there are no commands to run");
         let mut shell = tokio::process::Command::from(self.shell(script));
         let finished = tokio::time::timeout(DEADLINE * 3, shell.kill_on_drop(true).output()).await;
@@ -134,7 +141,7 @@ impl Page {
             .args(["-e", "-c", script])
             .current_dir(self.folder())
             .env("PATH", format!("{programs}:{path}"))
-            .env("RECKON_ENDPOINTS", &self.endpoint)
+            .envs(self.variables.clone())
             .stdin(Stdio::null());
         shell
     }

@@ -4,10 +4,10 @@
 
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, future};
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::call::{calls, within};
+use super::channel::NodeChannel;
 use super::error::Error;
 use super::{Client, backups};
 use crate::v1;
@@ -75,7 +75,7 @@ impl Client {
     /// Sends a call to one node without retries. The timeout applies only until the answer begins.
     async fn ask_once<M, A>(
         self,
-        ask: impl FnOnce(Channel) -> A,
+        ask: impl FnOnce(NodeChannel) -> A,
     ) -> Result<(String, Streaming<M>), Error>
     where
         A: Future<Output = Result<Response<Streaming<M>>, Status>>,

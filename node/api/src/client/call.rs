@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use super::backoff::Backoff;
+use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
 use super::{Client, Shared};
@@ -21,7 +21,7 @@ impl Client {
     pub(super) async fn call<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
     where
         M: Clone,
-        S: Fn(Channel, Request<M>) -> A,
+        S: Fn(NodeChannel, Request<M>) -> A,
         A: Future<Output = Result<Response<T>, Status>>,
     {
         self.until_answered(|target, timeout| {
@@ -35,7 +35,7 @@ impl Client {
     pub(super) async fn call_long<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
     where
         M: Clone,
-        S: Fn(Channel, Request<M>) -> A,
+        S: Fn(NodeChannel, Request<M>) -> A,
         A: Future<Output = Result<Response<T>, Status>>,
     {
         let attempt_timeout = self.shared.options.deadline;
@@ -59,6 +59,10 @@ impl Client {
     /// that accepts such calls but ends them immediately would receive them in a tight loop. Returns the error if a
     /// retry cannot succeed.
     pub(super) async fn prepare_reopen(&self, target: &Target, error: Error) -> Result<(), Error> {
+        if self.shared.endpoints.discard_expired_token(&error) {
+            tokio::time::sleep(self.delay_after_expiry()).await;
+            return Ok(());
+        }
         self.shared.endpoints.choose_next(target, &error);
         if !error.retryable() {
             return Err(error);
@@ -66,6 +70,11 @@ impl Client {
         tracing::debug!(%error, "a streaming call broke and will be reopened");
         tokio::time::sleep(self.shared.options.backoff_first).await;
         Ok(())
+    }
+
+    /// A random delay before a call is reopened with a new token. The tokens of many clients can expire together.
+    pub(super) fn delay_after_expiry(&self) -> Duration {
+        self.shared.options.backoff_max.mul_f64(rand::random())
     }
 
     async fn until_answered_each<T, F, A>(
@@ -84,6 +93,7 @@ impl Client {
         let mut attempts: u32 = 0;
         // How many endpoints may still be tried before the next backoff.
         let mut untried = endpoints.usable_count();
+        let mut renewed = false;
         loop {
             let target = endpoints.current();
             let left = deadline.saturating_duration_since(Instant::now());
@@ -92,6 +102,10 @@ impl Client {
                 Ok(answer) => {
                     endpoints.record_answer(&target);
                     return Ok(answer);
+                }
+                Err(error) if !renewed && endpoints.discard_expired_token(&error) => {
+                    renewed = true;
+                    continue;
                 }
                 Err(error) if !is_retried(&error) => {
                     endpoints.record_answer(&target);

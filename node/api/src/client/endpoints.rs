@@ -10,12 +10,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 
 use super::breaker::Breakers;
 use super::call::breaks_connection;
+use super::channel::NodeChannel;
+use super::credentials::Credentials;
 use super::error::Error;
 use super::options::{Options, OptionsError};
+use super::token::Token;
+use crate::Reason;
+use crate::connect::tls::Tls;
 use crate::connect::{self, Connector, Resolver, Tunnel};
 
 /// All endpoints of one client.
@@ -44,7 +49,7 @@ struct State {
 #[derive(Debug, Clone)]
 struct Slot {
     address: String,
-    channel: Channel,
+    channel: NodeChannel,
     made: u64,
 }
 
@@ -71,7 +76,7 @@ impl State {
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub(super) address: String,
-    pub(super) channel: Channel,
+    pub(super) channel: NodeChannel,
     made: u64,
 }
 
@@ -80,6 +85,7 @@ impl Endpoints {
     pub(super) fn new(
         options: &Options,
         tunnel: Option<Arc<dyn Tunnel>>,
+        credentials: Credentials,
     ) -> Result<Self, OptionsError> {
         if options.endpoints.is_empty() {
             return Err(OptionsError::NoEndpoint);
@@ -89,6 +95,8 @@ impl Endpoints {
             keepalive_interval: options.keepalive_interval,
             resolver: Resolver::system(),
             tunnel,
+            credentials,
+            configured: options.endpoints.clone(),
         };
         let given = options
             .endpoints
@@ -125,6 +133,17 @@ impl Endpoints {
         Target { address: slot.address.clone(), channel: slot.channel.clone(), made: slot.made }
     }
 
+    /// Whether connections use TLS.
+    pub(super) fn uses_tls(&self) -> bool {
+        self.channels.credentials.uses_tls()
+    }
+
+    /// Discards the token if the error says that it has expired. Returns whether the next attempt renews it.
+    pub(super) fn discard_expired_token(&self, error: &Error) -> bool {
+        let token = self.channels.credentials.token.as_ref();
+        error.reason() == Some(Reason::Expired) && token.is_some_and(Token::discard)
+    }
+
     /// Records that a server answered an attempt. A refusal is an answer too.
     pub(super) fn record_answer(&self, target: &Target) {
         self.state().breakers.record_answer(&target.address);
@@ -141,7 +160,7 @@ impl Endpoints {
     }
 
     /// Returns a channel to an address. If it is a configured endpoint, its channel is shared.
-    pub(super) fn channel(&self, address: &str) -> Result<Channel, OptionsError> {
+    pub(super) fn channel(&self, address: &str) -> Result<NodeChannel, OptionsError> {
         let shared = self
             .state()
             .given
@@ -154,6 +173,10 @@ impl Endpoints {
     /// Chooses the next endpoint after an attempt or an open call has failed: the leader if the server named it,
     /// otherwise another endpoint.
     pub(super) fn choose_next(&self, target: &Target, error: &Error) {
+        if error.reason() == Some(Reason::Expired) {
+            // The node has not failed.
+            return;
+        }
         let uses_hint = error
             .leader_hint()
             .is_some_and(|leader| leader != target.address && self.use_leader_hint(leader));
@@ -223,7 +246,7 @@ impl Endpoints {
     /// Begins to check whether this client can reach the leader that a server named in an answer. Returns the channel
     /// for the check; its result must be passed to [`Self::finish_leader_check`]. Returns `None` if the leader is
     /// already in use, is avoided, or another check is running.
-    pub(super) fn begin_leader_check(&self, leader: &str) -> Option<Channel> {
+    pub(super) fn begin_leader_check(&self, leader: &str) -> Option<NodeChannel> {
         let mut state = self.state();
         if state.preferred_slot().address == leader
             || state.is_avoided(leader)
@@ -241,7 +264,7 @@ impl Endpoints {
     }
 
     /// Ends the check of a leader, and uses the leader from now on. Without a channel it could not be reached.
-    pub(super) fn finish_leader_check(&self, leader: &str, channel: Option<Channel>) {
+    pub(super) fn finish_leader_check(&self, leader: &str, channel: Option<NodeChannel>) {
         let mut state = self.state();
         state.checked_leader = None;
         let Some(channel) = channel else {
@@ -272,11 +295,14 @@ struct Channels {
     keepalive_interval: Duration,
     resolver: Resolver,
     tunnel: Option<Arc<dyn Tunnel>>,
+    credentials: Credentials,
+    /// The configured endpoints, at least one.
+    configured: Vec<String>,
 }
 
 impl Channels {
     /// Creates a channel that connects when it is first used.
-    fn channel(&self, address: &str) -> Result<Channel, OptionsError> {
+    fn channel(&self, address: &str) -> Result<NodeChannel, OptionsError> {
         let invalid = || OptionsError::InvalidEndpoint { endpoint: address.to_owned() };
         let uri: http::Uri = format!("http://{address}").parse().map_err(|_| invalid())?;
         let names_both =
@@ -292,10 +318,23 @@ impl Channels {
             .http2_keep_alive_interval(self.keepalive_interval)
             .keep_alive_timeout(self.keepalive_interval)
             .keep_alive_while_idle(true);
-        if let Some(tunnel) = &self.tunnel {
-            return Ok(connect::through(&endpoint, Arc::clone(tunnel), self.connect_timeout));
+        let timeout = self.connect_timeout;
+        let connector = Connector::new(self.resolver.clone(), timeout);
+        let channel = match (self.tls(address), self.tunnel.clone()) {
+            (None, None) => endpoint.connect_with_connector_lazy(connector),
+            (None, Some(tunnel)) => connect::through(&endpoint, tunnel, timeout),
+            (Some(tls), None) => tls.channel(&endpoint, connector),
+            (Some(tls), Some(tunnel)) => tls.through(&endpoint, tunnel, timeout),
+        };
+        Ok(NodeChannel { channel, token: self.credentials.token.clone() })
+    }
+
+    fn tls(&self, address: &str) -> Option<Tls> {
+        let tls = self.credentials.tls.as_ref()?;
+        if self.configured.iter().any(|configured| configured == address) {
+            return Some(tls.clone());
         }
-        let connector = Connector::new(self.resolver.clone(), self.connect_timeout);
-        Ok(endpoint.connect_with_connector_lazy(connector))
+        let (host, _port) = self.configured[0].rsplit_once(':').unwrap_or_default();
+        Some(tls.for_other_nodes(host))
     }
 }

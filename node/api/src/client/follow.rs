@@ -4,9 +4,9 @@
 //! not received. So no event is lost or received twice. The client continues by version if it follows one stream, and
 //! by position otherwise.
 
-use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
+use super::channel::NodeChannel;
 use super::error::Error;
 use super::reopen::{Reopen, Reopened};
 use super::{Client, subscriptions};
@@ -67,7 +67,7 @@ impl Reopen for Follow {
         Ok(self)
     }
 
-    async fn send(channel: Channel, follow: Self) -> Result<Streaming<Self::Message>, Status> {
+    async fn send(channel: NodeChannel, follow: Self) -> Result<Streaming<Self::Message>, Status> {
         subscriptions(channel).follow(follow.request).await.map(Response::into_inner)
     }
 

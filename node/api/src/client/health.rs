@@ -3,10 +3,10 @@
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
 use super::call::{calls, timed, within};
+use super::channel::NodeChannel;
 use super::error::Error;
 use super::reopen::{Reopen, Reopened};
 use super::{Client, health};
@@ -32,9 +32,7 @@ impl Client {
         endpoint: &str,
         request: v1::ConfigureHealthRequest,
     ) -> Result<v1::HealthSettings, Error> {
-        let channel = self.shared.endpoints.channel(endpoint);
-        let channel =
-            channel.map_err(|error| Error::InvalidRequest { message: error.to_string() })?;
+        let channel = self.channel(endpoint)?;
         let timeout = self.options().attempt_timeout;
         let mut node = health(channel);
         let answer = node.configure_health(timed(request, timeout));
@@ -63,7 +61,7 @@ impl Reopen for v1::WatchHealthRequest {
     type Message = v1::WatchHealthResponse;
     type Item = v1::watch_health_response::Message;
 
-    async fn send(channel: Channel, request: Self) -> Result<Streaming<Self::Message>, Status> {
+    async fn send(channel: NodeChannel, request: Self) -> Result<Streaming<Self::Message>, Status> {
         health(channel).watch_health(request).await.map(Response::into_inner)
     }
 
@@ -76,7 +74,7 @@ impl Reopen for v1::WatchStatusRequest {
     type Message = v1::WatchStatusResponse;
     type Item = v1::ConsistencyReport;
 
-    async fn send(channel: Channel, request: Self) -> Result<Streaming<Self::Message>, Status> {
+    async fn send(channel: NodeChannel, request: Self) -> Result<Streaming<Self::Message>, Status> {
         health(channel).watch_status(request).await.map(Response::into_inner)
     }
 

@@ -5,7 +5,7 @@
 //! unavailable node does not use up the deadline; after a failure the next attempt uses the next endpoint. Reads are
 //! safe to retry. Appends are safe because the client gives every event an id before the first attempt: if a server
 //! already stored an append with these ids, it returns the first result. Membership changes are never retried; for them
-//! use the generated client that [`Client::admin`] returns.
+//! use a generated client with [`Client::channel`].
 //!
 //! This module must not depend on its caller: it does not print, set exit codes or read configuration from the
 //! environment.
@@ -18,7 +18,9 @@ mod backups;
 mod breaker;
 mod call;
 mod causation;
+mod channel;
 mod consumer;
+mod credentials;
 mod endpoints;
 mod error;
 mod follow;
@@ -31,29 +33,34 @@ mod pages;
 mod read;
 mod reopen;
 mod scavenge;
+mod security;
 mod snapshots;
 mod streams;
 mod subscriptions;
+mod token;
 mod watch;
 
 pub use append::Expect;
 pub use appender::Appender;
 pub use backups::{Step, Steps};
+pub use channel::NodeChannel;
 pub use consumer::{
     Consumed, Consumer, ConsumerOptions, Consumption, IntoSettlement, Progress, Settlement,
 };
+pub use credentials::Credentials;
 pub use error::{Error, Outcome};
 pub use follow::{Followed, Following};
 pub use options::{Options, OptionsError};
 pub use read::{ReadAllEvents, ReadEvents};
+pub use token::{Token, TokenError};
 pub use watch::{Watched, Watching};
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use endpoints::{Endpoints, Target};
 use notices::Notices;
-use tonic::transport::Channel;
-use tonic::{Code, Response};
+use tonic::{Code, Response, Status};
 
 use crate::Reason;
 use crate::connect::Tunnel;
@@ -64,6 +71,7 @@ use crate::v1::causation_client::CausationClient;
 use crate::v1::cluster_client::ClusterClient;
 use crate::v1::health_client::HealthClient;
 use crate::v1::scavenge_client::ScavengeClient;
+use crate::v1::security_client::SecurityClient;
 use crate::v1::snapshots_client::SnapshotsClient;
 use crate::v1::streams_client::StreamsClient;
 use crate::v1::subscriptions_client::SubscriptionsClient;
@@ -88,20 +96,38 @@ struct Shared {
 impl Client {
     /// Creates a client. Does not connect yet, so only the first call detects that an endpoint does not answer.
     pub fn new(options: Options) -> Result<Self, OptionsError> {
-        Self::with_optional_tunnel(options, None)
+        Self::with_credentials(options, Credentials::default())
+    }
+
+    /// Like [`Client::new`], with TLS or a token.
+    pub fn with_credentials(
+        options: Options,
+        credentials: Credentials,
+    ) -> Result<Self, OptionsError> {
+        Self::with_optional_tunnel(options, None, credentials)
     }
 
     /// Like [`Client::new`], but opens all connections through a tunnel: to the endpoints, and to the leader's address
     /// that a node returns.
     pub fn through(options: Options, tunnel: Arc<dyn Tunnel>) -> Result<Self, OptionsError> {
-        Self::with_optional_tunnel(options, Some(tunnel))
+        Self::through_with_credentials(options, tunnel, Credentials::default())
+    }
+
+    /// Like [`Client::through`], with TLS inside the tunnel or a token.
+    pub fn through_with_credentials(
+        options: Options,
+        tunnel: Arc<dyn Tunnel>,
+        credentials: Credentials,
+    ) -> Result<Self, OptionsError> {
+        Self::with_optional_tunnel(options, Some(tunnel), credentials)
     }
 
     fn with_optional_tunnel(
         options: Options,
         tunnel: Option<Arc<dyn Tunnel>>,
+        credentials: Credentials,
     ) -> Result<Self, OptionsError> {
-        let endpoints = Arc::new(Endpoints::new(&options, tunnel)?);
+        let endpoints = Arc::new(Endpoints::new(&options, tunnel, credentials)?);
         Ok(Self { shared: Arc::new(Shared { options, endpoints, notices: Notices::default() }) })
     }
 
@@ -175,8 +201,7 @@ impl Client {
             let (client, leader) = (self.clone(), leader.to_owned());
             tokio::spawn(async move {
                 let timeout = client.options().attempt_timeout;
-                let mut admin = cluster(channel.clone());
-                let asked = admin.status(call::timed(v1::StatusRequest {}, timeout));
+                let asked = probe(channel.clone(), client.shared.endpoints.uses_tls(), timeout);
                 let failed = call::within(&leader, timeout, asked).await.err();
                 // A refusal also shows that the leader can be reached.
                 let reached = !failed.is_some_and(|error| call::breaks_connection(&error));
@@ -187,39 +212,58 @@ impl Client {
     }
 }
 
-fn aggregates(channel: Channel) -> AggregatesClient<Channel> {
+/// Sends a call without effects. A client with credentials may lack the right for `Status`, and each refusal would be
+/// written to the audit log. So it sends a call that needs no right.
+async fn probe(
+    channel: NodeChannel,
+    has_credentials: bool,
+    timeout: Duration,
+) -> Result<(), Status> {
+    if has_credentials {
+        let request = call::timed(v1::CheckExpressionRequest::default(), timeout);
+        streams(channel).check_expression(request).await.map(drop)
+    } else {
+        cluster(channel).status(call::timed(v1::StatusRequest {}, timeout)).await.map(drop)
+    }
+}
+
+fn aggregates(channel: NodeChannel) -> AggregatesClient<NodeChannel> {
     AggregatesClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn backups(channel: Channel) -> BackupsClient<Channel> {
+fn backups(channel: NodeChannel) -> BackupsClient<NodeChannel> {
     BackupsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn causation(channel: Channel) -> CausationClient<Channel> {
+fn causation(channel: NodeChannel) -> CausationClient<NodeChannel> {
     CausationClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn cluster(channel: Channel) -> ClusterClient<Channel> {
+fn cluster(channel: NodeChannel) -> ClusterClient<NodeChannel> {
     ClusterClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn health(channel: Channel) -> HealthClient<Channel> {
+fn health(channel: NodeChannel) -> HealthClient<NodeChannel> {
     HealthClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn scavenge(channel: Channel) -> ScavengeClient<Channel> {
+fn scavenge(channel: NodeChannel) -> ScavengeClient<NodeChannel> {
     ScavengeClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn snapshots(channel: Channel) -> SnapshotsClient<Channel> {
+fn security(channel: NodeChannel) -> SecurityClient<NodeChannel> {
+    SecurityClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+fn snapshots(channel: NodeChannel) -> SnapshotsClient<NodeChannel> {
     SnapshotsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn streams(channel: Channel) -> StreamsClient<Channel> {
+fn streams(channel: NodeChannel) -> StreamsClient<NodeChannel> {
     StreamsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-fn subscriptions(channel: Channel) -> SubscriptionsClient<Channel> {
+fn subscriptions(channel: NodeChannel) -> SubscriptionsClient<NodeChannel> {
     SubscriptionsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 

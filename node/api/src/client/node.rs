@@ -7,8 +7,9 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::call::{timed, within};
+use super::channel::NodeChannel;
 use super::error::Error;
-use super::{Client, cluster};
+use super::{Client, MESSAGE_BYTES_MAX, cluster};
 use crate::v1::{self, cluster_client::ClusterClient};
 
 impl Client {
@@ -102,14 +103,16 @@ impl Client {
     }
 
     /// Returns the generated client of the service `Cluster` for one endpoint. It does not retry calls or set a
-    /// deadline.
+    /// deadline, and it sends no token: for that use [`Client::channel`].
     pub fn admin(&self, endpoint: &str) -> Result<ClusterClient<Channel>, Error> {
-        let channel = self
-            .shared
-            .endpoints
-            .channel(endpoint)
-            .map_err(|error| Error::InvalidRequest { message: error.to_string() })?;
-        Ok(cluster(channel))
+        let channel = self.channel(endpoint)?.channel;
+        Ok(ClusterClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
+    }
+
+    /// Returns a channel to one endpoint with the credentials of this client, for any generated client.
+    pub fn channel(&self, endpoint: &str) -> Result<NodeChannel, Error> {
+        let channel = self.shared.endpoints.channel(endpoint);
+        channel.map_err(|error| Error::InvalidRequest { message: error.to_string() })
     }
 
     pub(super) async fn ask<M, T, A>(
@@ -117,12 +120,12 @@ impl Client {
         endpoint: &str,
         timeout: Duration,
         message: M,
-        ask: impl FnOnce(ClusterClient<Channel>, Request<M>) -> A,
+        ask: impl FnOnce(ClusterClient<NodeChannel>, Request<M>) -> A,
     ) -> Result<T, Error>
     where
         A: Future<Output = Result<Response<T>, Status>>,
     {
-        let answer = ask(self.admin(endpoint)?, timed(message, timeout));
+        let answer = ask(cluster(self.channel(endpoint)?), timed(message, timeout));
         within(endpoint, timeout, answer).await.map(Response::into_inner)
     }
 }

@@ -73,7 +73,8 @@ async fn watch_repeatedly(endpoints: Arc<Endpoints>, options: Options) {
             backoff = new_backoff();
         }
         let busy = matches!(&error, Error::Refused { code: Code::ResourceExhausted, .. });
-        let pause = if busy || !error.retryable() {
+        let may_succeed = endpoints.discard_expired_token(&error) || error.retryable();
+        let pause = if busy || !may_succeed {
             Backoff::new(REFUSED_PAUSE, REFUSED_PAUSE).next_delay()
         } else {
             backoff.next_delay()

@@ -9,10 +9,10 @@ use std::task::{Context, Poll, ready};
 
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
-use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
 use super::call::within;
+use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
 use super::{Client, streams};
@@ -184,6 +184,9 @@ impl<R: Readable> State<R> {
                         return Ok(Some(events));
                     }
                 }
+                Err(error) if self.client.shared.endpoints.discard_expired_token(&error) => {
+                    self.source = None;
+                }
                 Err(error) if error.retryable() => {
                     tracing::debug!(endpoint = source.target.address, %error, "a read broke");
                     self.client.shared.endpoints.choose_next(&source.target, &error);
@@ -233,7 +236,7 @@ trait Readable: Clone + Send + Sync + 'static {
     type Header: Send + 'static;
 
     fn send(
-        channel: Channel,
+        channel: NodeChannel,
         request: Request<Self>,
     ) -> impl Future<Output = Result<Streaming<Self::Message>, tonic::Status>> + Send;
     fn split(message: Self::Message) -> Message<Self::Header>;
@@ -254,7 +257,7 @@ impl Readable for v1::ReadRequest {
     type Header = v1::ReadHeader;
 
     async fn send(
-        channel: Channel,
+        channel: NodeChannel,
         request: Request<Self>,
     ) -> Result<Streaming<Self::Message>, tonic::Status> {
         streams(channel).read(request).await.map(tonic::Response::into_inner)
@@ -306,7 +309,7 @@ impl Readable for v1::ReadAllRequest {
     type Header = v1::ReadAllHeader;
 
     async fn send(
-        channel: Channel,
+        channel: NodeChannel,
         request: Request<Self>,
     ) -> Result<Streaming<Self::Message>, tonic::Status> {
         streams(channel).read_all(request).await.map(tonic::Response::into_inner)

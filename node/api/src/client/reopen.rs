@@ -6,11 +6,11 @@ use std::task::{Context, Poll};
 
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
-use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use super::Client;
 use super::call::within;
+use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
 
@@ -26,7 +26,7 @@ pub(super) trait Reopen: Clone + Send + Sync + 'static {
 
     /// Opens a call. It has no deadline, because a deadline would apply to the whole stream.
     fn send(
-        channel: Channel,
+        channel: NodeChannel,
         request: Self,
     ) -> impl Future<Output = Result<Streaming<Self::Message>, Status>> + Send;
 

@@ -3,9 +3,9 @@
 //! If a watch breaks, the client reopens it on any node that answers, after the last notice that it has received. Every
 //! notice has a position, so none is lost or received twice.
 
-use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
+use super::channel::NodeChannel;
 use super::reopen::{Reopen, Reopened};
 use super::{Client, streams};
 use crate::v1::{self, watch_response::Message};
@@ -38,7 +38,7 @@ impl Reopen for v1::WatchRequest {
     type Message = v1::WatchResponse;
     type Item = Watched;
 
-    async fn send(channel: Channel, request: Self) -> Result<Streaming<Self::Message>, Status> {
+    async fn send(channel: NodeChannel, request: Self) -> Result<Streaming<Self::Message>, Status> {
         streams(channel).watch(request).await.map(Response::into_inner)
     }
 

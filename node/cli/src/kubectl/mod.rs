@@ -3,6 +3,7 @@
 //! The nodes are reached through the API server. The user needs the permission to forward ports of the store's pods;
 //! the store needs no address outside the cluster.
 
+mod identity;
 mod logs;
 mod pods;
 mod port_forward;
@@ -15,11 +16,12 @@ use std::time::Duration;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use reckon_api::Client;
-use reckon_api::client::Options;
+use reckon_api::client::{Credentials, Options};
 
 use crate::args::{self, Command, Format, duration};
 use crate::failure::Failure;
 use crate::output::Output;
+use identity::Identity;
 use logs::Logs;
 use pods::PodTunnel;
 use port_forward::PortForward;
@@ -43,6 +45,9 @@ pub struct Plugin {
 
     #[command(flatten)]
     target: Target,
+
+    #[command(flatten)]
+    identity: Identity,
 
     /// How long to retry before the command fails, such as 500ms, 10s or 1m.
     #[arg(long, global = true, value_name = "TIME", env = "RECKON_TIMEOUT", default_value = "10s", value_parser = duration)]
@@ -105,21 +110,40 @@ impl Plugin {
 
     /// Runs the command. Must be called in a tokio runtime.
     pub async fn run(self, output: &mut Output) -> Result<(), Failure> {
+        let command = match self.command {
+            PluginCommand::StoreCommand(command) if !command.needs_store() => {
+                let connect = || Err(Failure::usage("this command does not connect to a store"));
+                return command.run(connect, output).await;
+            }
+            other => other,
+        };
         let name = self.name.clone().or_else(|| self.target.store.clone());
         let store = Store::find(&self.target, name).await?;
-        match self.command {
+        match command {
             PluginCommand::Plan(plan) => plan.run(&store, output).await,
             PluginCommand::Approve(approve) => approve.run(&store, output).await,
             PluginCommand::Logs(logs) => logs.run(&store, output).await,
             PluginCommand::PortForward(forward) => {
                 let tunnel = PodTunnel::new(&store);
-                let client = connect_through(&tunnel.endpoints().await?, &tunnel, self.timeout)?;
-                forward.run(&client, Arc::new(tunnel), output).await
+                let endpoints = tunnel.endpoints().await?;
+                // The credentials only serve to find the leader. Without them, connections go to any node.
+                let found = match Box::pin(self.identity.credentials(&store)).await {
+                    Err(Failure::Cluster { retryable: false, .. }) => None,
+                    other => Some(other?),
+                };
+                let is_secured = found.as_ref().is_none_or(Credentials::uses_tls);
+                let instructions = is_secured.then(|| identity::instructions(&store));
+                let client =
+                    connect_through(&endpoints, &tunnel, found.unwrap_or_default(), self.timeout)?;
+                forward.run(&client, Arc::new(tunnel), instructions.as_deref(), output).await
             }
             PluginCommand::StoreCommand(command) => {
                 let tunnel = PodTunnel::new(&store);
                 let endpoints = tunnel.endpoints().await?;
-                command.run(|| connect_through(&endpoints, &tunnel, self.timeout), output).await
+                let credentials = Box::pin(self.identity.credentials(&store)).await?;
+                let connect =
+                    || connect_through(&endpoints, &tunnel, credentials.clone(), self.timeout);
+                command.run(connect, output).await
             }
         }
     }
@@ -135,6 +159,7 @@ pub fn completions(shell: clap_complete::Shell, output: &mut Output) -> Result<(
 fn connect_through(
     endpoints: &[String],
     tunnel: &PodTunnel,
+    credentials: Credentials,
     deadline: Duration,
 ) -> Result<Client, Failure> {
     let options = Options {
@@ -146,7 +171,7 @@ fn connect_through(
         follow_health: false,
         ..Options::new(endpoints)
     };
-    Ok(Client::through(options, Arc::new(tunnel.clone()))?)
+    Ok(Client::through_with_credentials(options, Arc::new(tunnel.clone()), credentials)?)
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ pub struct PortForward {
     #[arg(long, value_name = "PORT", default_value_t = reckon_crds::pods::PORT_CLIENT)]
     port: u16,
 
-    /// The address to listen on. Every client that reaches this address can access the store.
+    /// The address to listen on. Every client that reaches this address can connect to the store.
     #[arg(long, value_name = "IP", default_value_t = Ipv4Addr::LOCALHOST.into())]
     address: IpAddr,
 }
@@ -44,11 +44,12 @@ struct PrintedListener {
 }
 
 impl PortForward {
-    /// Forwards connections until interrupted.
+    /// Forwards connections until interrupted. `instructions` say how clients connect to a secured store.
     pub async fn run(
         self,
         client: &Client,
         tunnel: Arc<dyn Tunnel>,
+        instructions: Option<&str>,
         output: &mut Output,
     ) -> Result<(), Failure> {
         logging::init(output.format(), tracing::Level::INFO);
@@ -64,6 +65,9 @@ impl PortForward {
             output.json(&PrintedListener { address })?;
         } else {
             output.line(&format!("forwarding {address} to the store until interrupted"))?;
+            if let Some(instructions) = instructions {
+                output.line(instructions)?;
+            }
         }
         output.flush()?;
         let termination_signal = signal::termination_signal()?;

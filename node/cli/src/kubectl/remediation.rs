@@ -72,7 +72,7 @@ impl Approve {
 
 /// The API of the resource without its type, because a newer operator may publish fields that this program does not
 /// have.
-fn stores(store: &Store) -> Api<DynamicObject> {
+pub fn stores(store: &Store) -> Api<DynamicObject> {
     let resource = ApiResource::erase::<EventStore>(&());
     Api::namespaced_with(store.client.clone(), &store.namespace, &resource)
 }

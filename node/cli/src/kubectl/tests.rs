@@ -1,5 +1,7 @@
 //! Tests of the plugin's arguments and of its requests to an API server in memory.
 
+mod secured;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};

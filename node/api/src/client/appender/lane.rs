@@ -11,18 +11,18 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::client::Grpc;
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::job::{EncodedRequest, Job};
 use crate::client::backoff::Backoff;
 use crate::client::call::{breaks_connection, is_retried, is_starting, within};
+use crate::client::channel::NodeChannel;
 use crate::client::endpoints::Target;
 use crate::client::error::Error;
 use crate::client::{Client, MESSAGE_BYTES_MAX};
-use crate::v1;
 use crate::v1::append_batch_response::Outcome;
+use crate::{Reason, v1};
 
 /// The maximum number of appends in flight on one stream. It equals the number at which a node stops reading requests.
 const IN_FLIGHT_MAX: usize = 1024;
@@ -232,6 +232,11 @@ impl Lane {
             }
             None => Error::Protocol { message: "an answer to an append is empty".to_owned() },
         };
+        if error.reason() == Some(Reason::Expired) {
+            // The token belongs to the stream, so the job needs a new stream.
+            self.sent.push_front((Instant::now(), job));
+            return Some(error);
+        }
         if !is_retried(&error) {
             self.reset_backoff();
             job.finish(Err(error));
@@ -268,9 +273,11 @@ impl Lane {
         };
         let options = self.client.options();
         let go_on = Instant::now() + wait;
+        let retried =
+            self.client.shared.endpoints.discard_expired_token(error) || is_retried(error);
         let gives_up = |job: &mut Job| {
             let late = job.deadline() <= go_on;
-            if !is_retried(error) {
+            if !retried {
                 job.finish(Err(error.clone()));
             } else if late {
                 job.give_up(error.clone(), options);
@@ -285,7 +292,7 @@ impl Lane {
 
 /// Opens an `AppendBatch` call whose appends are already encoded. Otherwise it does the same as the generated client.
 async fn append_batch(
-    channel: Channel,
+    channel: NodeChannel,
     requests: ReceiverStream<EncodedRequest>,
 ) -> Result<Response<Streaming<v1::AppendBatchResponse>>, Status> {
     let mut grpc = Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);

@@ -115,6 +115,7 @@ where
         let mut wait = Duration::ZERO;
         while !self.is_finished() {
             let Some(opened) = self.open(wait, shutdown.as_mut()).await else { break };
+            let was_open = opened.is_ok();
             let error = match opened {
                 Ok(mut call) => {
                     self.handle_opened(call.opened());
@@ -129,6 +130,10 @@ where
                 Err(error) => error,
             };
             self.discard_call_state();
+            if was_open && self.client.shared.endpoints.discard_expired_token(&error) {
+                wait = self.client.delay_after_expiry();
+                continue;
+            }
             if !error.retryable() {
                 self.drain(None).await;
                 return Err(error);

@@ -7,6 +7,7 @@ mod follow;
 mod health;
 mod scripted;
 mod scripted_subscriptions;
+mod secured;
 mod subscriptions;
 mod tunnel;
 mod watch;

@@ -30,6 +30,16 @@ pub enum Act {
     NameLeader(String),
     /// Breaks a read after this number of events.
     BreakOffAfter(usize),
+    /// Ends a read with `EXPIRED` after this number of events.
+    ExpireAfter(usize),
+}
+
+/// The error with which an act ends a read.
+pub fn final_status(act: Option<&Act>) -> Status {
+    match act {
+        Some(Act::ExpireAfter(_)) => Reason::Expired.plain("the token has expired"),
+        _ => Status::unavailable("the connection broke"),
+    }
 }
 
 /// The contents of the store. The servers of a test share them, like replicas.
@@ -49,6 +59,7 @@ pub struct Scripted {
     acts: Arc<Mutex<VecDeque<Act>>>,
     /// One line per request, in the order of arrival.
     calls: Arc<Mutex<Vec<String>>>,
+    tokens: Arc<Mutex<Vec<String>>>,
     /// A change breaks all follower streams.
     pub breaks: Arc<watch::Sender<()>>,
 }
@@ -70,11 +81,19 @@ impl Scripted {
             store,
             acts: Arc::new(Mutex::new(acts.into_iter().collect())),
             calls: Arc::default(),
+            tokens: Arc::default(),
             breaks: Arc::default(),
         };
         let service = StreamsServer::new(server.clone());
+        let tokens = Arc::clone(&server.tokens);
+        let record_token = move |request: Request<()>| {
+            let header = request.metadata().get("authorization");
+            tokens.lock().unwrap().extend(header.map(|value| value.to_str().unwrap().to_owned()));
+            Ok::<_, Status>(request)
+        };
         tokio::spawn(
             tonic::transport::Server::builder()
+                .layer(tonic::service::InterceptorLayer::new(record_token))
                 .add_service(service)
                 .add_service(SubscriptionsServer::new(server.clone()))
                 .add_optional_service(health.map(Checkup::service))
@@ -85,6 +104,13 @@ impl Scripted {
 
     pub fn calls(&self) -> Vec<String> {
         self.calls.lock().unwrap().clone()
+    }
+
+    /// The values of the header `authorization` in the order of arrival, without repetitions.
+    pub fn tokens(&self) -> Vec<String> {
+        let mut tokens = self.tokens.lock().unwrap().clone();
+        tokens.dedup();
+        tokens
     }
 
     /// Breaks all follower streams.
@@ -192,9 +218,10 @@ fn answer<T: Send + 'static>(
     wrap: impl Fn(v1::EventBatch) -> T + Send + 'static,
 ) -> Result<Response<Answer<T>>, Status> {
     let mut messages = vec![Ok(header)];
+    let status = final_status(act.as_ref());
     let broken_after = match act {
         None => None,
-        Some(Act::BreakOffAfter(count)) => Some(count),
+        Some(Act::BreakOffAfter(count) | Act::ExpireAfter(count)) => Some(count),
         Some(Act::Refuse(reason, values)) => return Err(reason.status("refused", values)),
         Some(act) => panic!("a read cannot {act:?}"),
     };
@@ -202,7 +229,7 @@ fn answer<T: Send + 'static>(
         messages.push(Ok(wrap(v1::EventBatch { events: vec![event] })));
     }
     if broken_after.is_some() {
-        messages.push(Err(Status::unavailable("the connection broke")));
+        messages.push(Err(status));
     }
     Ok(Response::new(Box::pin(futures::stream::iter(messages))))
 }

@@ -4,7 +4,7 @@
 use futures::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::scripted::{Act, Answer, Scripted};
+use super::scripted::{Act, Answer, Scripted, final_status};
 use crate::Reason;
 use crate::v1::follow_response::Message;
 use crate::v1::subscriptions_server::Subscriptions;
@@ -187,9 +187,10 @@ impl Subscriptions for Scripted {
         let request = request.into_inner();
         let asked = request.from.and_then(|from| from.kind);
         let act = self.next_act(format!("follow from {asked:?}"));
+        let status = final_status(act.as_ref());
         let broken_after = match act {
             None => None,
-            Some(Act::BreakOffAfter(count)) => Some(count),
+            Some(Act::BreakOffAfter(count) | Act::ExpireAfter(count)) => Some(count),
             Some(Act::Refuse(reason, values)) => return Err(reason.status("refused", values)),
             Some(act) => panic!("following cannot {act:?}"),
         };
@@ -208,7 +209,7 @@ impl Subscriptions for Scripted {
             let events = self.chosen(&request, from).0.into_iter().take(count);
             let events: Vec<_> = events
                 .map(|event| wrap(Message::Events(v1::EventBatch { events: vec![event] })))
-                .chain([Err(Status::unavailable("the connection broke"))])
+                .chain([Err(status)])
                 .collect();
             return Ok(Response::new(header.chain(futures::stream::iter(events)).boxed()));
         }

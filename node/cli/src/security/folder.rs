@@ -1,0 +1,249 @@
+//! The folder with the CA, the policy and all certificates of a store.
+
+use std::fmt::Display;
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::net::IpAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use reckon_security::authority::{Authority, Usage, Validity};
+use reckon_security::certificate;
+use reckon_security::files::{ACCESS, AUTHORITIES, NODE, OPERATOR_NAME};
+use reckon_security::policy::Policy;
+use serde_json::json;
+
+use crate::failure::Failure;
+
+const AUTHORITY_KEY: &str = "ca.key";
+const CLIENTS: &str = "clients";
+const NODES: &str = "nodes";
+const ADMIN: &str = "admin";
+const AUTHORITY_LIFETIME_SECONDS: u64 = 10 * 365 * 24 * 3600;
+
+/// A folder and its new files. Only [`Folder::write`] changes the disk, so invalid input changes nothing.
+pub struct Folder {
+    path: PathBuf,
+    authority: Authority,
+    /// The text of the policy.
+    access: String,
+    members: Vec<String>,
+    validity: Validity,
+    /// The paths and contents of the new files.
+    pending: Vec<(PathBuf, String)>,
+}
+
+impl Folder {
+    /// Prepares a new CA, a policy, and the certificate of an administrator.
+    pub fn create(
+        path: PathBuf,
+        store: &str,
+        nodes: &[String],
+        validity: Validity,
+    ) -> Result<Self, Failure> {
+        if fs::read_dir(&path).is_ok_and(|mut entries| entries.next().is_some()) {
+            return Err(Failure::Usage {
+                message: format!("the folder {} is not empty", path.display()),
+                hint: Some("`reckon security renew` renews the certificates in a folder"),
+            });
+        }
+        let not_after = validity.not_before + AUTHORITY_LIFETIME_SECONDS;
+        let authority = Authority::generate(store, Validity { not_after, ..validity })
+            .map_err(invalid(AUTHORITIES))?;
+        // JSON is valid YAML. The grants are last, so that more can be appended.
+        let access = format!(
+            "store: {}\ntls:\n  members: Required\n  plainText: Refused\n  memberNames: {}\n\
+             mode: Required\ngrants:\n- to: {{certificate: {ADMIN}}}\n  can: [\"*\"]\n",
+            json!(store),
+            json!(nodes),
+        );
+        let pending = vec![
+            (path.join(AUTHORITY_KEY), authority.key_pem().to_owned()),
+            (path.join(AUTHORITIES), authority.certificate_pem().to_owned()),
+            (path.join(ACCESS), access.clone()),
+        ];
+        let folder = Self { pending, ..Self::new(path, authority, access, validity)? };
+        folder.issue_client(ADMIN)
+    }
+
+    /// Reads the CA and the policy. Of several CA certificates, the first one issues.
+    pub fn open(path: PathBuf, validity: Validity) -> Result<Self, Failure> {
+        let read = |name: &str| {
+            let file = path.join(name);
+            fs::read_to_string(&file).map_err(inaccessible(&file))
+        };
+        let authority = Authority::from_pem(&read(AUTHORITIES)?, &read(AUTHORITY_KEY)?)
+            .map_err(invalid("the CA"))?;
+        let access = read(ACCESS)?;
+        Self::new(path, authority, access, validity)
+    }
+
+    /// The validity of the new certificates.
+    pub fn validity(&self) -> Validity {
+        self.validity
+    }
+
+    /// Prepares the security folder of each member. Its certificate keeps the names of the previous one.
+    pub fn issue_nodes(mut self, aliases: &[String]) -> Result<Self, Failure> {
+        for member in &self.members {
+            check_name(member)?;
+            let folder = self.path.join(NODES).join(member);
+            let previous = fs::read(folder.join(NODE)).unwrap_or_default();
+            let mut names =
+                certificate::describe(previous).map_or_else(|_| Vec::new(), |it| it.names);
+            names.extend(aliases.iter().chain([member]).cloned());
+            names.sort_unstable();
+            names.dedup();
+            let issued = self.authority.issue(member, &names, Usage::Member, self.validity);
+            self.pending.extend([
+                (folder.join(AUTHORITIES), self.authority.certificate_pem().to_owned()),
+                (folder.join(NODE), issued.map_err(invalid(member))?.pem()),
+                (folder.join(ACCESS), self.access.clone()),
+            ]);
+        }
+        Ok(self)
+    }
+
+    /// Prepares the certificate of a client.
+    pub fn issue_client(mut self, name: &str) -> Result<Self, Failure> {
+        check_name(name)?;
+        let is_member = self.members.iter().any(|member| member.eq_ignore_ascii_case(name));
+        if is_member || name.eq_ignore_ascii_case(OPERATOR_NAME) || name.parse::<IpAddr>().is_ok() {
+            return Err(Failure::usage(format!(
+                "the client name `{name}` must not be an IP address, the name of a member, or `{OPERATOR_NAME}`"
+            )));
+        }
+        let issued = self.authority.issue(name, &[name.to_owned()], Usage::Client, self.validity);
+        let file = self.path.join(CLIENTS).join(format!("{name}.pem"));
+        self.pending.push((file, issued.map_err(invalid(name))?.pem()));
+        Ok(self)
+    }
+
+    /// Prepares a new certificate for each client that has one in the folder.
+    pub fn renew_clients(mut self) -> Result<Self, Failure> {
+        let folder = self.path.join(CLIENTS);
+        if !folder.exists() {
+            return Ok(self);
+        }
+        for entry in fs::read_dir(&folder).map_err(inaccessible(&folder))? {
+            let file = entry.map_err(inaccessible(&folder))?.file_name();
+            if let Some(name) = file.to_str().and_then(|file| file.strip_suffix(".pem")) {
+                self = self.issue_client(name)?;
+            }
+        }
+        Ok(self)
+    }
+
+    /// Writes the new files, and returns their paths.
+    pub fn write(&self) -> Result<Vec<String>, Failure> {
+        for (path, content) in &self.pending {
+            replace(path, content).map_err(inaccessible(path))?;
+        }
+        Ok(self.pending.iter().map(|(path, _)| path.display().to_string()).collect())
+    }
+
+    fn new(
+        path: PathBuf,
+        authority: Authority,
+        access: String,
+        mut validity: Validity,
+    ) -> Result<Self, Failure> {
+        let members = Policy::parse(&access).map_err(invalid(ACCESS))?.tls.member_names;
+        validity.not_after = validity.not_after.min(authority.validity().not_after);
+        if validity.not_after <= validity.not_before {
+            return Err(Failure::usage(format!("the CA in {} has expired", path.display())));
+        }
+        Ok(Self { path, authority, access, members, validity, pending: Vec::new() })
+    }
+}
+
+/// A name becomes part of a path, and must not be a wildcard.
+fn check_name(name: &str) -> Result<(), Failure> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_:".contains(&byte);
+    if name.split('.').all(|label| !label.is_empty() && label.bytes().all(is_allowed)) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("`{name}` is not a DNS name or an IP address")))
+}
+
+/// Replaces a file atomically. Only its owner can read a file with a key.
+fn replace(path: &Path, content: &str) -> io::Result<()> {
+    fs::create_dir_all(path.parent().expect("each file is in a folder"))?;
+    // Nodes ignore files whose names begin with a dot.
+    let temporary = path.with_file_name(format!(".{}", uuid::Uuid::new_v4()));
+    let mode = if content.contains("PRIVATE KEY") { 0o600 } else { 0o644 };
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
+    file.write_all(content.as_bytes())?;
+    file.sync_all()?;
+    fs::rename(temporary, path)
+}
+
+fn invalid<E: Display>(what: &str) -> impl FnOnce(E) -> Failure {
+    move |error| Failure::usage(format!("{what}: {error}"))
+}
+
+fn inaccessible(path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    move |source| Failure::Input { name: path.display().to_string(), source }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use tempfile::TempDir;
+
+    use super::*;
+
+    const VALIDITY: Validity = Validity { not_before: 1_000, not_after: 2_000 };
+
+    fn create(path: &Path) -> Result<Vec<String>, Failure> {
+        let nodes = ["store-1".to_owned()];
+        let folder = Folder::create(path.to_owned(), "reckon://shop/orders", &nodes, VALIDITY)?;
+        folder.issue_nodes(&["orders.example".to_owned()])?.write()
+    }
+
+    #[test]
+    fn keys_are_private_and_never_overwritten() {
+        let root = TempDir::new().unwrap();
+        create(root.path()).unwrap();
+        for name in ["ca.key", "clients/admin.pem", "nodes/store-1/node.pem"] {
+            let mode = fs::metadata(root.path().join(name)).unwrap().permissions().mode();
+            assert_eq!(mode & 0o777, 0o600, "{name}");
+        }
+        assert!(create(root.path()).unwrap_err().to_string().ends_with("is not empty"));
+    }
+
+    #[test]
+    fn renewal_keeps_names_and_adds_members() {
+        let root = TempDir::new().unwrap();
+        let read = |name: &str| fs::read_to_string(root.path().join(name)).unwrap();
+        create(root.path()).unwrap();
+        let authority = read(AUTHORITIES);
+        let access = read(ACCESS).replace("\"store-1\"", "store-1, store-2");
+        fs::write(root.path().join(ACCESS), &access).unwrap();
+        let later = Validity { not_before: 1_500, not_after: 3_000 };
+        let folder = Folder::open(root.path().to_owned(), later).unwrap();
+        folder.issue_nodes(&[]).unwrap().renew_clients().unwrap().write().unwrap();
+        assert_eq!(read("nodes/store-1/access.yaml"), access);
+        for (file, names) in [
+            ("nodes/store-1/node.pem", "orders.example store-1"),
+            ("nodes/store-2/node.pem", "store-2"),
+            ("clients/admin.pem", "admin"),
+        ] {
+            let described = certificate::describe(read(file)).unwrap();
+            assert_eq!((described.names.join(" "), described.validity), (names.to_owned(), later));
+            assert!(certificate::is_issued_by(read(file), &authority), "{file}");
+        }
+    }
+
+    #[test]
+    fn reserved_and_invalid_client_names_are_refused() {
+        let root = TempDir::new().unwrap();
+        create(root.path()).unwrap();
+        for name in ["store-1", "STORE-1", "store-1.", OPERATOR_NAME, "*.example", "a/b", "::1", ""]
+        {
+            let folder = Folder::open(root.path().to_owned(), VALIDITY).unwrap();
+            assert!(folder.issue_client(name).is_err(), "{name}");
+        }
+    }
+}
