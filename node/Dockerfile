@@ -44,7 +44,8 @@ COPY --from=build /out/reckon-node /out/reckon /
 COPY --from=build --chown=65532:65532 /out/data /data
 ENV PATH=/
 # For `dev`: published ports lead to the address of the container, not to its loopback interface.
-ENV RECKON_DEV_HOST=:: RECKON_DEV_DATA=/data
+# `--publish` decides which networks reach the store.
+ENV RECKON_DEV_HOST=:: RECKON_DEV_INSECURE=true RECKON_DEV_DATA=/data
 USER 65532:65532
 EXPOSE 7430 7431 7432
 ENTRYPOINT ["/reckon-node"]

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 
-use crate::config::ConfigArgs;
+use crate::config::{Config, ConfigArgs};
+use crate::security::find_folder;
 
 /// The store node of Reckon, a replicated event store.
 #[derive(Debug, Parser)]
@@ -38,14 +39,46 @@ pub struct DevArgs {
     #[arg(long, value_name = "FOLDER", env = "RECKON_DEV_DATA", default_value = "reckon-data")]
     pub data: PathBuf,
     /// The IP address for clients, metrics and probes. The default accepts only programs on this machine. Any other
-    /// address opens the store to the network: connections are neither encrypted nor authenticated.
+    /// address needs `--insecure` or the setting `security.dir`.
     #[arg(long, value_name = "IP", env = "RECKON_DEV_HOST", default_value_t = LOOPBACK)]
     pub host: IpAddr,
+    /// Permits an address other than loopback, although connections are neither encrypted nor authenticated.
+    #[arg(long, env = "RECKON_DEV_INSECURE")]
+    pub insecure: bool,
     /// The first of three consecutive ports, for clients, peers and HTTP.
     #[arg(long, default_value_t = 7430)]
     pub port: u16,
     #[command(flatten)]
     pub config: ConfigArgs,
+}
+
+/// `dev` would open a store without security to the network.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{field} is {address}, but connections are neither encrypted nor authenticated: use a loopback address, set \
+     security.dir, or pass --insecure"
+)]
+pub struct NotLocal {
+    field: &'static str,
+    address: SocketAddr,
+}
+
+impl Command {
+    /// Whether the configuration must pass [`check_local`].
+    pub const fn stays_local(&self) -> bool {
+        matches!(self, Self::Dev(DevArgs { insecure: false, .. }))
+    }
+}
+
+/// Checks that a node without a security folder accepts clients and peers only on loopback.
+pub fn check_local(config: &Config) -> Result<(), NotLocal> {
+    let ports = [("listen.client", config.listen.client), ("listen.peer", config.listen.peer)];
+    for (field, address) in ports {
+        if !address.ip().is_loopback() && find_folder(&config.security.dir).is_none() {
+            return Err(NotLocal { field, address });
+        }
+    }
+    Ok(())
 }
 
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -86,7 +119,6 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Config;
 
     fn dev(flags: &[&str]) -> Config {
         let arguments = ["reckon-node", "dev"].iter().chain(flags);
@@ -113,6 +145,24 @@ mod tests {
         assert_eq!(config.listen.http.to_string(), "[::]:7002");
         assert_eq!(config.advertised_client(), "127.0.0.1:7000");
         assert_eq!(dev(&["--host", "10.0.0.7"]).advertised_client(), "10.0.0.7:7430");
+    }
+
+    #[test]
+    fn dev_beyond_loopback_needs_consent_or_security() {
+        for (flags, permitted) in [
+            ("", true),
+            ("--host ::1", true),
+            ("--host ::", false),
+            ("--listen-client 0.0.0.0:7430", false),
+            ("--listen-peer 0.0.0.0:7431", false),
+            ("--host :: --insecure", true),
+            ("--host :: --set security.dir=folder", true),
+        ] {
+            let flags: Vec<&str> = flags.split_whitespace().collect();
+            let cli = Cli::try_parse_from(["reckon-node", "dev"].iter().chain(&flags)).unwrap();
+            let starts = !cli.command.stays_local() || check_local(&dev(&flags)).is_ok();
+            assert_eq!(starts, permitted, "{flags:?}");
+        }
     }
 
     #[test]

@@ -13,6 +13,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use reckon_api::connect::{Connector, Resolver};
+use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
 use uuid::Uuid;
@@ -34,6 +35,12 @@ pub trait Dial: fmt::Debug + Send + Sync {
 
     /// Checks whether `host:port` accepts connections: opens one and closes it.
     fn reach(&self, address: &str) -> BoxFuture<'static, io::Result<()>>;
+
+    /// A token that is cancelled when the channels dialled after this call should be replaced, because the node's
+    /// security files have changed. `None`: never.
+    fn retirement(&self) -> Option<CancellationToken> {
+        None
+    }
 }
 
 /// The environment of one node. Cheap to clone.
@@ -71,7 +78,7 @@ impl fmt::Debug for Environment {
     }
 }
 
-/// Reads the wall clock. The only function of the node that does so. A time before 1970 counts as 1970.
+/// Reads the wall clock. A time before 1970 counts as 1970.
 fn now_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
@@ -79,7 +86,7 @@ fn now_us() -> u64 {
 
 /// TCP connections. The name is resolved for every connection: pods keep their name and change their address.
 #[derive(Debug)]
-struct Tcp;
+pub(crate) struct Tcp;
 
 impl Dial for Tcp {
     fn dial(&self, endpoint: Endpoint) -> Channel {
@@ -96,6 +103,6 @@ impl Dial for Tcp {
     }
 }
 
-fn connector() -> Connector {
+pub(crate) fn connector() -> Connector {
     Connector::new(Resolver::system(), limits::PEER_CONNECT_TIMEOUT)
 }

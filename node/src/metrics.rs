@@ -15,6 +15,7 @@ mod memory;
 mod observed;
 mod process;
 mod scavenges;
+mod security;
 mod snapshots;
 mod subscriptions;
 
@@ -38,6 +39,7 @@ pub use health::HealthMetrics;
 pub use memory::MemoryMetrics;
 pub use observed::{AppendObserved, ReadConsistency, ReadKind, ReadObserved};
 pub use scavenges::{ScavengeCause, ScavengeMetrics};
+pub use security::SecurityMetrics;
 pub use snapshots::{SnapshotMetrics, SnapshotObserved, SnapshotOperation};
 pub use subscriptions::{FollowerObserved, SubscriptionMetrics, SubscriptionsView};
 
@@ -315,6 +317,7 @@ struct Inner {
     health: HealthMetrics,
     memory: MemoryMetrics,
     scavenges: ScavengeMetrics,
+    security: SecurityMetrics,
     snapshots: SnapshotMetrics,
     subscriptions: SubscriptionMetrics,
 }
@@ -372,6 +375,7 @@ impl Metrics {
             health: HealthMetrics::new(&registry),
             memory: MemoryMetrics::new(&registry),
             scavenges: ScavengeMetrics::new(&registry),
+            security: SecurityMetrics::new(&registry),
             snapshots: SnapshotMetrics::new(&registry),
             subscriptions: SubscriptionMetrics::new(&registry),
             registry,
@@ -387,7 +391,7 @@ impl Metrics {
 
     /// The reference page of all metrics, as Markdown.
     pub fn reference() -> String {
-        let parts: [&[_]; 10] = [
+        let parts: [&[_]; 11] = [
             ALL,
             &aggregates::ALL,
             &connections::ALL,
@@ -395,6 +399,7 @@ impl Metrics {
             &health::ALL,
             &memory::ALL,
             &scavenges::ALL,
+            &security::ALL,
             &snapshots::ALL,
             &subscriptions::ALL,
             &process::ALL,
@@ -493,6 +498,11 @@ impl Metrics {
     /// The metrics of the memory usage.
     pub fn memory(&self) -> &MemoryMetrics {
         &self.0.memory
+    }
+
+    /// The metrics of security.
+    pub fn security(&self) -> &SecurityMetrics {
+        &self.0.security
     }
 
     /// The metrics of scavenges.

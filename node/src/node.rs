@@ -28,6 +28,7 @@ use crate::raft::{Member, PeerNode, restored};
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::holdings::{Holdings, HoldingsError};
 use crate::recovery::new_epoch;
+use crate::security::Security;
 use crate::service::consistency;
 use crate::storage::{CatalogueError, Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
 
@@ -46,6 +47,7 @@ pub struct Options {
     /// Finds the addresses of other nodes.
     pub discovery: Arc<dyn Discovery>,
     pub member: member::Options,
+    pub security: Security,
     /// When this process started, microseconds since 1970 UTC.
     pub start_time_us: u64,
 }
@@ -152,6 +154,11 @@ impl Node {
     /// The clock, ids and connections that this node uses.
     pub fn environment(&self) -> &Environment {
         &self.shared.options.member.environment
+    }
+
+    /// The policy and the certificates of this node.
+    pub fn security(&self) -> &Security {
+        &self.shared.options.security
     }
 
     /// The running member, if this node has an identity.
@@ -334,7 +341,11 @@ impl Node {
         };
         let Restored { checkpoint, origin, activated, .. } = backup;
         let node = self.peer_node();
-        let checkpoint = restored::checkpoint(&checkpoint, FIRST_NODE_ID, node, activated)
+        let mut checkpoint = restored::checkpoint(&checkpoint, FIRST_NODE_ID, node, activated)
+            .map_err(NodeError::failed(BECOME_MEMBER))?;
+        // The backup lacks later revocations, so the store refuses capability tokens from before this time.
+        let now_us = (self.environment().clock)();
+        checkpoint.state = crate::engine::with_restore_time(&checkpoint.state, now_us)
             .map_err(NodeError::failed(BECOME_MEMBER))?;
         self.assign_and_start(identity, move |store, identity| {
             store.install_with_identity(&checkpoint, &identity, &origin).map(drop)

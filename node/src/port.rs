@@ -59,6 +59,17 @@ impl Port {
         Self::with_admissions(listener, open_max, 0, unserved_gauge())
     }
 
+    /// The port for other members. Connections with a member's certificate are admitted.
+    pub fn for_peers(listener: TcpListener) -> Self {
+        let admitted_max = limits::PEER_CONNECTIONS_ADMITTED_MAX;
+        Self::with_admissions(
+            listener,
+            limits::PEER_CONNECTIONS_MAX,
+            admitted_max,
+            unserved_gauge(),
+        )
+    }
+
     /// Like [`Port::new`], but up to `admitted_max` connections stay open until the client closes them. `admitted`
     /// reports their number.
     pub fn with_admissions(
@@ -244,6 +255,12 @@ impl Admission {
 }
 
 impl Connection {
+    /// The address of the other end. `None`: the connection is closed already.
+    pub fn remote(&self) -> Option<SocketAddr> {
+        let address = self.stream.peer_addr().ok()?;
+        Some(SocketAddr::new(address.ip().to_canonical(), address.port()))
+    }
+
     fn new(stream: TcpStream, connections: Arc<Connections>, open: OwnedSemaphorePermit) -> Self {
         let id = connections.last_id.fetch_add(1, Ordering::Relaxed);
         let (since, close) = (Instant::now(), CancellationToken::new());

@@ -30,6 +30,8 @@ use crate::metrics::Metrics;
 use crate::node::{self, Node};
 use crate::port::Port;
 use crate::raft::{checkpointer, feature_level, intake, member, proposer};
+use crate::security::Security;
+use crate::security::acceptor::{self, Side};
 use crate::service::{admission, server};
 use crate::storage::{self, Store};
 use crate::supervise::supervise;
@@ -81,21 +83,28 @@ async fn serve(
     let peer_port = bind("listen.peer", config.listen.peer)?;
 
     let metrics = Metrics::new(&config.node.store_name);
+    let security = Security::start(&config, &metrics).context("security.dir cannot be loaded")?;
     let connections_max = limits::client_connections_max(open_files);
     let admitted_max = limits::admitted_connections_max(connections_max);
     metrics.connections().set_limits(open_files, admitted_max);
     let admitted = metrics.connections().clients().clone();
     let http_port = Port::new(http_port, limits::HTTP_CONNECTIONS_MAX);
-    let peer_port = Port::new(peer_port, limits::PEER_CONNECTIONS_MAX);
+    let peer_port = acceptor::accept(Port::for_peers(peer_port), Side::Peers, &security);
     let client_port = Port::with_admissions(client_port, connections_max, admitted_max, admitted);
+    let client_port = acceptor::accept(client_port, Side::Clients, &security);
     let memory_limit = memory.limit().unwrap_or(u64::MAX);
-    let environment = Environment { memory: Arc::new(memory), ..Environment::system() };
+    let environment = Environment {
+        dial: Arc::new(security.clone()),
+        memory: Arc::new(memory),
+        ..Environment::system()
+    };
     let secret = std::env::var_os(discovery::SECRET_VARIABLE).map(OsString::into_encoded_bytes);
     let found = discovery::from_config(&config, secret.as_deref(), &environment, &metrics)?;
     let (store, disk) =
         open_volume(&config, memory_limit).await.context("the volume cannot be opened")?;
     let discovery = Arc::clone(&found.discovery);
-    let options = node_options(&config, &metrics, environment, discovery, disk, memory_limit);
+    let options =
+        node_options(&config, &metrics, environment, security, discovery, disk, memory_limit);
     let opening = Node::open(options, store, consensus.clone());
     let node = tokio::select! {
         opened = opening => opened.context("the node cannot start")?,
@@ -113,24 +122,13 @@ async fn serve(
         Arc::new(probes.clone()),
         closed.clone(),
     ));
-    let peers =
-        consensus.spawn(server::peers(peer_port.into_stream(), node.clone(), closed.clone()));
+    let peers = consensus.spawn(server::peers(peer_port, node.clone(), closed.clone()));
     let (health, health_service) = tonic_health::server::health_reporter();
     let clients = tokio::spawn(server::clients(
-        client_port.into_stream(),
+        client_port,
         node.clone(),
         metrics.clone(),
-        admission::Options {
-            request_timeout: Duration::from_millis(config.limits.request_timeout_ms),
-            appends_in_flight_max: config.limits.appends_in_flight_max,
-            reads_in_flight_max: config.limits.reads_in_flight_max,
-            condition_work_max: config.limits.condition_work_max,
-            subscription_health_interval: Duration::from_millis(
-                config.subscriptions.health_interval_ms,
-            ),
-            retention_interval: Duration::from_millis(config.storage.retention_interval_ms),
-            health: health_settings(&config.health),
-        },
+        admission_options(&config),
         health_service,
         stop.clone(),
     ));
@@ -224,6 +222,7 @@ fn node_options(
     config: &Config,
     metrics: &Metrics,
     environment: Environment,
+    security: Security,
     discovery: Arc<dyn Discovery>,
     disk: Arc<dyn Disk>,
     memory: u64,
@@ -287,6 +286,7 @@ fn node_options(
             },
             environment,
         },
+        security,
         start_time_us,
     }
 }
@@ -301,6 +301,20 @@ fn run_by_operator(config: &Config) -> bool {
 fn file_bytes(configured: u64, disk: Option<Space>) -> u64 {
     let part = disk.map_or(u64::MAX, |disk| disk.total_bytes / limits::LOG_FILE_DISK_PART);
     configured.min(part.max(limits::LOG_FILE_BYTES_MIN))
+}
+
+fn admission_options(config: &Config) -> admission::Options {
+    admission::Options {
+        request_timeout: Duration::from_millis(config.limits.request_timeout_ms),
+        appends_in_flight_max: config.limits.appends_in_flight_max,
+        reads_in_flight_max: config.limits.reads_in_flight_max,
+        condition_work_max: config.limits.condition_work_max,
+        subscription_health_interval: Duration::from_millis(
+            config.subscriptions.health_interval_ms,
+        ),
+        retention_interval: Duration::from_millis(config.storage.retention_interval_ms),
+        health: health_settings(&config.health),
+    }
 }
 
 fn health_settings(config: &HealthConfig) -> health::settings::Settings {
@@ -324,11 +338,12 @@ fn health_settings(config: &HealthConfig) -> health::settings::Settings {
 }
 
 /// The services whose health `grpc.health.v1` reports; the empty name is the whole node.
-const SERVICES: [&str; 10] = [
+const SERVICES: [&str; 11] = [
     "",
     "reckon.v1.Aggregates",
     "reckon.v1.Causation",
     "reckon.v1.Scavenge",
+    "reckon.v1.Security",
     "reckon.v1.Snapshots",
     "reckon.v1.Streams",
     "reckon.v1.Subscriptions",

@@ -54,6 +54,8 @@ pub struct Config {
     pub listen: ListenConfig,
     /// The addresses at which clients and other nodes reach this node, as `host:port`.
     pub advertise: AdvertiseConfig,
+    /// TLS and the rights of callers; see `security.md`.
+    pub security: SecurityConfig,
     /// How the first nodes form a store.
     pub formation: FormationConfig,
     /// How the node finds the other nodes of its store.
@@ -144,6 +146,24 @@ pub struct AdvertiseConfig {
     /// The address for the other nodes. Empty: `listen.peer`, with `node.name` as the host if the node
     /// listens on all addresses (`0.0.0.0` or `[::]`).
     pub peer: String,
+}
+
+/// TLS and the rights of callers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SecurityConfig {
+    /// The folder with `access.yaml`, the authorities and the node's certificate. Empty:
+    /// `/var/run/reckon/security` if it exists. Without a folder, the node uses plain text and accepts all calls.
+    pub dir: PathBuf,
+    /// The time between two reads of the folder, in milliseconds. Changed files take effect without a restart.
+    #[schemars(range(min = 10, max = 600_000))]
+    pub reload_interval_ms: u64,
+}
+
+impl Default for SecurityConfig {
+    fn default() -> Self {
+        Self { dir: PathBuf::new(), reload_interval_ms: 2_000 }
+    }
 }
 
 /// What forms a store from empty nodes.

@@ -82,6 +82,8 @@ fn metrics_with_all_values() -> Metrics {
     scavenges.record_answer::<()>(Instant::now(), &missing);
     scavenges.count_failed_pass();
     scavenges.set_held_back(Duration::from_secs(90));
+    metrics.security().set_expiry("member", Some(1));
+    metrics.security().count_failed_handshake("peer");
     let snapshots = metrics.snapshots();
     snapshots.observe(SnapshotOperation::Save).finish(&Ok(()));
     let missing = Err(status(Reason::SnapshotNotFound));
@@ -103,7 +105,7 @@ fn metrics_with_all_values() -> Metrics {
 fn all_definitions() -> impl Iterator<Item = &'static &'static Definition> {
     let own = ALL.iter().chain(&aggregates::ALL).chain(&connections::ALL);
     let own = own.chain(&discovery::ALL).chain(&health::ALL).chain(&memory::ALL);
-    let own = own.chain(&scavenges::ALL).chain(&snapshots::ALL);
+    let own = own.chain(&scavenges::ALL).chain(&security::ALL).chain(&snapshots::ALL);
     own.chain(&subscriptions::ALL).chain(&process::ALL)
 }
 

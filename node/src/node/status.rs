@@ -34,6 +34,7 @@ impl Node {
             ready: self.ready().is_ok(),
             start_time_us: options.start_time_us,
             feature_level_max: options.member.level.newest.number(),
+            security: options.security.status(),
             ..v1::StatusResponse::default()
         };
         if let Some(member) = self.member() {

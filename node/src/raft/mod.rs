@@ -3,6 +3,7 @@
 //! Uses the engine only to apply groups. Does not depend on the services.
 
 mod applier;
+mod channels;
 pub mod checkpointer;
 pub mod compactor;
 mod engine_summary;

@@ -7,7 +7,6 @@
 //! An epoch is a generation of the store's history. A new one begins when a store continues after a lost quorum, or
 //! is restored.
 
-use std::collections::HashMap;
 use std::fmt::Display;
 use std::future::Future;
 use std::sync::Arc;
@@ -24,7 +23,6 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory};
-use parking_lot::Mutex;
 use reckon_api::v1::peer_client::PeerClient;
 use reckon_api::{Reason, v1};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -34,6 +32,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
+use super::channels::Channels;
 use super::intake::Intake;
 use super::offers::Offers;
 use super::sends::SnapshotSends;
@@ -56,13 +55,13 @@ pub struct InvalidAddress {
 #[derive(Debug, Clone)]
 pub struct Connections {
     dial: Arc<dyn Dial>,
-    control: Arc<Mutex<HashMap<String, Channel>>>,
+    shared: Channels,
 }
 
 impl Connections {
     /// Starts without connections.
     pub fn new(dial: Arc<dyn Dial>) -> Self {
-        Self { dial, control: Arc::default() }
+        Self { dial, shared: Channels::default() }
     }
 
     /// Returns a separate connection, which is made when first used. Keep-alives detect a peer that stopped answering.
@@ -80,18 +79,17 @@ impl Connections {
 
     /// The connection for votes, heartbeats and read indexes; shared by all users of an address.
     pub fn control(&self, address: &str) -> Result<PeerClient<Channel>, InvalidAddress> {
-        let mut channels = self.control.lock();
-        if let Some(channel) = channels.get(address) {
-            return Ok(client(channel.clone()));
-        }
-        let channel = self.open(address)?;
-        channels.insert(address.to_owned(), channel.clone());
-        Ok(client(channel))
+        self.shared(address).map(client)
     }
 
-    /// Drops a connection that failed, so that the next call resolves the name again.
+    /// The connection that all users of an address share. It is replaced when the node's transport changes.
+    pub fn shared(&self, address: &str) -> Result<Channel, InvalidAddress> {
+        self.shared.get_or_open(address, || Ok((self.dial.retirement(), self.open(address)?)))
+    }
+
+    /// Drops a shared connection that failed, so that the next call resolves the name again.
     pub fn drop_control(&self, address: &str) {
-        self.control.lock().remove(address);
+        self.shared.remove(address);
     }
 }
 
@@ -274,7 +272,9 @@ impl PeerLink {
         // openraft waits for its backoff before it sends the first request, so an unreachable peer is not dialled more
         // often.
         let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
-        let mut input = stream::iter([first]).chain(input);
+        // When the transport changes, the stream ends after its last answer, and openraft opens the next one.
+        let retired = self.connections.dial.retirement().unwrap_or_default().cancelled_owned();
+        let mut input = stream::iter([first]).chain(input.take_until(Box::pin(retired)));
         let (requests, outgoing) = mpsc::channel(limits::REPLICATION_REQUESTS_QUEUED_MAX);
         let (in_flight, in_flight_answers) = mpsc::unbounded_channel::<InFlight>();
         let budget = Arc::new(Semaphore::new(limits::REPLICATION_IN_FLIGHT_BYTES_MAX));

@@ -1,11 +1,11 @@
 //! Forwards requests that only the leader can execute, and returns the leader's answer or refusal unchanged.
+//!
+//! The caller's token is not forwarded: this node has checked the caller's rights, and the leader trusts members.
 
-use std::collections::HashMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
 use tokio::time::Instant;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -26,7 +26,6 @@ const FORWARDED: &str = "reckon-forwarded-by";
 #[derive(Debug, Clone)]
 pub struct Forwarder {
     connections: Connections,
-    channels: Arc<Mutex<HashMap<String, Channel>>>,
 }
 
 /// The way of one request to the leader. Every call that only the leader can execute uses it.
@@ -123,7 +122,7 @@ impl<'a> Route<'a> {
 impl Forwarder {
     /// Creates a forwarder without connections.
     pub fn new(dial: Arc<dyn Dial>) -> Self {
-        Self { connections: Connections::new(dial), channels: Arc::default() }
+        Self { connections: Connections::new(dial) }
     }
 
     /// Finds the leader. During an election it waits at most `LEADER_WAIT`, and not longer than the deadline.
@@ -155,12 +154,7 @@ impl Forwarder {
     }
 
     fn connect(&self, address: String) -> Result<Leader, Status> {
-        let mut channels = self.channels.lock();
-        if let Some(channel) = channels.get(&address) {
-            return Ok(Leader { channel: channel.clone(), address });
-        }
-        let channel = self.connections.open(&address)?;
-        channels.insert(address.clone(), channel.clone());
+        let channel = self.connections.shared(&address)?;
         Ok(Leader { channel, address })
     }
 
@@ -178,7 +172,7 @@ impl Forwarder {
         if Reason::of(&status).is_some() || !is_transport(&status) {
             return Ok(Err(status));
         }
-        self.channels.lock().remove(&leader.address);
+        self.connections.drop_control(&leader.address);
         if never_connected(&status) {
             return Err(Unsent(unreachable_leader(leader)));
         }
@@ -212,7 +206,7 @@ impl Forwarder {
             let details = bytes::Bytes::copy_from_slice(status.details());
             return Ok(Err(Status::with_details(status.code(), status.message(), details)));
         }
-        self.channels.lock().remove(&leader.address);
+        self.connections.drop_control(&leader.address);
         if never_connected(&status) {
             return Err(Unsent(unreachable_leader(leader)));
         }

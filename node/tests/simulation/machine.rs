@@ -24,6 +24,7 @@ use reckon_node::metrics::Metrics;
 use reckon_node::node::{self, Node};
 use reckon_node::offload::Offload;
 use reckon_node::raft::{checkpointer, feature_level, intake, member, proposer};
+use reckon_node::security::Security;
 use reckon_node::service::{admission, server};
 use reckon_node::storage::{self, Identity, Store};
 use reckon_node::{formation, log, shutdown};
@@ -382,6 +383,7 @@ impl Machine {
             expect: u32::try_from(expect)?,
             discovery: Arc::new(FixedDiscovery::none()),
             start_time_us,
+            security: Security::default(),
             member: member::Options {
                 checkpoint_message_bytes_max: CHECKPOINT_MESSAGE_BYTES,
                 disk: Arc::new(self.disk(seed)?),

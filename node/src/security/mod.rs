@@ -1,0 +1,128 @@
+//! The security of a node: its security folder, TLS on its connections, its callers and its audit log.
+//!
+//! A node without a security folder uses plain text and accepts all calls.
+
+pub mod acceptor;
+pub mod audit;
+pub mod callers;
+mod connection;
+mod dial;
+mod files;
+mod loaded;
+mod reload;
+pub mod revocations;
+mod socket;
+mod trust;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use reckon_api::v1;
+use rustls::pki_types::UnixTime;
+use tokio::sync::watch;
+
+pub use connection::{Connection, Peer};
+pub use files::{LoadError, find_folder};
+pub use loaded::Loaded;
+use reload::Reloader;
+
+use crate::config::Config;
+use crate::metrics::{Metrics, SecurityMetrics};
+use crate::supervise::supervise;
+
+/// The security files that a node uses. Cheap to clone. The default is a node without a security folder.
+#[derive(Debug, Clone)]
+pub struct Security(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    loaded: watch::Sender<Option<Arc<Loaded>>>,
+    /// `None`: the node has no security folder. That never changes while it runs.
+    metrics: Option<SecurityMetrics>,
+    report: Mutex<Report>,
+}
+
+/// The state of the files, as the status shows it.
+#[derive(Debug, Clone, Default)]
+struct Report {
+    digest: String,
+    error: String,
+}
+
+impl Default for Security {
+    fn default() -> Self {
+        let loaded = watch::Sender::new(None);
+        Self(Arc::new(Shared { loaded, metrics: None, report: Mutex::default() }))
+    }
+}
+
+impl Security {
+    /// Loads the node's security folder, if it has one, and starts the task that loads its changes.
+    pub fn start(config: &Config, metrics: &Metrics) -> Result<Self, LoadError> {
+        let Some(folder) = find_folder(&config.security.dir) else {
+            tracing::info!(
+                "the node has no security folder: it uses plain text and accepts all calls"
+            );
+            return Ok(Self::default());
+        };
+        let security = Self::open(folder, &config.node.name, metrics)?;
+        let reloader = Reloader {
+            security: security.clone(),
+            folder: folder.to_owned(),
+            node_name: config.node.name.clone(),
+            interval: Duration::from_millis(config.security.reload_interval_ms),
+            metrics: metrics.security().clone(),
+        };
+        tokio::spawn(supervise("security", metrics.clone(), move || reloader.clone().run()));
+        Ok(security)
+    }
+
+    /// Loads a security folder once. Blocks while it reads the files.
+    pub fn open(folder: &Path, node_name: &str, metrics: &Metrics) -> Result<Self, LoadError> {
+        let loaded = Loaded::new(&files::read(folder)?, node_name, None)?;
+        // The node starts nevertheless: a new certificate arrives through the folder.
+        if let Err(error) = loaded.check_time(UnixTime::now()) {
+            tracing::warn!(%error, "TLS connections fail until the node has a valid certificate");
+        }
+        loaded.record_expiry(metrics.security());
+        Ok(Self(Arc::new(Shared {
+            report: Mutex::new(Report { digest: loaded.digest.clone(), error: String::new() }),
+            loaded: watch::Sender::new(Some(Arc::new(loaded))),
+            metrics: Some(metrics.security().clone()),
+        })))
+    }
+
+    /// The files in use. `None`: the node has no security folder.
+    pub fn current(&self) -> Option<Arc<Loaded>> {
+        // Saves a lock in each call to a node without a folder.
+        self.0.metrics.as_ref()?;
+        self.0.loaded.borrow().clone()
+    }
+
+    /// Notifies when other files are loaded.
+    pub fn changes(&self) -> watch::Receiver<Option<Arc<Loaded>>> {
+        self.0.loaded.subscribe()
+    }
+
+    /// Counts an accepted call without credentials.
+    pub fn count_anonymous_call(&self) {
+        if let Some(metrics) = &self.0.metrics {
+            metrics.count_anonymous_call();
+        }
+    }
+
+    /// The part of the node's status. `None`: the node has no security folder.
+    pub fn status(&self) -> Option<v1::SecurityStatus> {
+        let metrics = self.0.metrics.as_ref()?;
+        let Report { digest, error } = self.0.report.lock().clone();
+        Some(v1::SecurityStatus {
+            digest,
+            error,
+            certificate_expiry_us: self.current()?.expiry().saturating_mul(1_000_000),
+            plain_connections: metrics.plain_connections().get(),
+            anonymous_calls: metrics.anonymous_calls(),
+        })
+    }
+}
