@@ -80,6 +80,21 @@ pub const REVOCATIONS_PAGE_MAX: usize = 1000;
 /// The longest reason or issuer in a revocation.
 pub const REVOCATION_TEXT_BYTES_MAX: usize = 512;
 
+// ---- The audit log, and consumers with expired tokens ----
+
+/// Most lines of the audit log that wait to be written. Further lines are dropped and counted.
+pub const AUDIT_LINES_WAITING_MAX: usize = 4096;
+/// Most refusals that the audit log records in a second. Further ones are only counted.
+pub const AUDIT_REFUSALS_PER_SECOND_MAX: u32 = 100;
+/// Longest text of a request in the audit log and in the refusal of a right, in bytes.
+pub const AUDIT_TEXT_BYTES_MAX: usize = 1024;
+/// How long a consumer may still settle deliveries after its token has expired.
+pub const EXPIRED_CONSUMER_GRACE: Duration = Duration::from_mins(1);
+/// This time ends early if the consumer sends no message for so long.
+pub const EXPIRED_CONSUMER_IDLE: Duration = Duration::from_secs(10);
+/// Most unsettled deliveries of a consumer that are remembered for that. The oldest ones are forgotten.
+pub const CONSUMER_TRACKED_DELIVERIES_MAX: usize = 100_000;
+
 // ---- Causes and effects ----
 
 /// Events on a page of effects or of a correlation, if the request sets no number.
