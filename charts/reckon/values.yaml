@@ -21,6 +21,10 @@ nodeImage:
 # `auto`: 65532, the user of the images; on OpenShift the cluster assigns one.
 podUser: auto
 
+# New stores require TLS and credentials from clients, unless `spec.tls.plainText` and `spec.access.mode` say otherwise.
+# false: they also accept clients without either. Members use TLS in both cases. Existing stores keep their settings.
+secureNewStores: true
+
 # Namespaces whose EventStores and Subscriptions the operator manages. Empty: all namespaces. Otherwise the operator has
 # rights to namespaced objects in these namespaces only.
 watchNamespaces: []

@@ -14,6 +14,7 @@ use crate::backup::{BackupSpec, RestoreFrom};
 use crate::remediation::RemediationSpec;
 use crate::retention::RetentionSpec;
 use crate::schema;
+use crate::security::{AccessSpec, TlsSpec};
 use crate::status::EventStoreStatus;
 
 /// The longest name of an `EventStore`. A `StatefulSet` labels its pods with its own name and a hash of 11 characters,
@@ -138,6 +139,14 @@ pub struct EventStoreSpec {
     /// object store. The pods of the store's sinks trust them too, unless the sink has its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted_certificates: Option<TrustedCertificates>,
+
+    /// TLS for clients and between members. Changes need no restart.
+    #[serde(default, skip_serializing_if = "TlsSpec::is_empty")]
+    pub tls: TlsSpec,
+
+    /// Which callers may do what. Changes need no restart.
+    #[serde(default, skip_serializing_if = "AccessSpec::is_empty")]
+    pub access: AccessSpec,
 
     /// On which Kubernetes nodes the pods may run.
     #[serde(default)]

@@ -11,6 +11,7 @@ pub mod pods;
 mod remediation;
 mod retention;
 mod schema;
+mod security;
 mod status;
 mod subscription;
 
@@ -30,6 +31,10 @@ pub use remediation::{
     RemediationSpec,
 };
 pub use retention::{HeldEvent, RetentionRule, RetentionSpec, RetentionStatus, RetentionWindow};
+pub use security::{
+    AccessMode, AccessSpec, Grant, Grantee, IssuerRef, MemberTls, OidcGrantee, OidcProvider,
+    PlainText, SecurityStatus, TlsSpec,
+};
 pub use status::{
     Consistency, EventStoreStatus, InitialisationIntent, MemberRole, MemberStatus, Operation,
     OperationKind, StorageStatus, condition,

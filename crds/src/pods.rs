@@ -31,6 +31,21 @@ pub fn domain(store: &str, namespace: &str) -> String {
     format!("{}.{namespace}.svc", peers_service(store))
 }
 
+/// The name of the `ConfigMap` with the certificates of a store's authority, and of the Secret with its keys.
+pub fn authority_name(store: &str) -> String {
+    format!("{store}-ca")
+}
+
+/// The name of the `ServiceAccount` that has all rights in a store.
+pub fn admin_account(store: &str) -> String {
+    format!("{store}-admin")
+}
+
+/// The audience of tokens for a store.
+pub fn audience(namespace: &str, store: &str) -> String {
+    format!("reckon://{namespace}/{store}")
+}
+
 /// The labels that all pods of a store have, and no other pod has.
 pub fn selector_labels(store: &str) -> BTreeMap<String, String> {
     [

@@ -187,6 +187,29 @@ pub fn schedule(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "string", "maxLength": SCHEDULE_LENGTH_MAX })
 }
 
+/// A list of DNS names, which may begin with a wildcard, and IP addresses.
+pub fn host_names(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "array",
+        "maxItems": 32,
+        "items": {
+            "type": "string",
+            "maxLength": 253,
+            "pattern": r"^(\*\.)?[a-z0-9:]([-a-z0-9.:]*[a-z0-9:])?$",
+        },
+    })
+}
+
+/// A list of names of client certificates. They have no dots, so none equals the name of a member or of the operator.
+pub fn client_names(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "array",
+        "maxItems": 32,
+        "x-kubernetes-list-type": "set",
+        "items": { "type": "string", "maxLength": 63, "pattern": "^[a-z]([-a-z0-9]*[a-z0-9])?$" },
+    })
+}
+
 /// Any JSON value. Validation rules can only compare it.
 pub fn any_value(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "nullable": true, "x-kubernetes-preserve-unknown-fields": true })

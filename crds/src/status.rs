@@ -15,6 +15,7 @@ use crate::backup::{BackupStatus, RestoreFrom};
 use crate::remediation::{Progress, Remediation, RemediationRecord};
 use crate::retention::RetentionStatus;
 use crate::schema;
+use crate::security::SecurityStatus;
 
 /// The types of conditions.
 pub mod condition {
@@ -39,6 +40,8 @@ pub mod condition {
     /// The store applies the retention rules in `spec.retention`. Absent without them. `Ready` does not depend on this
     /// condition.
     pub const RETENTION_APPLIED: &str = "RetentionApplied";
+    /// All members require TLS and credentials, and have loaded the specified grants.
+    pub const SECURED: &str = "Secured";
     /// The store has the subscription as it is specified.
     pub const REGISTERED: &str = "Registered";
     /// The sink's deployment matches the specification, and its pods are ready.
@@ -129,6 +132,10 @@ pub struct EventStoreStatus {
     /// What the retention rules have removed. Absent without `spec.retention`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionStatus>,
+
+    /// TLS and access control. Absent until the operator has created the store's certificates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub security: Option<SecurityStatus>,
 
     /// The label selector of the pods, for the scale subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]

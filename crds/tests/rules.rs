@@ -282,3 +282,27 @@ fn retention_window_needs_schedule_and_length() {
         check(window(schedule, "4h"), Some("five fields of cron in UTC, such as `0 2 * * *`"));
     }
 }
+
+#[test]
+fn grant_names_exactly_one_caller() {
+    for (to, expect) in [
+        (json!({ "serviceAccount": "web" }), None),
+        (json!({ "oidc": { "issuer": "https://a", "group": "b" } }), None),
+        (json!({}), Some("exactly one of serviceAccount")),
+        (json!({ "did": "a", "certificate": "b" }), Some("exactly one of serviceAccount")),
+        (json!({ "oidc": { "issuer": "https://a" } }), Some("exactly one of subject")),
+    ] {
+        let access = json!({ "grants": [{ "to": to, "can": ["*"], "scopes": ["*"] }] });
+        check(|store| store.spec.access = serde_json::from_value(access).unwrap(), expect);
+    }
+}
+
+#[test]
+fn own_certificate_has_one_source() {
+    for (tls, expect) in [
+        (json!({ "secretName": "a", "rolloverDelay": "5s" }), None),
+        (json!({ "secretName": "a", "issuerRef": { "name": "b" } }), Some("must not have both")),
+    ] {
+        check(|store| store.spec.tls = serde_json::from_value(tls).unwrap(), expect);
+    }
+}

@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-use clap::{Parser, ValueEnum};
+use clap::{ArgAction, Parser, ValueEnum};
 
 /// Runs the event stores and subscriptions of a Kubernetes cluster as their resources specify.
 #[derive(Debug, Clone, Parser)]
@@ -17,6 +17,10 @@ pub struct Config {
     /// User id of all pods: a number, or `none` if the cluster assigns one
     #[arg(long, env = "RECKON_OPERATOR_POD_USER", default_value = "65532")]
     pub pod_user: PodUser,
+
+    /// Whether new stores require TLS and credentials from clients, unless their specification says otherwise
+    #[arg(long, env = "RECKON_OPERATOR_SECURE_NEW_STORES", default_value_t = true, action = ArgAction::Set)]
+    pub secure_new_stores: bool,
 
     /// Namespaces to manage, separated by commas; all namespaces if none is given
     #[arg(long = "namespace", env = "RECKON_OPERATOR_NAMESPACE", value_delimiter = ',')]

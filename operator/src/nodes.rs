@@ -2,25 +2,28 @@
 //!
 //! The operator never connects by DNS name: a name may resolve to a different pod than the expected one.
 
+mod dial;
 mod retention;
 
 use std::collections::HashMap;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use hyper_util::rt::TokioIo;
-use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, Client};
+use kube::Client;
 use reckon_api::v1;
 use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::v1::health_client::HealthClient;
-use reckon_crds::pods;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint, Uri};
-use tonic::{Request, Status};
+use tonic::{Code, Request, Status};
 
 use crate::store::resources::PORT_CLIENT;
+
+pub use dial::Credentials;
+use dial::Reach;
 
 /// The timeout of a status request. It is short, because the leader label waits for all answers.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,24 +38,19 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(8);
 const IDLE_MAX: Duration = Duration::from_mins(1);
 
 /// The address of a node, and the UID of its pod.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Address {
     pub namespace: String,
     pub pod: String,
     pub uid: String,
     pub ip: IpAddr,
-}
-
-/// How connections to nodes are made.
-#[derive(Clone)]
-enum Reach {
-    Address { port: u16 },
-    PortForward { client: Client, port: u16 },
+    /// Absent if the store has no certificate authority.
+    pub credentials: Option<Arc<Credentials>>,
 }
 
 /// The UID and the address of a pod. Both are needed: a pod can return with the same UID but another address after its
-/// machine was switched off.
-type ConnectionKey = (String, IpAddr);
+/// machine was switched off. The last part identifies the credentials.
+type ConnectionKey = (String, IpAddr, Option<(String, bool)>);
 
 /// Connections to nodes, one per pod and address.
 pub struct Nodes {
@@ -102,6 +100,11 @@ impl Nodes {
             }
             Err(error) => {
                 tracing::debug!(pod = address.pod, %error, "a node did not answer");
+                if matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied) {
+                    // The connection may be a plain one that followed a failed handshake.
+                    let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+                    channels.remove(&connection_key(address));
+                }
                 None
             }
         }
@@ -313,37 +316,28 @@ impl Nodes {
         let now = Instant::now();
         channels.retain(|_, (_, used)| now.duration_since(*used) < IDLE_MAX);
         let (channel, used) = channels
-            .entry((address.uid.clone(), address.ip))
-            .or_insert_with(|| (self.reach.channel(address), now));
+            .entry(connection_key(address))
+            .or_insert_with(|| (create_channel(self.reach.clone(), address.clone()), now));
         *used = now;
         channel.clone()
     }
 }
 
-impl Reach {
-    fn channel(&self, address: &Address) -> Channel {
-        match self {
-            Self::Address { port } => {
-                let socket = SocketAddr::new(address.ip, *port);
-                endpoint(&format!("http://{socket}")).connect_lazy()
-            }
-            Self::PortForward { client, port } => {
-                let all: Api<Pod> = Api::namespaced(client.clone(), &address.namespace);
-                let (pod, port) = (address.pod.clone(), *port);
-                endpoint(&format!("http://{pod}")).connect_with_connector_lazy(tower::service_fn(
-                    move |_: Uri| {
-                        let (all, pod) = (all.clone(), pod.clone());
-                        async move { pods::forward(&all, &pod, port).await.map(TokioIo::new) }
-                    },
-                ))
-            }
-        }
-    }
+fn connection_key(address: &Address) -> ConnectionKey {
+    let credentials = address.credentials.as_ref().map(|it| (it.trusted.clone(), it.allows_plain));
+    (address.uid.clone(), address.ip, credentials)
+}
+
+fn create_channel(reach: Reach, address: Address) -> Channel {
+    let endpoint = endpoint(&format!("http://{}", address.pod));
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
+        reach.clone().connect(address.clone()).map_ok(TokioIo::new)
+    }))
 }
 
 fn endpoint(uri: &str) -> Endpoint {
     Endpoint::from_shared(uri.to_owned())
-        .expect("an address or a pod's name makes a valid URI")
+        .expect("a pod's name makes a valid URI")
         .connect_timeout(STATUS_TIMEOUT)
         .http2_keep_alive_interval(Duration::from_secs(10))
         .keep_alive_timeout(Duration::from_secs(3))
@@ -380,6 +374,7 @@ mod tests {
             pod: "orders-0".to_owned(),
             uid: "6f1c".to_owned(),
             ip: IpAddr::from([10, 0, 0, 1]),
+            credentials: None,
         };
         let after = Address { ip: IpAddr::from([10, 0, 0, 2]), ..before.clone() };
         let connections = || nodes.channels.lock().unwrap().len();

@@ -84,14 +84,16 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), E
     let candidate = candidate.only_while(eligible);
     let electing = tokio::spawn(candidate.run(stopping.clone().cancelled_owned()));
 
-    let context = Arc::new(Context::new(
+    let mut context = Context::new(
         client.clone(),
         nodes,
         leadership.clone(),
         Arc::clone(&metrics),
         PodDefaults { node_image: config.node_image.clone(), user: config.pod_user.0 },
         config.identity(),
-    ));
+    );
+    context.secure_new_stores = config.secure_new_stores;
+    let context = Arc::new(context);
     let refresh = Duration::from_secs(config.subscription_refresh_s);
     let of_subscriptions =
         Arc::new(subscription::controller::Context::new(Arc::clone(&context), refresh));

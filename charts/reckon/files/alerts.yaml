@@ -129,6 +129,30 @@ groups:
         annotations:
           summary: 'The backups of {{ $value }} EventStores fail or are overdue'
           runbook: 'The condition `BackedUp` of the store gives the reason, and `status.backup` the time of the last backup. The usual cause is a wrong backup URL or wrong credentials. Pods use a changed Secret only after a restart.'
+      - alert: ReckonCertificateExpires
+        expr: 'min by (namespace, store) (reckon_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400'
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A certificate of store {{ $labels.store }} in {{ $labels.namespace }} expires in {{ $value | humanizeDuration }}'
+          runbook: 'Connections fail when it has expired. The operator renews its certificates 30 days earlier, unless it is not running or the store is paused. Check the condition `Secured`, and the certificate in `spec.tls.secretName`.'
+      - alert: ReckonSecurityReloadFails
+        expr: 'increase(reckon_security_reload_failures_total[15m]) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.pod }} in {{ $labels.namespace }} cannot load its security files'
+          runbook: 'The node keeps its previous certificates and grants, so removed grants still apply. The condition `Secured` of the store and the log of the node give the reason.'
+      - alert: ReckonStoreNotSecured
+        expr: 'max without (instance, pod) (reckon_operator_stores{condition="Secured", status="False"}) > 0'
+        for: 24h
+        labels:
+          severity: info
+        annotations:
+          summary: '{{ $value }} EventStores accept calls without TLS or credentials, or have invalid security settings'
+          runbook: 'The condition `Secured` of the store names the next step. `status.security` counts the plain connections and the calls without credentials.'
       - alert: ReckonResourceStalled
         expr: 'max without (instance, pod) (reckon_operator_stores{condition="Stalled", status="True"}) > 0'
         for: 5m

@@ -52,16 +52,19 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 - apiGroups: [apps]
   resources: [statefulsets, deployments]
   verbs: [get, list, watch, create, patch, delete]
-# Required to restart a sink when a Secret that its subscription names has changed. The operator reads only these
-# Secrets, by name: it cannot list or watch Secrets.
+# The operator keeps the certificates of each store in Secrets. It also reads the Secrets that a store or a subscription
+# names. It cannot list or watch Secrets, and changes only those that it created.
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [get]
+  verbs: [get, create, patch, delete]
+# Required for `spec.tls.issuerRef`.
+- apiGroups: [cert-manager.io]
+  resources: [certificates]
+  verbs: [get, create, patch, delete]
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
-# The operator reads these objects by name, and only their metadata. It changes and deletes only objects that it created
-# for a store.
+# The operator reads these objects by name. It changes and deletes only objects that it created for a store.
 - apiGroups: [""]
   resources: [services, configmaps, serviceaccounts]
   verbs: [get, create, patch, delete]

@@ -38,6 +38,9 @@ spec:
           args:
             - --node-image={{ .Values.nodeImage.repository }}:{{ .Values.nodeImage.tag | default .Chart.AppVersion }}
             - --pod-user={{ include "reckon.podUser" . }}
+            {{- if eq (toString .Values.secureNewStores) "false" }}
+            - --secure-new-stores=false
+            {{- end }}
             - --lease-name={{ include "reckon.operator" . }}
             - --http-listen=[::]:7440
             - --subscription-refresh-s={{ .Values.subscriptions.refreshSeconds }}

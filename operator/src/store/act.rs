@@ -15,6 +15,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use reckon_api::Reason;
 use reckon_crds::{BackupRunning, EventStoreStatus};
+use reckon_security::authority::AuthorityError;
 use serde_json::json;
 use tokio::time::Instant;
 use tracing::info;
@@ -26,9 +27,10 @@ use crate::requests::{self, Namespaced};
 use crate::store::backups::Work;
 use crate::store::controller::{Context, KIND};
 use crate::store::observe::{self, Observation};
-use crate::store::plan::{Action, Plan, reason, recent_growths, whole_seconds};
+use crate::store::plan::{Action, ManagementMode, Plan, reason, recent_growths, whole_seconds};
 use crate::store::report::{self, complete_remediation};
 use crate::store::resources::{self, FINALIZER, LABEL_ROLE};
+use crate::store::security;
 
 use objects::{apply_objects, delete_owned};
 
@@ -59,6 +61,9 @@ pub enum Error {
     /// The objects cannot be built from the specification.
     #[error(transparent)]
     Objects(#[from] resources::Error),
+    /// A certificate cannot be created.
+    #[error(transparent)]
+    Certificate(#[from] AuthorityError),
     /// An object with a name that the store needs belongs to another owner.
     #[error(transparent)]
     Foreign(#[from] ownership::Foreign),
@@ -92,7 +97,7 @@ impl ActionError for Error {
                 let reason = Reason::of(source);
                 !matches!(reason, Some(Reason::Fenced | Reason::Damaged | Reason::FeatureLevel))
             }
-            Self::Objects(_) | Self::Foreign(_) => false,
+            Self::Objects(_) | Self::Certificate(_) | Self::Foreign(_) => false,
         }
     }
 
@@ -107,6 +112,7 @@ impl ActionError for Error {
             Self::Kubernetes { .. }
             | Self::NamespaceDeleted { .. }
             | Self::Objects(_)
+            | Self::Certificate(_)
             | Self::Foreign(_) => false,
         }
     }
@@ -162,12 +168,28 @@ impl<O: PartialEq> Applied<O> {
 /// Carries out a plan.
 pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Result<Done, Error> {
     let mut done = Done::default();
-    if let Some(shape) = plan.shape {
+    // Certificates are renewed also while the objects must stay unchanged. For a store without a `StatefulSet` they are
+    // created together with the objects.
+    let desired = &seen.observed.desired;
+    let is_managed = desired.finalizer
+        && desired.mode != ManagementMode::Paused
+        && !ownership::is_deleted(&seen.store);
+    let secured = if is_managed && seen.observed.set.is_some() {
+        secure(context, seen).await
+    } else {
+        Ok(())
+    };
+    // A failure must not stop the repair of members. But new pods cannot start without their Secret.
+    let has_files = secured.is_ok() || seen.observed.status.security.is_some();
+    if let Some(shape) = plan.shape.filter(|_| has_files) {
         done.reshaped = Box::pin(apply_objects(context, seen, shape)).await?;
     }
     for action in &plan.actions {
         if !context.leadership.holds() {
             return Err(Error::NotLeading);
+        }
+        if secured.is_err() && matches!(action, Action::ReplaceSet { .. }) {
+            break;
         }
         let outcome = carry_out_action(context, seen, action).await;
         if outcome.is_ok() {
@@ -180,7 +202,14 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
         done.count += 1;
         done.gone |= matches!(action, Action::RemoveFinalizer);
     }
-    Ok(done)
+    secured.map(|()| done)
+}
+
+/// Applies the certificates and the grants.
+async fn secure(context: &Context, seen: &mut Observation) -> Result<(), Error> {
+    let report = Box::pin(security::apply(context, seen)).await?;
+    seen.security.report = Some(report);
+    Ok(())
 }
 
 /// Carries out one action of a plan.
@@ -441,7 +470,7 @@ fn namespace(seen: &Observation) -> String {
 }
 
 /// Adds the name of the failed action to an error of the API server.
-fn with_action_name<T>(
+pub(super) fn with_action_name<T>(
     action: &'static str,
     outcome: Result<T, observe::Error>,
 ) -> Result<T, Error> {

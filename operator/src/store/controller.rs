@@ -11,12 +11,13 @@ use kube::runtime::events::{Recorder, Reporter};
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Controller, watcher};
 use kube::{Client, ResourceExt};
-use reckon_crds::{EventStore, condition};
+use reckon_crds::{EventStore, Subscription, condition};
 
 use super::backups::Jobs;
 use super::observe::Observation;
 use super::plan::{Outcome, Plan, plan};
 use super::resources::{FIELD_MANAGER, LABEL_STORE, Objects, PodDefaults};
+use super::security::IssuerCache;
 use super::turns::{self, Turns};
 use super::{act, observe, report};
 use crate::lease::Leadership;
@@ -31,7 +32,7 @@ use crate::reconcile::{
 pub const KIND: &str = "EventStore";
 
 /// The conditions by which metrics count stores.
-const COUNTED_CONDITIONS: [&str; 10] = [
+const COUNTED_CONDITIONS: [&str; 11] = [
     condition::READY,
     condition::RECONCILING,
     condition::STALLED,
@@ -42,6 +43,7 @@ const COUNTED_CONDITIONS: [&str; 10] = [
     condition::FEATURE_LEVEL_RAISED,
     condition::BACKED_UP,
     condition::RETENTION_APPLIED,
+    condition::SECURED,
 ];
 
 /// The delay during an election: the leader label depends on its result.
@@ -62,6 +64,10 @@ pub struct Context {
     pub metrics: Arc<Metrics>,
     /// The operator's settings for all pods that it creates.
     pub pods: PodDefaults,
+    /// Whether new stores require TLS and credentials from clients by default.
+    pub secure_new_stores: bool,
+    /// The keys that sign the tokens of service accounts.
+    pub(crate) issuer: IssuerCache,
     /// The objects that were last applied, by store.
     pub applied: act::Applied<Objects>,
     /// The running backup and restore jobs, by store.
@@ -95,6 +101,8 @@ impl Context {
             leadership,
             metrics,
             pods,
+            secure_new_stores: true,
+            issuer: IssuerCache::default(),
             applied: act::Applied::default(),
             jobs: Jobs::default(),
             turns: Turns::default(),
@@ -139,7 +147,9 @@ async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Erro
     let failure = acted.as_ref().err().filter(|error| !error.conflict());
     report::report(context, &mut seen, &plan, failure).await.map_err(Error::Report)?;
     let done = acted.map_err(Error::Act)?;
-    Ok(Action::requeue(requeue_delay(&plan, done.count > 0 || done.reshaped)))
+    let delay = requeue_delay(&plan, done.count > 0 || done.reshaped);
+    let is_loading = seen.security.report.as_ref().is_some_and(|report| report.is_loading);
+    Ok(Action::requeue(if is_loading { delay.min(WORKING) } else { delay }))
 }
 
 /// Plans, but delays the operator's new image for a store while another store is getting it.
@@ -184,11 +194,22 @@ pub async fn run(
     let pods: Api<Pod> = api(&watching, namespace);
     let all = watcher::Config::default().timeout(WATCH_SECONDS);
     let ours = all.clone().labels(LABEL_STORE);
-    let controller =
-        Controller::new(stores, all).owns(sets, ours.clone()).watches(pods, ours, |pod: Pod| {
+    let controller = Controller::new(stores, all.clone()).owns(sets, ours.clone()).watches(
+        pods,
+        ours,
+        |pod: Pod| {
             let store = pod.labels().get(LABEL_STORE).cloned();
             store.map(|name| ObjectRef::new(&name).within(&pod.namespace().unwrap_or_default()))
-        });
+        },
+    );
+    // A new sink waits for its grant.
+    let subscriptions: Api<Subscription> = api(&watching, namespace);
+    let controller = controller.watches(subscriptions, all, |one: Subscription| {
+        let observed = one.status.as_ref().and_then(|status| status.observed_generation);
+        let is_new = one.spec.sink.is_some() && observed != one.metadata.generation;
+        let namespace = one.namespace().unwrap_or_default();
+        is_new.then(|| ObjectRef::new(&one.spec.store_ref.name).within(&namespace))
+    });
     let known = controller.store();
     let reconciles = controller.run(
         reconcile,

@@ -8,4 +8,5 @@ pub mod observe;
 pub mod plan;
 pub mod report;
 pub mod resources;
+pub(crate) mod security;
 mod turns;

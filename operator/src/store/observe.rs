@@ -9,6 +9,7 @@ mod views;
 mod volumes;
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -28,7 +29,7 @@ use views::{
     set_view, template_size, with_end_of_whole_log,
 };
 
-use crate::nodes::Address;
+use crate::nodes::{Address, Credentials};
 use crate::ownership;
 use crate::requests;
 use crate::store::controller::Context;
@@ -36,6 +37,7 @@ use crate::store::plan::{
     Answers, Checked, Membership, NodeView, Observed, PodView, may_have_lost_quorum,
 };
 use crate::store::resources::{LABEL_STORE, revision, selector_text};
+use crate::store::security;
 
 /// The timeout of a request to the API server.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -84,6 +86,7 @@ pub struct Observation {
     pub set_generation: Option<i64>,
     /// The UID of the Secret with the backup credentials; if the Secret was deleted, its last UID.
     pub credentials: Option<String>,
+    pub(crate) security: security::Seen,
 }
 
 impl Observation {
@@ -117,10 +120,11 @@ pub async fn observe(
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     let pod_list = ListParams::default().labels(&selector_text(name));
     let claim_list = ListParams::default().labels(&format!("{LABEL_STORE}={name}"));
-    let (set, mut pods, claims) = tokio::try_join!(
+    let (set, mut pods, claims, authority) = tokio::try_join!(
         bounded(sets.get_opt(name)),
         bounded(pods.list(&pod_list)),
         bounded(claims.list(&claim_list)),
+        security::read_authority(client, &store),
     )?;
     // A `StatefulSet` that does not belong to the store is ignored. A deletion does not wait for its pods either.
     let is_own = |set: &StatefulSet| ownership::is_own(&set.metadata, &store);
@@ -128,8 +132,11 @@ pub async fn observe(
         pods.items.clear();
     }
     let set = set.filter(is_own);
-    let addresses: Vec<Address> = pods.iter().filter_map(|pod| address(pod, namespace)).collect();
+    let access = security::credentials(&store, authority.as_ref());
+    let addresses: Vec<Address> =
+        pods.iter().filter_map(|pod| address(pod, namespace, access.clone())).collect();
     let answers = join_all(addresses.iter().map(|address| context.nodes.status(address))).await;
+    let security = security::Seen::new(authority, &pods.items, &claims.items, &addresses, &answers);
     let cluster_id = store.status.as_ref().and_then(|status| status.cluster_id.clone());
     let (membership, checked, leader_has_commits, retention) = tokio::join!(
         ask_for_membership(context, cluster_id.as_deref(), &addresses, &answers),
@@ -188,7 +195,15 @@ pub async fn observe(
         job: context.jobs.of(&store.uid().unwrap_or_default()),
         upgraded_first: None,
     };
-    Ok(Some(Observation { store, observed, addresses, template_size, set_generation, credentials }))
+    Ok(Some(Observation {
+        store,
+        observed,
+        addresses,
+        template_size,
+        set_generation,
+        credentials,
+        security,
+    }))
 }
 
 /// The UID of the Secret with the backup credentials, and the name of the Secret if it does not exist. In that case
@@ -345,7 +360,11 @@ async fn ask_for_membership(
 }
 
 /// The address of a pod, if the pod is running.
-pub(crate) fn address(pod: &Pod, namespace: &str) -> Option<Address> {
+pub(crate) fn address(
+    pod: &Pod,
+    namespace: &str,
+    credentials: Option<Arc<Credentials>>,
+) -> Option<Address> {
     let status = pod.status.as_ref()?;
     let ip: IpAddr = status.pod_ip.as_deref()?.parse().ok()?;
     (status.phase.as_deref() == Some("Running")).then_some(Address {
@@ -353,6 +372,7 @@ pub(crate) fn address(pod: &Pod, namespace: &str) -> Option<Address> {
         pod: pod.name_any(),
         uid: pod.uid()?,
         ip,
+        credentials,
     })
 }
 

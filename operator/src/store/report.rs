@@ -24,6 +24,7 @@ use crate::store::plan::{
     Action, ClaimView, Member, Observed, Outcome, Plan, reason, whole_seconds,
 };
 use crate::store::resources::{quantity, selector_text, wanted_size};
+use crate::store::security;
 
 pub use events::announce;
 use events::announce_changes;
@@ -64,7 +65,8 @@ pub async fn report(
         return Ok(());
     }
     let old = seen.store.status.clone().unwrap_or_default();
-    let status = status(&seen.observed, &seen.store, plan, failure);
+    let mut status = status(&seen.observed, &seen.store, plan, failure);
+    security::complete_status(&mut status, &old, seen.security.report.as_ref(), seen.observed.now);
     if seen.store.status.as_ref() == Some(&status) {
         return Ok(());
     }
@@ -114,6 +116,7 @@ pub fn status(
             ..latches.backup.unwrap_or_default()
         }),
         retention: plan.retention.as_ref().map(|retention| retention.status.clone()),
+        security: latches.security,
         cluster_id: latches.cluster_id,
         initialisation: latches.initialisation,
         operation: plan.operation.clone(),

@@ -192,6 +192,9 @@ async fn apply_sink(context: &Context, seen: &Observation) -> Result<bool, Error
         pods: &context.operator.pods,
         secrets_digest: &seen.secrets_digest,
     };
+    if sink::awaits_grant(inputs) {
+        return Ok(false);
+    }
     let deployment = sink::deployment(inputs);
     let uid = subscription.uid().unwrap_or_default();
     let exists = seen.observed.sink.as_ref().is_some_and(|found| found.replicas == needs.replicas);

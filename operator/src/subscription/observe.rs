@@ -27,6 +27,7 @@ use crate::requests::api;
 use crate::store::observe::{Error, address, bounded, is_ready};
 use crate::store::plan::{Role, is_same_image};
 use crate::store::resources::{LABEL_ROLE, selector_text};
+use crate::store::security;
 
 /// The finalizer of a `Subscription`.
 pub const FINALIZER: &str = "reckon.dev/subscription";
@@ -189,8 +190,12 @@ async fn ask_store(
         return unreachable("none of its pods is ready.");
     }
     let namespace = store.namespace().unwrap_or_default();
+    let credentials = match security::read_authority(&context.operator.client, store).await {
+        Ok(authority) => security::credentials(store, authority.as_ref()),
+        Err(error) => return unreachable(&format!("its authority cannot be read: {error}.")),
+    };
     let mut refusal = None;
-    for address in nodes.iter().filter_map(|pod| address(pod, &namespace)) {
+    for address in nodes.iter().filter_map(|pod| address(pod, &namespace, credentials.clone())) {
         let Some(status) = context.operator.nodes.status(&address).await else { continue };
         if status.cluster_id != *cluster_id {
             continue;

@@ -5,6 +5,8 @@
 //! chooses the address, and the pods with the data must not call arbitrary addresses. Secrets stay out of the store's
 //! log. The load stays away from the leader.
 
+mod access;
+
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
@@ -16,7 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube::{Resource, ResourceExt};
 use prost::Message as _;
 use reckon_api::v1;
-use reckon_crds::{EventStore, Sink, Subscription, TrustedCertificates};
+use reckon_crds::{EventStore, SecurityStatus, Sink, Subscription, TrustedCertificates};
 
 use super::definition;
 use crate::store::resources::{
@@ -89,6 +91,9 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
         let encoded = serde_json::to_vec(identity).expect("a map of strings is JSON");
         annotations.insert(ANNOTATION_IDENTITY.to_owned(), digest(&encoded));
     }
+    let trusted = trusted_certificates(inputs).map(|trusted| pod::trusted_volume(trusted, false));
+    let volumes: Vec<_> =
+        trusted.into_iter().chain(secured_store(inputs).map(access::volume)).collect();
     Deployment {
         metadata,
         spec: Some(DeploymentSpec {
@@ -112,8 +117,7 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
                     image_pull_secrets: inputs
                         .store
                         .and_then(|store| pod::pull_secrets(&store.spec.image_pull_secrets)),
-                    volumes: trusted_certificates(inputs)
-                        .map(|trusted| vec![pod::trusted_volume(trusted, false)]),
+                    volumes: Some(volumes).filter(|list| !list.is_empty()),
                     ..PodSpec::default()
                 }),
             },
@@ -123,19 +127,26 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
     }
 }
 
-/// Builds the `ServiceAccount` of a sink, with the annotations of its store's account; `None` if there are none.
+/// Builds the `ServiceAccount` of a sink, with the annotations of its store's account; `None` if there are none and
+/// the store accepts no tokens.
 ///
 /// Sinks do not share the store's account: it may have access to backups, and a subscription chooses the sink's image.
 pub fn service_account(inputs: Inputs<'_>) -> Option<ServiceAccount> {
     let annotations = &inputs.store?.spec.service_account.annotations;
-    (!annotations.is_empty()).then(|| ServiceAccount {
+    (!annotations.is_empty() || secured_store(inputs).is_some()).then(|| ServiceAccount {
         metadata: ObjectMeta {
-            annotations: Some(annotations.clone()),
+            annotations: Some(annotations.clone()).filter(|map| !map.is_empty()),
             ..metadata(inputs.subscription)
         },
         automount_service_account_token: Some(false),
         ..ServiceAccount::default()
     })
+}
+
+/// Whether the nodes have yet to load the grant of the sink. They would refuse a pod that starts now.
+pub fn awaits_grant(inputs: Inputs<'_>) -> bool {
+    let security = inputs.store.and_then(active_security);
+    security.is_some_and(|security| !security.sinks.contains(&inputs.subscription.name_any()))
 }
 
 /// Whether the subscription controls an object, or the object has the labels of its sink and no owner.
@@ -160,6 +171,15 @@ fn metadata(subscription: &Subscription) -> ObjectMeta {
         owner_references: subscription.controller_owner_ref(&()).map(|owner| vec![owner]),
         ..ObjectMeta::default()
     }
+}
+
+/// The store, if the sink connects to it with TLS and a token.
+fn secured_store(inputs: Inputs<'_>) -> Option<&EventStore> {
+    inputs.store.filter(|store| active_security(store).is_some())
+}
+
+fn active_security(store: &EventStore) -> Option<&SecurityStatus> {
+    store.status.as_ref()?.security.as_ref().filter(|security| security.tls)
 }
 
 /// The certificate authorities that the sink specifies, or else those of its store.
@@ -203,6 +223,12 @@ fn container(inputs: Inputs<'_>) -> Container {
         });
     }
     environment.extend(trusted_certificates(inputs).map(|_| pod::trusted_variable()));
+    let mut mounts = Vec::new();
+    mounts.extend(trusted_certificates(inputs).map(|_| pod::trusted_mount()));
+    if let Some(store) = secured_store(inputs) {
+        environment.extend(access::variables(store));
+        mounts.push(access::mount());
+    }
     let image = sink.image.as_deref().unwrap_or(inputs.node_image);
     // The name comes last, after `--`, because a subscription may be called `--help`.
     args.extend(["--".to_owned(), verbatim(&definition::name(subscription))]);
@@ -219,7 +245,7 @@ fn container(inputs: Inputs<'_>) -> Container {
             protocol: Some("TCP".to_owned()),
             ..ContainerPort::default()
         }]),
-        volume_mounts: trusted_certificates(inputs).map(|_| vec![pod::trusted_mount()]),
+        volume_mounts: Some(mounts).filter(|list| !list.is_empty()),
         resources: Some(pod::requirements(&sink.resources)),
         security_context: Some(pod::container_security()),
         liveness_probe: Some(pod::probe("/healthz", 10, 6)),

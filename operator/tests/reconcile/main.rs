@@ -10,6 +10,7 @@ mod backups;
 mod members;
 mod objects;
 mod retention;
+mod security;
 mod versions;
 mod volumes;
 

@@ -34,6 +34,9 @@ async fn objects_of_applications_are_not_changed() {
         (format!("{CORE}/services/orders-leader"), "Service"),
         (format!("{CORE}/serviceaccounts/orders"), "ServiceAccount"),
         (format!("{CORE}/configmaps/orders-config"), "ConfigMap"),
+        (format!("{CORE}/configmaps/orders-ca"), "ConfigMap"),
+        (format!("{CORE}/secrets/orders-ca"), "Secret"),
+        (format!("{CORE}/secrets/orders-security"), "Secret"),
         (format!("{CLAIMS}/data-orders-1"), "PersistentVolumeClaim"),
         (
             "/apis/policy/v1/namespaces/shop/poddisruptionbudgets/orders".to_owned(),

@@ -1,13 +1,16 @@
 //! Applies and deletes the objects of a store. Objects that do not belong to the store are neither changed nor deleted.
 
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Service, ServiceAccount};
+use k8s_openapi::api::core::v1::{
+    ConfigMap, PersistentVolumeClaim, Secret, Service, ServiceAccount,
+};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
+use reckon_crds::pods;
 use serde::Serialize;
 
-use super::{Error, delete, namespace, uid, with_action_name};
+use super::{Error, delete, namespace, secure, uid, with_action_name};
 use crate::ownership;
 use crate::requests::{self, Namespaced};
 use crate::store::controller::Context;
@@ -21,7 +24,7 @@ const APPLY: &str = "Apply";
 /// Applies the objects. Returns whether the `StatefulSet` changed.
 pub(super) async fn apply_objects(
     context: &Context,
-    seen: &Observation,
+    seen: &mut Observation,
     shape: Shape,
 ) -> Result<bool, Error> {
     let objects = Objects::build(Inputs {
@@ -51,14 +54,12 @@ pub(super) async fn apply_objects(
         existing_uid(context, seen, &objects.clients),
         existing_uid(context, seen, &objects.leader),
         existing_uid(context, seen, &objects.budget),
-        async {
-            match &objects.network_policy {
-                Some(policy) => existing_uid(context, seen, policy).await,
-                None => Ok(None),
-            }
-        },
+        existing_policy_uid(context, seen, objects.network_policy.as_ref()),
         existing_uid(context, seen, &objects.set),
     )?;
+    if seen.observed.set.is_none() {
+        secure(context, seen).await?;
+    }
     apply(context, seen, &objects.service_account, account).await?;
     apply(context, seen, &objects.configuration, configuration).await?;
     apply(context, seen, &objects.peers, peers).await?;
@@ -111,6 +112,17 @@ async fn existing_uid<K: Namespaced>(
     Ok(found.uid)
 }
 
+async fn existing_policy_uid(
+    context: &Context,
+    seen: &Observation,
+    policy: Option<&NetworkPolicy>,
+) -> Result<Option<String>, Error> {
+    match policy {
+        Some(policy) => existing_uid(context, seen, policy).await,
+        None => Ok(None),
+    }
+}
+
 async fn metadata<K: Namespaced>(
     context: &Context,
     seen: &Observation,
@@ -148,6 +160,16 @@ pub(super) async fn delete_owned(
         delete_own::<Service>(context, seen, action, service).await?;
     }
     delete_own::<ConfigMap>(context, seen, action, &Names::configuration(&name)).await?;
+    let authority = pods::authority_name(&name);
+    let mut secrets = vec![Names::security(&name), authority.clone()];
+    for holder in &seen.store.spec.tls.client_certificates {
+        secrets.push(Names::client_certificate(&name, holder));
+    }
+    for secret in &secrets {
+        delete_own::<Secret>(context, seen, action, secret).await?;
+    }
+    delete_own::<ConfigMap>(context, seen, action, &authority).await?;
+    delete_own::<ServiceAccount>(context, seen, action, &pods::admin_account(&name)).await?;
     delete_own::<ServiceAccount>(context, seen, action, &name).await
 }
 

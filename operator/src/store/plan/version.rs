@@ -6,10 +6,12 @@
 //! The version is the tag of the image. Only semantic versions are checked, with or without a leading `v`. Development
 //! tags, shortened tags such as `1.2` and images without a tag are accepted.
 
+use reckon_crds::MemberTls;
 use semver::Version;
 
 use super::verdict::{Outcome, Verdict, reason};
 use super::{Action, ManagementMode, Observed, Plan};
+use crate::store::security::FEATURE_LEVEL_OF_TLS;
 
 /// What nodes support from a version on, until the next entry.
 #[derive(Debug)]
@@ -98,7 +100,7 @@ fn refusal(observed: &Observed) -> Option<String> {
         // The image was checked before it was applied, but the feature level may have been raised manually since.
         level_refusal(&running, level, &wanted)
     } else {
-        reason_to_refuse(&running, level, &wanted)
+        reason_to_refuse(&running, level, &wanted).or_else(|| tls_refusal(observed, &wanted))
     }?;
     let applied = observed.set.as_ref().and_then(|set| set.image.as_deref());
     let current =
@@ -106,6 +108,14 @@ fn refusal(observed: &Observed) -> Option<String> {
     Some(format!(
         "{why} The objects stay unchanged until spec.image names an allowed version{current}."
     ))
+}
+
+/// Why a version cannot run a store whose members use TLS. A new store uses it at any feature level.
+fn tls_refusal(observed: &Observed, wanted: &Version) -> Option<String> {
+    let uses_tls = observed.status.cluster_id.is_some()
+        && observed.status.security.as_ref()?.members != MemberTls::Accept;
+    (uses_tls && level_of(wanted) < FEATURE_LEVEL_OF_TLS)
+        .then(|| format!("Version {wanted} cannot run this store: it does not support TLS."))
 }
 
 /// The versions of the pods; without pods, the version in the status.

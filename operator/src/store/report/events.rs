@@ -11,6 +11,7 @@ use crate::ownership;
 use crate::store::controller::Context;
 use crate::store::observe::bounded;
 use crate::store::plan::{Action, BackupOutcome, reason};
+use crate::store::security;
 
 /// The maximum length of an event's note, in bytes. The API server refuses longer notes.
 const NOTE_BYTES_MAX: usize = 1_024;
@@ -172,7 +173,7 @@ pub(super) async fn announce_changes(
     let find = |status: &EventStoreStatus, name: &str| {
         status.conditions.iter().find(|one| one.type_ == name).cloned()
     };
-    for type_ in [condition::STORAGE_READY, condition::RETENTION_APPLIED] {
+    for type_ in [condition::STORAGE_READY, condition::RETENTION_APPLIED, condition::SECURED] {
         announce_reason(context, store, find(old, type_), find(new, type_)).await;
     }
     let (before, now) = (find(old, condition::READY), find(new, condition::READY));
@@ -208,6 +209,8 @@ async fn announce_reason(
         reason::GROWTH_LIMIT_REACHED,
         reason::RETENTION_FAILED,
         reason::RETENTION_HELD_BACK,
+        security::INVALID_SETTINGS,
+        security::LOAD_FAILED,
     ];
     let type_ = if warnings.contains(&now.reason.as_str()) {
         EventType::Warning

@@ -146,6 +146,21 @@ impl Names {
         format!("{store}-config")
     }
 
+    /// The Secret with the certificates and the grants, which the nodes mount.
+    pub fn security(store: &str) -> String {
+        format!("{store}-security")
+    }
+
+    /// The Secret with the certificate of a client.
+    pub fn client_certificate(store: &str, client: &str) -> String {
+        format!("{store}-client-{client}")
+    }
+
+    /// The `Certificate` of cert-manager, and its Secret.
+    pub fn public_certificate(store: &str) -> String {
+        format!("{store}-public")
+    }
+
     /// The prefix of the names of the volume claims, before the ordinal.
     pub fn claim_prefix(store: &str) -> String {
         format!("{CLAIM_TEMPLATE}-{store}-")
@@ -163,7 +178,7 @@ fn selector(store: &str) -> LabelSelector {
     LabelSelector { match_labels: Some(selector_labels(store)), ..LabelSelector::default() }
 }
 
-fn metadata(store: &EventStore, name: String) -> ObjectMeta {
+pub(super) fn metadata(store: &EventStore, name: String) -> ObjectMeta {
     ObjectMeta {
         name: Some(name),
         namespace: store.namespace(),

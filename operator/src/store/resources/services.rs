@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
-use reckon_crds::EventStore;
+use reckon_crds::{EventStore, PlainText};
 
 use super::{LABEL_ROLE, Names, PORT_CLIENT, PORT_HTTP, PORT_PEER, metadata, selector_labels};
 use crate::store::plan::Role;
@@ -67,12 +67,26 @@ pub fn budget(store: &EventStore, available_min: i32) -> PodDisruptionBudget {
     }
 }
 
+/// The protocol that proxies use for a Service. They must pass on the connections between members unchanged, which may
+/// be plain or use TLS.
+fn app_protocol(store: &EventStore, service: &str) -> &'static str {
+    let security = store.status.as_ref().and_then(|status| status.security.as_ref());
+    if service == Names::peers(&store.name_any()) {
+        "tcp"
+    } else if security.is_some_and(|security| security.plain_text == PlainText::Refused) {
+        "https"
+    } else {
+        "kubernetes.io/h2c"
+    }
+}
+
 fn service(
     store: &EventStore,
     name: String,
     selector: BTreeMap<String, String>,
     ports: &[(&str, i32)],
 ) -> Service {
+    let protocol = app_protocol(store, &name);
     let ports = ports
         .iter()
         .map(|(name, port)| ServicePort {
@@ -80,7 +94,7 @@ fn service(
             port: *port,
             target_port: Some(IntOrString::String((*name).to_owned())),
             protocol: Some("TCP".to_owned()),
-            app_protocol: (*name != "http").then(|| "kubernetes.io/h2c".to_owned()),
+            app_protocol: (*name != "http").then(|| protocol.to_owned()),
             ..ServicePort::default()
         })
         .collect();

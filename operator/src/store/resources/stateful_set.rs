@@ -10,14 +10,15 @@ use k8s_openapi::api::core::v1::{
     Affinity, ConfigMapVolumeSource, Container, ContainerPort, EnvFromSource, EnvVar, EnvVarSource,
     ObjectFieldSelector, PersistentVolumeClaim, PersistentVolumeClaimSpec,
     PersistentVolumeClaimVolumeSource, PodAffinityTerm, PodAntiAffinity, PodSecurityContext,
-    PodSpec, PodTemplateSpec, SecretEnvSource, TopologySpreadConstraint, Volume, VolumeMount,
-    VolumeResourceRequirements, WeightedPodAffinityTerm,
+    PodSpec, PodTemplateSpec, SecretEnvSource, SecretVolumeSource, TopologySpreadConstraint,
+    Volume, VolumeMount, VolumeResourceRequirements, WeightedPodAffinityTerm,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use reckon_crds::{
     AntiAffinity, BACKUPS_FOLDER, EventStore, RESTORE_FOLDER, RestoreFrom, credentials, pods,
 };
+use reckon_security::files::DEFAULT_FOLDER;
 
 use super::configuration::NODE_YAML;
 use super::{
@@ -35,6 +36,7 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 const ZONE: &str = "topology.kubernetes.io/zone";
 const CONFIGURATION_FOLDER: &str = "/etc/reckon";
 const DATA_FOLDER: &str = "/data";
+const SECURITY_VOLUME: &str = "security";
 
 pub fn stateful_set(inputs: Inputs<'_>, configuration_digest: &str) -> StatefulSet {
     let store = inputs.store;
@@ -157,7 +159,20 @@ fn volumes(inputs: Inputs<'_>) -> Vec<Volume> {
     // The authorities are optional: only backups may need them.
     let trusted = store.spec.trusted_certificates.as_ref();
     let trusted = trusted.map(|trusted| pod::trusted_volume(trusted, true));
-    std::iter::once(configuration).chain(repository_volumes).chain(trusted).collect()
+    // This Secret is required: a node must not start without its rules of access.
+    let security = Volume {
+        name: SECURITY_VOLUME.to_owned(),
+        secret: Some(SecretVolumeSource {
+            secret_name: Some(Names::security(&store.name_any())),
+            ..SecretVolumeSource::default()
+        }),
+        ..Volume::default()
+    };
+    std::iter::once(configuration)
+        .chain(repository_volumes)
+        .chain(trusted)
+        .chain([security])
+        .collect()
 }
 
 /// A volume claim with backups. Every pod mounts it.
@@ -207,7 +222,19 @@ fn volume_mounts(inputs: Inputs<'_>) -> Vec<VolumeMount> {
         ..VolumeMount::default()
     });
     let trusted = inputs.store.spec.trusted_certificates.as_ref().map(|_| pod::trusted_mount());
-    [data, configuration].into_iter().chain(repository_volumes).chain(trusted).collect()
+    // No setting names this folder, because versions without TLS refuse unknown settings.
+    let security = VolumeMount {
+        name: SECURITY_VOLUME.to_owned(),
+        mount_path: DEFAULT_FOLDER.to_owned(),
+        read_only: Some(true),
+        ..VolumeMount::default()
+    };
+    [data, configuration]
+        .into_iter()
+        .chain(repository_volumes)
+        .chain(trusted)
+        .chain([security])
+        .collect()
 }
 
 /// `spec.restoreFrom` until the store exists. Pods that start later need neither its claim nor its Secret.

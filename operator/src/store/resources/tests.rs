@@ -377,7 +377,7 @@ fn pods_of_a_restored_store_need_no_backup() {
     store.status = serde_json::from_value(json!({ "clusterID": "store-uid" })).unwrap();
     let (after, pod) = set(&store);
     assert_eq!(pod["containers"][0]["envFrom"], Value::Null);
-    assert_eq!(pod["volumes"].as_array().unwrap().len(), 1, "only the configuration");
+    assert_eq!(pod["volumes"].as_array().unwrap().len(), 2, "only configuration and security");
     let annotations = |set: &Value| set["spec"]["template"]["metadata"]["annotations"].clone();
     assert_eq!(annotations(&before), annotations(&after), "this must not replace pods");
 }

@@ -174,3 +174,34 @@ fn sink_pods_are_not_selected_as_nodes() {
         assert!(all.iter().any(|(key, value)| labels[key] != *value), "{labels}");
     }
 }
+
+#[test]
+fn sink_of_secured_store_has_own_token() {
+    let subscription = subscription("invoices", &json!({ "url": "http://a" }));
+    let defined = definition::definition(&subscription).unwrap().sink.unwrap();
+    let defaults = PodDefaults::of_image("node");
+    let mut store = store();
+    for (granted, waits) in [("other", true), ("billing", false)] {
+        let status = json!({ "security": {
+            "tls": true, "members": "Required", "plainText": "Refused", "mode": "Required",
+            "sinks": [granted],
+        } });
+        store.status = serde_json::from_value(status).unwrap();
+        let inputs = Inputs {
+            subscription: &subscription,
+            sink: subscription.spec.sink.as_ref().unwrap(),
+            defined: &defined,
+            replicas: 1,
+            store: Some(&store),
+            node_image: "node",
+            pods: &defaults,
+            secrets_digest: "",
+        };
+        assert_eq!(awaits_grant(inputs), waits);
+        let pod = json!(deployment(inputs))["spec"]["template"]["spec"].clone();
+        assert_eq!(pod["serviceAccountName"], "billing-sink");
+        let sources = &pod["volumes"][1]["projected"]["sources"];
+        assert_eq!(sources[0]["serviceAccountToken"]["audience"], "reckon://shop/orders");
+        assert_eq!(sources[1]["configMap"]["name"], "orders-ca");
+    }
+}

@@ -45,3 +45,19 @@ fn refused_version_changes_no_object() {
         assert!(super::plan(&observed).shape.is_some(), "{image} may follow");
     }
 }
+
+#[test]
+fn store_with_tls_refuses_version_without_it() {
+    let mut observed = formed(3, 3);
+    for node in observed.pods.iter_mut().filter_map(|pod| pod.node.as_mut()) {
+        (node.version, node.feature_level) = ("0.2.0".to_owned(), 1);
+    }
+    observed.desired.image = "node:0.1.0".to_owned();
+    for (members, is_allowed) in [("Accept", true), ("Required", false)] {
+        let security = serde_json::json!({
+            "tls": true, "members": members, "plainText": "Allowed", "mode": "Optional",
+        });
+        observed.status.security = serde_json::from_value(security).unwrap();
+        assert_eq!(super::plan(&observed).shape.is_some(), is_allowed, "{members}");
+    }
+}

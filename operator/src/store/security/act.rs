@@ -1,0 +1,264 @@
+//! Writes the security objects of a store. Each object follows from those that are written before it: the keyring, the
+//! authorities for clients, the files of the nodes, the certificates of clients.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, ServiceAccount};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::api::{
+    Api, ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams,
+};
+use kube::{Client, ResourceExt};
+use reckon_crds::{EventStore, pods};
+use reckon_security::files;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tracing::{debug, info};
+
+use super::Files;
+use super::observe::{self, ANNOTATION_SETTINGS, Stored, annotation, read, read_secret};
+use super::plan::{self, Answer, Plan};
+use super::report::Report;
+use crate::failpoint;
+use crate::ownership::{Foreign, check_ownership, is_controlled, is_own};
+use crate::requests::{self, Namespaced};
+use crate::store::act::{Error, with_action_name};
+use crate::store::controller::Context;
+use crate::store::observe::{Observation, bounded};
+use crate::store::resources::{FIELD_MANAGER, Names, metadata};
+
+/// The name of the action in errors.
+const SECURE: &str = "Secure";
+
+/// The annotation of a pod with the digest of the newest files. Its change makes the kubelet update the volume at once.
+const ANNOTATION_DIGEST: &str = "reckon.dev/security-digest";
+
+/// Brings the security objects of a store one step closer to its specification.
+pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Error> {
+    let (client, store) = (&context.client, &seen.store);
+    let name = store.name_any();
+    let (ca_name, files_name) = (pods::authority_name(&name), Names::security(&name));
+    let admin_name = pods::admin_account(&name);
+    let found = tokio::try_join!(
+        read_secret(client, store, &files_name),
+        read::<ConfigMap>(client, store, &ca_name),
+        read::<ServiceAccount>(client, store, &admin_name),
+    );
+    let (mounted, published, admin) = with_action_name(SECURE, found)?;
+    let authority = seen.security.authority.as_ref();
+    check_name::<Secret>(authority.map(|it| &it.metadata), store)?;
+    check_name::<Secret>(mounted.as_ref().map(|it| &it.metadata), store)?;
+    check_name::<ConfigMap>(published.as_ref().map(|it| &it.metadata), store)?;
+    // An application's account with this name must not get all rights.
+    let admin = admin.map(|it| it.metadata);
+    let foreign_admin = check_name::<ServiceAccount>(admin.as_ref(), store).err();
+
+    let current = mounted.as_ref().map(|it| it.files.clone()).unwrap_or_default();
+    let observed =
+        Box::pin(observe::observe(context, seen, current, foreign_admin.is_none())).await;
+    let observed = with_action_name(SECURE, observed)?;
+    let mut plan = plan::plan(store, &observed)?;
+    if !context.leadership.holds() {
+        return Err(Error::NotLeading);
+    }
+
+    write_secret(client, store, &ca_name, authority, &plan.keyring.to_files()).await?;
+    let data = Some(BTreeMap::from([(files::AUTHORITIES.to_owned(), plan.keyring.trusted())]));
+    if published.as_ref().is_none_or(|it| it.data != data || !is_controlled(&it.metadata, store)) {
+        let map = ConfigMap { metadata: metadata(store, ca_name), data, ..ConfigMap::default() };
+        apply_object(client, &map, published.and_then(|it| it.metadata.uid)).await?;
+    }
+    if let Some(foreign) = foreign_admin {
+        plan.problems.push(format!("{foreign}."));
+    } else if admin.as_ref().is_none_or(|it| !is_controlled(it, store)) {
+        let account = ServiceAccount {
+            metadata: metadata(store, admin_name),
+            automount_service_account_token: Some(false),
+            ..ServiceAccount::default()
+        };
+        apply_object(client, &account, admin.and_then(|it| it.uid)).await?;
+    }
+    write_secret(client, store, &files_name, mounted.as_ref(), &plan.files).await?;
+    Box::pin(annotate(client, seen, &plan)).await;
+    Box::pin(write_client_secrets(client, store, &mut plan, observed.now)).await?;
+    let dropped_public = observed.files.contains_key(files::PUBLIC)
+        && store.metadata.generation != seen.observed.status.observed_generation;
+    if store.spec.tls.issuer_ref.is_some() || dropped_public {
+        let requested = Box::pin(request_certificate(client, store)).await;
+        if let (Err(error), Some(_)) = (requested, &store.spec.tls.issuer_ref) {
+            let problem =
+                format!("spec.tls.issuerRef needs a Certificate of cert-manager: {error}.");
+            plan.problems.insert(0, problem);
+        }
+    }
+    Ok(Report::new(store, &observed, &plan))
+}
+
+fn check_name<K: Namespaced>(
+    found: Option<&ObjectMeta>,
+    store: &EventStore,
+) -> Result<(), Foreign> {
+    found.map_or(Ok(()), |found| check_ownership::<K>(found, store))
+}
+
+async fn apply_object<K: Namespaced + Serialize>(
+    client: &Client,
+    object: &K,
+    seen_uid: Option<String>,
+) -> Result<(), Error> {
+    let namespace = object.namespace().unwrap_or_default();
+    let applied = Box::pin(requests::apply(client, &namespace, object, seen_uid.as_ref())).await;
+    with_action_name(SECURE, applied).map(drop)
+}
+
+/// Gives a Secret exactly these files, if it has not changed since it was read. An apply would keep keys of other field
+/// managers, and they would change the digest.
+async fn write_secret(
+    client: &Client,
+    store: &EventStore,
+    name: &str,
+    found: Option<&Stored>,
+    wanted: &Files,
+) -> Result<(), Error> {
+    if found.is_some_and(|it| it.files == *wanted && is_controlled(&it.metadata, store)) {
+        return Ok(());
+    }
+    let namespace = store.namespace().unwrap_or_default();
+    info!(
+        store = store.name_any(),
+        namespace = store.namespace(),
+        secret = name,
+        "writing a Secret"
+    );
+    let secret = Secret {
+        metadata: metadata(store, name.to_owned()),
+        data: Some(wanted.clone().into_iter().map(|(key, it)| (key, ByteString(it))).collect()),
+        type_: wanted.contains_key(plan::TLS_KEY).then(|| "kubernetes.io/tls".to_owned()),
+        ..Secret::default()
+    };
+    let Some(found) = found else { return apply_object(client, &secret, None).await };
+    let mut patch = json!(secret);
+    patch["metadata"]["resourceVersion"] = json!(found.metadata.resource_version);
+    for key in found.files.keys().filter(|key| !wanted.contains_key(*key)) {
+        patch["data"][key.as_str()] = Value::Null;
+    }
+    let merged = Box::pin(requests::merge::<Secret>(client, &namespace, name, patch)).await;
+    with_action_name(SECURE, merged)?;
+    failpoint::reach("Apply", "Secret");
+    Ok(())
+}
+
+/// Annotates pods with the digest and claims with the settings.
+async fn annotate(client: &Client, seen: &Observation, plan: &Plan) {
+    for (pod, answer) in &seen.security.pods {
+        let is_running = seen.address(pod.name.as_deref().unwrap_or_default()).is_some();
+        if is_running && *answer != Answer::Unsupported && !answer.has_loaded(&plan.digest) {
+            set_annotation::<Pod>(client, pod, ANNOTATION_DIGEST, &plan.digest).await;
+        }
+    }
+    let settings = json!(plan.settings).to_string();
+    for claim in &seen.security.claims {
+        set_annotation::<PersistentVolumeClaim>(client, claim, ANNOTATION_SETTINGS, &settings)
+            .await;
+    }
+}
+
+/// The next reconcile repeats a failed request.
+async fn set_annotation<K: Namespaced>(
+    client: &Client,
+    object: &ObjectMeta,
+    key: &str,
+    text: &str,
+) {
+    if annotation(object, key) == Some(text) {
+        return;
+    }
+    let namespace = object.namespace.as_deref().unwrap_or_default();
+    let name = object.name.as_deref().unwrap_or_default();
+    let patch = json!({ "metadata": { "uid": object.uid, "annotations": { key: text } } });
+    if let Err(error) = Box::pin(requests::merge::<K>(client, namespace, name, patch)).await {
+        debug!(%error, name, key, "an annotation could not be set");
+    }
+}
+
+/// Writes the Secrets of the specified client certificates, and deletes those that only the status names.
+async fn write_client_secrets(
+    client: &Client,
+    store: &EventStore,
+    plan: &mut Plan,
+    now: u64,
+) -> Result<(), Error> {
+    let wanted = &store.spec.tls.client_certificates;
+    let status = store.status.as_ref().and_then(|status| status.security.as_ref());
+    let mut holders = status.map(|status| status.client_certificates.clone()).unwrap_or_default();
+    holders.retain(|holder| !wanted.contains(holder));
+    holders.extend_from_slice(wanted);
+    let namespace = store.namespace().unwrap_or_default();
+    for holder in &holders {
+        let name = Names::client_certificate(&store.name_any(), holder);
+        let found = with_action_name(SECURE, read_secret(client, store, &name).await)?;
+        let existing = found.as_ref().map(|it| &it.metadata);
+        if wanted.contains(holder) {
+            if let Err(foreign) = check_name::<Secret>(existing, store) {
+                plan.problems.push(format!("{foreign}."));
+                continue;
+            }
+            let current = found.as_ref().map(|it| it.files.clone()).unwrap_or_default();
+            let next = plan::plan_client(&plan.keyring, holder, &current, now)?;
+            write_secret(client, store, &name, found.as_ref(), &next).await?;
+        } else if let Some(own) = existing.filter(|it| is_controlled(it, store)) {
+            let deleted = requests::delete::<Secret>(client, &namespace, &name, own.uid.as_ref());
+            with_action_name(SECURE, Box::pin(deleted).await)?;
+        }
+    }
+    Ok(())
+}
+
+/// Applies the `Certificate` of cert-manager for `spec.tls.issuerRef`. Without this field, deletes it.
+async fn request_certificate(client: &Client, store: &EventStore) -> Result<(), Error> {
+    let kind =
+        ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate"));
+    let namespace = store.namespace().unwrap_or_default();
+    let all: Api<DynamicObject> = Api::namespaced_with(client.clone(), &namespace, &kind);
+    let name = Names::public_certificate(&store.name_any());
+    let found = with_action_name(SECURE, bounded(all.get_opt(&name)).await)?;
+    let controlled = found.as_ref().filter(|it| is_controlled(&it.metadata, store));
+    let Some(issuer) = &store.spec.tls.issuer_ref else {
+        if controlled.is_some() {
+            let deleted = bounded(all.delete(&name, &DeleteParams::background())).await;
+            return with_action_name(SECURE, deleted).map(drop);
+        }
+        return Ok(());
+    };
+    if found.as_ref().is_some_and(|it| !is_own(&it.metadata, store)) {
+        return Err(Foreign { kind: kind.kind, name, owner: None }.into());
+    }
+    let asked = &store.spec.tls.names;
+    let hosts = if asked.is_empty() { plan::service_names(store) } else { asked.clone() };
+    let (addresses, hosts): (Vec<String>, Vec<String>) =
+        hosts.into_iter().partition(|host| host.parse::<IpAddr>().is_ok());
+    let mut spec = json!({
+        "secretName": name,
+        "issuerRef": {
+            "name": issuer.name,
+            "kind": issuer.kind.as_deref().unwrap_or("Issuer"),
+            "group": issuer.group.as_deref().unwrap_or("cert-manager.io"),
+        },
+    });
+    for (field, list) in [("dnsNames", hosts), ("ipAddresses", addresses)] {
+        if !list.is_empty() {
+            spec[field] = json!(list);
+        }
+    }
+    if controlled.is_some_and(|it| it.data["spec"] == spec) {
+        return Ok(());
+    }
+    let patch = Patch::Apply(json!({
+        "apiVersion": kind.api_version, "kind": kind.kind,
+        "metadata": metadata(store, name.clone()), "spec": spec,
+    }));
+    let params = PatchParams::apply(FIELD_MANAGER).force();
+    with_action_name(SECURE, bounded(all.patch(&name, &params, &patch)).await).map(drop)
+}

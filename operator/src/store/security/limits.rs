@@ -1,0 +1,48 @@
+//! Lifetimes of certificates, and other limits. Points in time are seconds since 1970 UTC.
+
+use reckon_security::authority::Validity;
+
+pub const DAY_S: u64 = 86_400;
+
+/// The lifetime of an authority.
+const AUTHORITY_LIFETIME_S: u64 = 3_650 * DAY_S;
+
+/// The lifetime of the certificate of a member or a client.
+const CERTIFICATE_LIFETIME_S: u64 = 90 * DAY_S;
+
+/// Certificates are valid this long before they are issued, for machines with slow clocks.
+const BACKDATING_S: u64 = 3_600;
+
+/// The default of `spec.tls.rolloverDelay` for a rollover that a person caused. A kubelet updates volumes within about
+/// two minutes.
+pub const ROLLOVER_DELAY_REQUESTED_S: u64 = 600;
+
+/// The default of `spec.tls.rolloverDelay` for an old authority. Some applications read it only when they start.
+pub const ROLLOVER_DELAY_SCHEDULED_S: u64 = 30 * DAY_S;
+
+/// Each possible pod has a certificate, so scaling changes no file.
+pub const PODS_MAX: usize = 7;
+
+/// From this feature level on, no version without TLS can run the store.
+pub const FEATURE_LEVEL_OF_TLS: u32 = 4;
+
+const _: () = assert!(2 * ROLLOVER_DELAY_SCHEDULED_S < AUTHORITY_LIFETIME_S / 3);
+
+/// The validity of an authority that is created now.
+pub fn authority_validity(now: u64) -> Validity {
+    Validity { not_after: now + AUTHORITY_LIFETIME_S, ..certificate_validity(now) }
+}
+
+/// The validity of a certificate that is issued now.
+pub fn certificate_validity(now: u64) -> Validity {
+    Validity {
+        not_before: now.saturating_sub(BACKDATING_S),
+        not_after: now + CERTIFICATE_LIFETIME_S,
+    }
+}
+
+/// Whether a certificate must be replaced: two thirds of its lifetime are over, or a wrong clock dated it ahead.
+pub fn is_due(validity: Validity, now: u64) -> bool {
+    let lifetime = validity.not_after.saturating_sub(validity.not_before);
+    !(validity.not_before..validity.not_after - lifetime / 3).contains(&now)
+}

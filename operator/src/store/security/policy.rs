@@ -1,0 +1,152 @@
+//! Writes `access.yaml` from the specification. Invalid entries are left out: nodes would refuse the whole file, and
+//! with it renewed certificates and the removal of other grants.
+
+use std::collections::BTreeMap;
+
+use kube::ResourceExt;
+use reckon_crds::{AccessMode, EventStore, MemberTls, OidcProvider, PlainText, pods};
+use reckon_security::files;
+use reckon_security::limits::GRANTS_MAX;
+use reckon_security::policy::{self as node, Grant, Oidc, Policy, ServiceAccounts, Subject};
+use reckon_security::right::{Action, Actions, Scope};
+use serde_json::json;
+
+use super::settings::Settings;
+use super::{Files, read_text};
+use crate::subscription::sink;
+
+/// A sink reads its definition and the cluster id, and consumes.
+const SINK_ACTIONS: [Action; 3] =
+    [Action::SubscriptionList, Action::ClusterRead, Action::SubscriptionConsume];
+
+const NO_ISSUER: &str = "Tokens of ServiceAccounts are refused, because the operator gets no keys \
+                         from /.well-known/openid-configuration and /openid/v1/jwks. It needs the \
+                         ClusterRole system:service-account-issuer-discovery.";
+
+/// The callers that the specification of the store does not name.
+#[derive(Debug, Clone)]
+pub struct Callers {
+    /// The issuer of the tokens of service accounts, if it is known.
+    pub issuer: Option<ServiceAccounts>,
+    /// The name of the admin account belongs to the store.
+    pub has_admin: bool,
+    /// The subscriptions with a sink: their names in the store, by the names of their resources.
+    pub sinks: BTreeMap<String, String>,
+}
+
+/// The parts of the current `access.yaml` that the next one may keep.
+#[derive(Debug, Default)]
+pub struct Recorded {
+    pub settings: Option<Settings>,
+    pub issuer: Option<ServiceAccounts>,
+}
+
+/// A valid `access.yaml`.
+#[derive(Debug)]
+pub struct Written {
+    pub yaml: String,
+    pub accepts_accounts: bool,
+    /// Describes the entries that were left out.
+    pub problems: Vec<String>,
+}
+
+impl Recorded {
+    /// Reads the files of the nodes. A missing or invalid policy records nothing.
+    pub fn read(current: &Files) -> Self {
+        let policy = read_text(current, files::ACCESS).and_then(|text| Policy::parse(text).ok());
+        let Some(Policy { tls, mode, service_accounts, .. }) = policy else {
+            return Self::default();
+        };
+        let settings = json!({ "members": tls.members, "plainText": tls.plain_text, "mode": mode });
+        Self { settings: serde_json::from_value(settings).ok(), issuer: service_accounts }
+    }
+}
+
+/// Writes the policy of a store.
+pub fn write(
+    store: &EventStore,
+    settings: Settings,
+    member_names: Vec<String>,
+    callers: &Callers,
+) -> Written {
+    let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
+    let mut policy = Policy {
+        store: pods::audience(&namespace, &name),
+        service_accounts: callers.issuer.clone(),
+        ..convert_settings(settings, member_names)
+    };
+    let mut problems = Vec::new();
+    for (index, provider) in store.spec.access.oidc.iter().enumerate() {
+        let provider = convert_provider(provider);
+        let checked = provider.check();
+        policy.oidc.push(provider);
+        if let Err(error) = checked.and_then(|()| policy.check()) {
+            problems.push(format!("spec.access.oidc[{index}]: {error}."));
+            policy.oidc.pop();
+        }
+    }
+    let account = |name: &str| Subject::ServiceAccount(format!("{namespace}/{name}"));
+    if callers.has_admin {
+        let to = account(&pods::admin_account(&name));
+        policy.grants.push(Grant { to, can: vec![Actions::ALL], on: vec![Scope::All] });
+    }
+    for (index, grant) in store.spec.access.grants.iter().enumerate() {
+        match convert_grant(grant, &namespace) {
+            Ok(grant) => policy.grants.push(grant),
+            Err(error) => problems.push(format!("spec.access.grants[{index}]: {error}.")),
+        }
+    }
+    let of_sinks = callers.sinks.iter().map(|(resource, subscription)| Grant {
+        to: account(&sink::name(resource)),
+        can: SINK_ACTIONS.map(Actions::from).to_vec(),
+        on: vec![Scope::Subscription(subscription.clone()), Scope::Store],
+    });
+    policy.grants.extend(of_sinks.filter(|grant| grant.check().is_ok()));
+    let count = policy.grants.len();
+    if count > GRANTS_MAX {
+        problems
+            .push(format!("The store has {count} grants and sinks; the limit is {GRANTS_MAX}."));
+        policy.grants.truncate(GRANTS_MAX);
+    }
+    if callers.issuer.is_none() {
+        problems.push(NO_ISSUER.to_owned());
+    }
+    Written { yaml: policy.to_yaml(), accepts_accounts: callers.issuer.is_some(), problems }
+}
+
+fn convert_settings(settings: Settings, member_names: Vec<String>) -> Policy {
+    let members = match settings.members {
+        MemberTls::Accept => node::MemberTls::Accept,
+        MemberTls::Dial => node::MemberTls::Dial,
+        MemberTls::Required => node::MemberTls::Required,
+    };
+    let plain_text = match settings.plain_text {
+        PlainText::Allowed => node::PlainText::Allowed,
+        PlainText::Refused => node::PlainText::Refused,
+    };
+    let mode = match settings.mode {
+        AccessMode::Disabled => node::Mode::Disabled,
+        AccessMode::Optional => node::Mode::Optional,
+        AccessMode::Required => node::Mode::Required,
+    };
+    Policy { tls: node::Tls { members, plain_text, member_names }, mode, ..Policy::default() }
+}
+
+fn convert_provider(provider: &OidcProvider) -> Oidc {
+    let OidcProvider { issuer, audience, groups_claim, jwks, trusted_certificates } =
+        provider.clone();
+    let defaults = Oidc::new(issuer);
+    let groups_claim = groups_claim.unwrap_or(defaults.groups_claim);
+    Oidc { issuer: defaults.issuer, audience, groups_claim, jwks, trusted_certificates }
+}
+
+fn convert_grant(grant: &reckon_crds::Grant, namespace: &str) -> Result<Grant, String> {
+    let mut to = grant.to.clone();
+    if let Some(account) = to.service_account.as_mut().filter(|name| !name.contains('/')) {
+        *account = format!("{namespace}/{account}");
+    }
+    let grant = json!({ "to": to, "can": grant.can, "on": grant.scopes });
+    let grant: Grant = serde_json::from_value(grant).map_err(|error| error.to_string())?;
+    grant.check().map_err(|error| error.to_string())?;
+    Ok(grant)
+}
