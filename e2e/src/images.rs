@@ -43,7 +43,8 @@ const USER: u32 = 65532;
 
 /// The variables with which `reckon-node dev` works in a container: published ports lead to the address of the
 /// container, not to its loopback interface. The same as in `node/Dockerfile`.
-const DEV_ENVIRONMENT: [&str; 2] = ["RECKON_DEV_HOST=::", "RECKON_DEV_DATA=/data"];
+const DEV_ENVIRONMENT: [&str; 3] =
+    ["RECKON_DEV_HOST=::", "RECKON_DEV_INSECURE=true", "RECKON_DEV_DATA=/data"];
 
 /// The programs in the image of a node. A container runs the first one.
 const NODE_PROGRAMS: [&str; 2] = ["reckon-node", "reckon"];

@@ -12,6 +12,8 @@ pub mod images;
 #[cfg(feature = "kubernetes")]
 pub mod kubernetes;
 pub mod logging;
+#[cfg(feature = "kubernetes")]
+pub mod login;
 pub mod loopback;
 pub mod manual;
 pub mod monitoring;

@@ -9,13 +9,23 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use reckon_api::{
+    Client,
+    client::{Credentials, Options},
+    connect::tls::Tls,
+};
 
-use crate::{cache::Cache, images::Programs, processes::Processes, progress::Progress};
+use crate::{
+    cache::Cache, command::run, images::Programs, processes::Processes, progress::Progress,
+};
 
 const NODES: usize = 3;
 
 /// Each node has one port for clients, one for peers and one for HTTP.
 const PORTS_PER_NODE: usize = 3;
+
+/// The host of all nodes. So they share one certificate and one security folder.
+const HOST: &str = "127.0.0.1";
 
 /// The running nodes. Dropping it kills them and deletes their data, except after [`Self::leave_running`].
 #[derive(Debug)]
@@ -29,7 +39,7 @@ pub struct Loopback {
 }
 
 impl Loopback {
-    /// Starts the nodes with empty data folders.
+    /// Starts the nodes with empty data folders and a new certificate authority.
     pub fn start(cache: &Cache) -> Result<Self> {
         let programs = Programs::beside_this_program()?;
         let folder = cache.loopback();
@@ -42,6 +52,10 @@ impl Loopback {
             ports: free_ports(NODES * PORTS_PER_NODE)?,
             keep_running: false,
         };
+        let secrets = loopback.secrets().display().to_string();
+        let init =
+            ["security", "init", &secrets, "--audience=reckon://demo/orders", "--node", HOST];
+        run(loopback.programs.path("reckon")?, &init)?;
         for number in 0..NODES {
             loopback.start_node(number)?;
         }
@@ -70,6 +84,21 @@ impl Loopback {
         (0..NODES).map(|number| self.address(number, 0)).collect()
     }
 
+    /// Creates a client with all rights.
+    pub fn client(&self) -> Result<Client> {
+        let [(_, authority), (_, certificate)] = self.credentials();
+        let tls = Tls::from_file(authority)?.with_certificate(&fs::read(certificate)?)?;
+        let credentials = Credentials::default().with_tls(tls);
+        Ok(Client::with_credentials(Options::new(self.endpoints()), credentials)?)
+    }
+
+    /// The environment variables with which the command line has all rights.
+    #[must_use]
+    pub fn credentials(&self) -> [(&'static str, String); 2] {
+        [("RECKON_CA_FILE", "ca.crt"), ("RECKON_CERTIFICATE_FILE", "clients/admin.pem")]
+            .map(|(name, file)| (name, self.secrets().join(file).display().to_string()))
+    }
+
     /// The path of a program, for commands that a user can run.
     #[must_use]
     pub fn program(&self, name: &str) -> PathBuf {
@@ -90,6 +119,7 @@ impl Loopback {
     fn start_node(&self, number: usize) -> Result<()> {
         let peers: Vec<String> = (0..NODES).map(|other| self.address(other, 1)).collect();
         let name = name(number);
+        let security = self.secrets().join("nodes").join(HOST);
         let mut command = Command::new(self.programs.path("reckon-node")?);
         command
             .arg("run")
@@ -99,6 +129,7 @@ impl Loopback {
             .args(["--listen-client", &self.address(number, 0)])
             .args(["--listen-peer", &self.address(number, 1)])
             .args(["--listen-http", &self.address(number, 2)])
+            .args(["--set", &format!("security.dir={}", security.display())])
             .args(["--set", "formation.mode=expect"])
             .args(["--set", &format!("formation.expect={NODES}")])
             .args(["--set", "discovery.mode=static"])
@@ -106,8 +137,13 @@ impl Loopback {
         self.processes.spawn(&name, &mut command)
     }
 
+    /// The folder that `reckon security init` creates.
+    fn secrets(&self) -> PathBuf {
+        self.folder.join("secrets")
+    }
+
     fn address(&self, node: usize, port: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[node * PORTS_PER_NODE + port])
+        format!("{HOST}:{}", self.ports[node * PORTS_PER_NODE + port])
     }
 }
 
@@ -129,6 +165,6 @@ fn name(number: usize) -> String {
 /// Returns `count` different ports that are currently free.
 pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
     let listeners =
-        (0..count).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect::<Result<Vec<_>, _>>()?;
+        (0..count).map(|_| TcpListener::bind((HOST, 0))).collect::<Result<Vec<_>, _>>()?;
     listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }

@@ -46,7 +46,7 @@ pub const INSTALLATION: [Page; 3] = [
 ];
 
 /// The pages that assume a store `orders` with three nodes, in the order in which the test runs them.
-pub const STORE: [Page; 9] = [
+pub const STORE: [Page; 10] = [
     Page {
         path: "operator/docs/outside-access.md",
         before: "",
@@ -98,6 +98,19 @@ pub const STORE: [Page; 9] = [
         changes: &[
             ("approve 5f1c9a", "approve $NONCE"),
             (r#""approve":"5f1c9a""#, r#""approve":"'$NONCE'""#),
+        ],
+    },
+    Page {
+        path: "operator/docs/security.md",
+        before: "",
+        changes: &[
+            // The application does not exist. This image is on the nodes.
+            ("registry.example.com/checkout:1", "reckon.dev/pause:1"),
+            // Only the API server checks this, because the nodes would connect to the provider.
+            (
+                "<<'END'\nspec:\n  access:\n    oidc:",
+                "--dry-run=server <<'END'\nspec:\n  access:\n    oidc:",
+            ),
         ],
     },
     Page {

@@ -1,7 +1,7 @@
 //! Runs commands of the store on the events of a writer, and checks their output: an aggregate, a chain of causes and a
 //! snapshot.
 
-use std::path::PathBuf;
+use std::{env, path::PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use reckon_api::{Client, v1::Event};
@@ -17,11 +17,16 @@ use crate::{
 /// The stream of the first writer.
 const STREAM: &str = "writer-0";
 
-/// Runs all commands. `events` are all events of the store, in its order.
-pub async fn run_all(client: &Client, events: &[Event]) -> Result<Vec<Executed>> {
+/// Runs all commands. `events` are all events of the store, in its order. `credentials` are environment variables.
+pub async fn run_all(
+    client: &Client,
+    credentials: &[(&str, String)],
+    events: &[Event],
+) -> Result<Vec<Executed>> {
     let reckon = Reckon {
         program: Programs::beside_this_program()?.path("reckon")?.to_owned(),
         endpoints: client.options().endpoints.join(","),
+        credentials,
     };
     let written = || events.iter().filter(|event| event.stream_id == STREAM);
     let newest = written().next_back().context("the first writer has written no event")?;
@@ -44,20 +49,27 @@ pub async fn run_all(client: &Client, events: &[Event]) -> Result<Vec<Executed>>
     Ok(vec![aggregated, chain, saved, loaded])
 }
 
-/// The command line, with the addresses of a store.
-struct Reckon {
+/// The command line, with the addresses of a store and the credentials for it.
+struct Reckon<'a> {
     program: PathBuf,
     endpoints: String,
+    credentials: &'a [(&'a str, String)],
 }
 
-impl Reckon {
+impl Reckon<'_> {
     async fn run(&self, arguments: &[&str]) -> Result<Executed> {
         let mut command = Command::new(&self.program);
+        // The user's variables are meant for another store.
+        for (name, _) in env::vars_os() {
+            if name.to_string_lossy().starts_with("RECKON_") {
+                command.env_remove(name);
+            }
+        }
         command
             .args(arguments)
             .env("RECKON_ENDPOINTS", &self.endpoints)
             .env("RECKON_OUTPUT", "text")
-            .env_remove("RECKON_TIMEOUT");
+            .envs(self.credentials.iter().cloned());
         let output = run_async(&mut command).await?;
         Ok(Executed { command: command_line(arguments), output })
     }

@@ -3,7 +3,6 @@
 use std::{path::Path, sync::Arc};
 
 use anyhow::{Context, Result, bail};
-use reckon_api::{Client, client::Options};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -14,6 +13,7 @@ use crate::{
     cluster::Cluster,
     images::{Programs, workspace},
     kubernetes::{Endpoint, Found, Kubernetes, OPERATOR_NAMESPACE, pod_is_ready},
+    login::{Login, login_commands},
     loopback::Loopback,
     progress::Progress,
     report::Report,
@@ -94,7 +94,9 @@ async fn in_cluster(kubernetes: &Kubernetes, kills: u32, progress: Progress) -> 
     progress.print(format_args!("subscription {namespace}/{subscription} is ready"));
 
     let endpoint = kubernetes.endpoint(namespace, &store).await?;
-    let client = Client::new(Options::new([endpoint.address()]))?;
+    let login = Login::administrator(kubernetes, namespace, &store).await?;
+    let client = login.client([endpoint.address()])?;
+    progress.print(format_args!("clients use TLS and a token of the account {store}-admin"));
     let consuming = RunningConsumer::start(&client, &subscription);
     let ledger = Arc::new(Ledger::default());
     let stop = CancellationToken::new();
@@ -111,8 +113,11 @@ async fn in_cluster(kubernetes: &Kubernetes, kills: u32, progress: Progress) -> 
     let events_fed = feed.await.context("the feed of Kubernetes Events panicked")??;
     progress.print(format_args!("appended {events_fed} Kubernetes Events"));
 
+    let folder = tempfile::tempdir()?;
+    let credentials = login.export(folder.path())?;
     let mut report =
-        verify_events(&client, &ledger, consuming, leaderless, kills, progress).await?;
+        verify_events(&client, &credentials, &ledger, consuming, leaderless, kills, progress)
+            .await?;
     report.next_commands =
         next_commands(kubernetes, namespace, &store, programs.as_ref(), &endpoint);
     Ok(report)
@@ -209,6 +214,7 @@ fn next_commands(
     };
     lines.push(format!("{kubectl} get evs,rsub --all-namespaces"));
     lines.push(format!("{kubectl} --namespace {OPERATOR_NAMESPACE} get pods"));
+    lines.extend(login_commands(&kubectl, namespace, store));
     if kubernetes.local().is_some() && !endpoint.is_tunnelled() {
         lines.push(format!("{reckon} --endpoint {} streams", endpoint.address()));
     } else {

@@ -3,11 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use reckon_api::{
-    Client,
-    client::Options,
-    v1::{CreateSubscriptionRequest, Selector, SubscriptionDefinition, selector::Kind},
-};
+use reckon_api::v1::{CreateSubscriptionRequest, Selector, SubscriptionDefinition, selector::Kind};
 
 use super::{Arguments, Deployment, READY_LIMIT, verify_events, write_and_kill};
 use crate::{
@@ -31,7 +27,8 @@ pub async fn demonstrate(
     Loopback::remove(cache)?;
     progress.print("step 2 of 3: starting three nodes on loopback");
     let loopback = Loopback::start(cache)?;
-    let client = Client::new(Options::new(loopback.endpoints()))?;
+    let client = loopback.client()?;
+    progress.print("clients use TLS and the certificate of an administrator");
     // A node refuses this request until it has joined the store.
     let nodes = loopback.endpoints().len();
     wait_until("all nodes have joined the store", READY_LIMIT, || async {
@@ -54,15 +51,18 @@ pub async fn demonstrate(
     let ledger = Arc::new(Ledger::default());
     let kills = arguments.kills;
     let leaderless = write_and_kill(&loopback, &client, &ledger, kills, progress).await?;
+    let credentials = loopback.credentials();
     let mut report =
-        verify_events(&client, &ledger, consuming, leaderless, kills, progress).await?;
-    report.next_commands = vec![
+        verify_events(&client, &credentials, &ledger, consuming, leaderless, kills, progress)
+            .await?;
+    report.next_commands.extend(credentials.map(|(name, file)| format!("export {name}='{file}'")));
+    report.next_commands.extend([
         format!("export RECKON_ENDPOINTS={}", loopback.endpoints().join(",")),
         format!("{} status", loopback.program("reckon").display()),
         format!("{} read-all --limit 5", loopback.program("reckon").display()),
         format!("{} subscription list", loopback.program("reckon").display()),
         "cargo demo --loopback down".into(),
-    ];
+    ]);
     loopback.leave_running();
     Ok(report)
 }

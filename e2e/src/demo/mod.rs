@@ -216,6 +216,7 @@ fn leader_name(members: &MembersResponse) -> Result<String> {
 
 async fn verify_events(
     client: &Client,
+    credentials: &[(&str, String)],
     ledger: &Ledger,
     consuming: RunningConsumer,
     leaderless: Duration,
@@ -236,7 +237,7 @@ async fn verify_events(
         "consumed {} events, each stream in order; {} were redelivered, {} are missing",
         consumed.delivered, consumed.redelivered, consumed.missing
     ));
-    let executed = commands::run_all(client, &events).await?;
+    let executed = commands::run_all(client, credentials, &events).await?;
     progress.print("aggregated a stream, found the causes of an event, and saved a snapshot");
     Ok(Report {
         seconds_total: progress.elapsed().as_secs_f64(),

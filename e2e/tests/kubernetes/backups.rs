@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use kube::ResourceExt;
-use reckon_api::{Client, client::Options};
 use reckon_e2e::{
     kubernetes::{condition, pod_is_ready},
     wait::wait_until,
@@ -92,7 +91,7 @@ pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) 
     ensure!(pods.len() == 3, "{} pods", pods.len());
     for pod in pods {
         let address = fixture.kubernetes.pod_endpoint(&pod).await?;
-        let client = Client::new(Options::new([address.address()]))?;
+        let client = fixture.login("orders").await?.client([address.address()])?;
         let verified = verify(&client, &ledger).await.with_context(|| pod.name_any())?;
         ensure!(verified.read_back >= ledger.counts().acknowledged, "{verified:?}");
     }

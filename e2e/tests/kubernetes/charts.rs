@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::suite::Fixture;
 
 /// Each value of the chart `reckon` with another value than its default, in the format of `helm --set-json`.
-const VALUES: [(&str, &str); 33] = [
+const VALUES: [(&str, &str); 34] = [
     ("replicas", "3"),
     ("image.repository", r#""registry.example/operator""#),
     ("image.tag", r#""1.2.3""#),
@@ -19,6 +19,7 @@ const VALUES: [(&str, &str); 33] = [
     ("nodeImage.repository", r#""registry.example/node""#),
     ("nodeImage.tag", r#""1.2.3""#),
     ("podUser", r#""none""#),
+    ("secureNewStores", "false"),
     ("watchNamespaces", r#"["default","kube-public"]"#),
     ("subscriptions.refreshSeconds", "60"),
     ("log.format", r#""json""#),

@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kube::ResourceExt;
-use reckon_api::{Client, client::Options, v1::MembersResponse};
+use reckon_api::{Client, v1::MembersResponse};
 use reckon_e2e::{
     cluster::{Cluster, Node},
     wait::wait_until,
@@ -75,7 +75,9 @@ pub async fn isolated_leader_refuses_appends_and_majority_continues(
         .as_ref()
         .context("the programs of the local cluster are missing")?
         .path("reckon")?;
+    let (login, folder) = (fixture.login("orders").await?, tempfile::tempdir()?);
     let mut refused = node.command(reckon);
+    refused.envs(login.export(folder.path())?);
     refused.args(["--endpoint", &old_address, REFUSAL_TIMEOUT]);
     refused.args(["append", "lost", "--type", "Lost", "--data", "{}"]);
     let output = refused.output().await?;
@@ -95,7 +97,7 @@ pub async fn isolated_leader_refuses_appends_and_majority_continues(
         let pod = pods.iter().find(|pod| pod.name_any() == isolated);
         let endpoint =
             fixture.kubernetes.pod_endpoint(pod.context("the old leader has no pod")?).await?;
-        let reconnected = Client::new(Options::new([endpoint.address()]))?;
+        let reconnected = login.client([endpoint.address()])?;
         Ok(Some(verify(&reconnected, &ledger).await?))
     })
     .await?;
@@ -181,7 +183,7 @@ async fn locate_member<'a>(
         }
     }
     let (node, address) = one.with_context(|| format!("{member} has no pod"))?;
-    Ok((node, address, Client::new(Options::new(others))?))
+    Ok((node, address, fixture.login("orders").await?.client(others)?))
 }
 
 /// Prints the longest time without an acknowledged append since `since`.

@@ -16,8 +16,7 @@ use crate::{
 };
 
 /// The kinds of all objects that the operator or Kubernetes creates for a store, except volumes.
-const KINDS: &str =
-    "statefulsets,pods,services,endpointslices,configmaps,serviceaccounts,poddisruptionbudgets";
+const KINDS: &str = "statefulsets,pods,services,endpointslices,configmaps,secrets,serviceaccounts,poddisruptionbudgets";
 
 pub async fn invalid_specifications_are_refused_with_a_reason(fixture: Arc<Fixture>) -> Result<()> {
     let refused = |manifest: &str, expected: &str| {

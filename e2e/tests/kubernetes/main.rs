@@ -20,6 +20,7 @@ mod operations;
 mod plugin;
 mod remediation;
 mod scaling;
+mod security;
 mod serving;
 mod subscriptions;
 mod suite;
@@ -52,6 +53,9 @@ fn main() -> ExitCode {
         serving::every_pod_of_a_ready_store_serves_requests,
         serving::dev_container_accepts_clients,
         serving::idle_nodes_and_operators_use_little_memory,
+        security::projected_token_has_only_granted_rights,
+        security::authority_rollover_loses_no_append,
+        security::plain_store_is_secured_without_refused_appends,
         memory::small_memory_limit_never_kills_a_node,
         failures::killing_leaders_loses_no_acknowledged_event,
         failures::isolated_leader_refuses_appends_and_majority_continues,

@@ -76,7 +76,7 @@ pub async fn small_memory_limit_never_kills_a_node(fixture: Arc<Fixture>) -> Res
 
 /// Fills the memory of the container with other processes until the node refuses appends, and then ends them.
 async fn use_memory_until_refusal(fixture: &Fixture, client: &Client, address: &str) -> Result<()> {
-    let mut streams = StreamsClient::connect(format!("http://{address}")).await?;
+    let mut streams = StreamsClient::new(client.channel(address)?);
     let mut processes = Vec::new();
     let stats = loop {
         let stats = client.check_memory(address).await?;

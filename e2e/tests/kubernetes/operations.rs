@@ -182,10 +182,15 @@ pub async fn patch_store(fixture: &Fixture, change: &str) -> Result<()> {
 
 /// The reason of the condition `Ready`, if it describes the latest specification.
 pub fn ready_reason(store: &serde_json::Value) -> Option<&str> {
+    condition_reason(store, "Ready")
+}
+
+/// The reason of a condition, if it describes the latest specification.
+pub fn condition_reason<'a>(store: &'a serde_json::Value, type_: &str) -> Option<&'a str> {
     let conditions = store["status"]["conditions"].as_array()?;
-    let ready = conditions.iter().find(|one| one["type"] == "Ready")?;
-    (ready["observedGeneration"] == store["metadata"]["generation"])
-        .then(|| ready["reason"].as_str())
+    let found = conditions.iter().find(|one| one["type"] == type_)?;
+    (found["observedGeneration"] == store["metadata"]["generation"])
+        .then(|| found["reason"].as_str())
         .flatten()
 }
 

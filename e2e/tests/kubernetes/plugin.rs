@@ -3,7 +3,6 @@
 use std::{env, os::unix::fs::symlink, process::Stdio, sync::Arc};
 
 use anyhow::{Context, Result, ensure};
-use reckon_api::{Client, client::Options};
 use reckon_e2e::{
     wait::wait_until,
     workload::{Ledger, start_writers, verify},
@@ -37,7 +36,7 @@ pub async fn kubectl_plugin_reaches_store_from_outside_the_cluster(
 
     // Appends must reach the leader through any pod.
     let (mut forwarding, address) = plugin.forward().await?;
-    let client = Client::new(Options::new([address]))?;
+    let client = fixture.login("orders").await?.client([address])?;
     let ledger = Arc::new(Ledger::default());
     let writers = start_writers(&client, &ledger, "writer", 2);
     wait_for_appends(&ledger, APPENDS).await?;

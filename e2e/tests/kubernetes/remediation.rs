@@ -12,8 +12,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kube::ResourceExt;
-use reckon_api::client::Expect;
-use reckon_api::{Client, client::Options, v1::NewEvent};
+use reckon_api::{Client, client::Expect, v1::NewEvent};
 use reckon_e2e::{
     kubernetes::pod_is_ready,
     wait::wait_until,
@@ -58,7 +57,7 @@ pub async fn recovery_loses_only_events_named_in_plan(fixture: Arc<Fixture>) -> 
 
     // The other two members acknowledge events that the survivor does not have.
     let ledger = Arc::new(Ledger::default());
-    let majority = Client::new(Options::new(addresses))?;
+    let majority = fixture.login("orders").await?.client(addresses)?;
     let writers = start_writers(&majority, &ledger, "writer", 2);
     wait_for_appends(&ledger, APPENDS).await?;
     node.disconnect()?;
@@ -121,7 +120,7 @@ pub async fn recovery_loses_only_events_named_in_plan(fixture: Arc<Fixture>) -> 
         .collect();
     for pod in fixture.kubernetes.pods(&fixture.namespace, "orders").await? {
         let address = fixture.kubernetes.pod_endpoint(&pod).await?;
-        let client = Client::new(Options::new([address.address()]))?;
+        let client = fixture.login("orders").await?.client([address.address()])?;
         let events = read_everything(&client).await?;
         let read: BTreeSet<String> =
             events.iter().filter(|it| is_user_event(it)).map(|it| it.event_id.clone()).collect();
@@ -262,7 +261,7 @@ pub async fn stale_volume_is_fenced_and_healed_after_approval(fixture: Arc<Fixtu
     .await?;
     for pod in fixture.kubernetes.pods(&fixture.namespace, "orders").await? {
         let address = fixture.kubernetes.pod_endpoint(&pod).await?;
-        let client = Client::new(Options::new([address.address()]))?;
+        let client = fixture.login("orders").await?.client([address.address()])?;
         verify(&client, &ledger).await.with_context(|| pod.name_any())?;
     }
     ensure!(
@@ -277,7 +276,7 @@ async fn client_of_first(fixture: &Fixture) -> Result<Option<Client>> {
     let pods = fixture.kubernetes.pods(&fixture.namespace, "orders").await?;
     let Some(pod) = pods.iter().find(|pod| pod.name_any() == "orders-0") else { return Ok(None) };
     let Ok(address) = fixture.kubernetes.pod_endpoint(pod).await else { return Ok(None) };
-    Ok(Some(Client::new(Options::new([address.address()]))?))
+    Ok(Some(fixture.login("orders").await?.client([address.address()])?))
 }
 
 /// An event of a type that the writers do not use.

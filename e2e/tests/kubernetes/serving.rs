@@ -8,14 +8,13 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, api::ListParams};
 use reckon_api::{
     Client,
-    client::{Expect, Options},
+    client::{Expect, NodeChannel, Options},
     v1::{NewEvent, ReadRequest},
 };
 use reckon_e2e::{
     images::VERSION, kubernetes::OPERATOR_NAMESPACE, progress::Size, wait::wait_until,
 };
 use serde_json::json;
-use tonic::transport::Endpoint;
 use tonic_reflection::pb::v1::{
     ServerReflectionRequest, server_reflection_client::ServerReflectionClient,
     server_reflection_request::MessageRequest, server_reflection_response::MessageResponse,
@@ -24,7 +23,7 @@ use tonic_reflection::pb::v1::{
 use crate::suite::{Fixture, SOON, Unsupported};
 
 /// The services that gRPC reflection must list.
-const SERVICES: [&str; 12] = [
+const SERVICES: [&str; 13] = [
     "grpc.health.v1.Health",
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
@@ -34,6 +33,7 @@ const SERVICES: [&str; 12] = [
     "reckon.v1.Cluster",
     "reckon.v1.Health",
     "reckon.v1.Scavenge",
+    "reckon.v1.Security",
     "reckon.v1.Snapshots",
     "reckon.v1.Streams",
     "reckon.v1.Subscriptions",
@@ -55,10 +55,11 @@ pub async fn every_pod_of_a_ready_store_serves_requests(fixture: Arc<Fixture>) -
 
     let pods = fixture.kubernetes.pods(&fixture.namespace, "orders").await?;
     ensure!(pods.len() == 3, "there are {} pods", pods.len());
+    let login = fixture.login("orders").await?;
     let mut clients = Vec::new();
     for pod in &pods {
         let endpoint = fixture.kubernetes.pod_endpoint(pod).await?;
-        clients.push((Client::new(Options::new([endpoint.address()]))?, endpoint));
+        clients.push((login.client([endpoint.address()])?, endpoint));
     }
     for (number, (client, _)) in clients.iter().enumerate() {
         let event = NewEvent {
@@ -79,7 +80,7 @@ pub async fn every_pod_of_a_ready_store_serves_requests(fixture: Arc<Fixture>) -
         let events: Vec<_> = client.read(request).await?.try_collect().await?;
         ensure!(events.len() == 3, "{} shows {} events", endpoint.address(), events.len());
         seen.push(events);
-        let listed = services(endpoint.address()).await?;
+        let listed = services(client.channel(endpoint.address())?).await?;
         for service in SERVICES {
             ensure!(listed.iter().any(|it| it == service), "{service} is not in {listed:?}");
         }
@@ -143,10 +144,8 @@ pub async fn idle_nodes_and_operators_use_little_memory(fixture: Arc<Fixture>) -
 }
 
 /// Returns the services that a node lists by gRPC reflection.
-async fn services(address: &str) -> Result<Vec<String>> {
-    let mut client = ServerReflectionClient::new(
-        Endpoint::from_shared(format!("http://{address}"))?.connect().await?,
-    );
+async fn services(channel: NodeChannel) -> Result<Vec<String>> {
+    let mut client = ServerReflectionClient::new(channel);
     let request = ServerReflectionRequest {
         host: String::new(),
         message_request: Some(MessageRequest::ListServices(String::new())),

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, bail};
 use futures::FutureExt;
 use libtest_mimic::{Completion, Failed, Trial};
-use reckon_api::{Client, client::Options};
+use reckon_api::Client;
 use reckon_e2e::{
     cache::Cache,
     cluster::{Binaries, Cluster, fingerprint::Fingerprint},
@@ -19,6 +19,7 @@ use reckon_e2e::{
         Endpoint, Found, Kubernetes, REQUIRE_VARIABLE, context_from_environment,
         install_requirements,
     },
+    login::Login,
     progress::Progress,
 };
 use tokio::runtime::Runtime;
@@ -280,10 +281,15 @@ impl Fixture {
         self.kubernetes.kubectl(&[&[namespace.as_str()], arguments].concat()).await
     }
 
-    /// A client that uses the Service of a store. The client works only until the endpoint is dropped.
+    /// The current certificate authorities of a store, and a new token of its administrator.
+    pub async fn login(&self, store: &str) -> Result<Login> {
+        Login::administrator(&self.kubernetes, &self.namespace, store).await
+    }
+
+    /// A client with all rights that uses the Service of a store. The client works only until the endpoint is dropped.
     pub async fn client(&self, store: &str) -> Result<(Client, Endpoint)> {
         let endpoint = self.kubernetes.endpoint(&self.namespace, store).await?;
-        Ok((Client::new(Options::new([endpoint.address()]))?, endpoint))
+        Ok((self.login(store).await?.client([endpoint.address()])?, endpoint))
     }
 
     /// The local cluster, whose nodes a test may break. Fails on an existing cluster.
