@@ -19,9 +19,11 @@ use super::backups::BackupsService;
 use super::causation::CausationService;
 use super::cluster::ClusterService;
 use super::forward::{self, Forwarder};
+use super::guard::Guard;
 use super::health::HealthService;
 use super::peer::PeerService;
 use super::scavenge::ScavengeService;
+use super::security::SecurityService;
 use super::snapshots::SnapshotsService;
 use super::streams::StreamsService;
 use super::subscriptions::SubscriptionsService;
@@ -29,7 +31,9 @@ use crate::health::Health;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::node::Node;
-use crate::port::{self, AdmissionLimitReached};
+use crate::port::AdmissionLimitReached;
+use crate::security::callers::Callers;
+use crate::security::{Connection, Peer};
 
 /// Serves peers until `stop` is cancelled and all requests are answered.
 pub async fn peers<C>(
@@ -60,9 +64,10 @@ where
 /// are all calls of the other services, so that the store can be managed.
 fn admission(metrics: Metrics) -> impl Interceptor + Clone {
     move |request: Request<()>| {
-        if let Some(connection) = request.extensions().get::<port::Admission>()
-            && !forward::was_forwarded(request.metadata())
-            && let Err(AdmissionLimitReached { admitted_max }) = connection.admit()
+        if let Some(connection) = request.extensions().get::<Connection>()
+            && !(matches!(connection.peer(), Peer::Member | Peer::Plain)
+                && forward::was_forwarded(request.metadata()))
+            && let Err(AdmissionLimitReached { admitted_max }) = connection.admission().admit()
         {
             let message = format!(
                 "{admitted_max} client connections are open to this node, which is the maximum that its limit of open files \
@@ -91,6 +96,7 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         "reckon.v1.Cluster",
         "reckon.v1.Health",
         "reckon.v1.Scavenge",
+        "reckon.v1.Security",
         "reckon.v1.Snapshots",
         "reckon.v1.Streams",
         "reckon.v1.Subscriptions",
@@ -122,10 +128,13 @@ where
     let backups = BackupsService::new(node.clone(), forwarder.clone(), metrics.clone());
     let looking = HealthService::new(monitors, node.clone());
     let admit = admission(metrics.clone());
+    let callers = Callers::start(&node, &metrics);
+    let guard = Guard::new(node.clone(), callers.clone(), metrics.clone());
     let admission = Admission::new(node, forwarder, metrics, &options);
     let aggregates = AggregatesService::new(admission.clone());
     let causation = CausationService::new(admission.clone());
     let scavenge = ScavengeService::new(admission.clone(), options.retention_interval);
+    let security = SecurityService::new(admission.clone(), callers);
     let snapshots = SnapshotsService::new(admission.clone());
     let streams = StreamsService::new(admission.clone());
     let subscriptions = SubscriptionsService::new(admission, options.subscription_health_interval);
@@ -137,39 +146,40 @@ where
         .add_service(reflection().build_v1()?)
         // Postman and grpcui use this version.
         .add_service(reflection().build_v1alpha()?)
-        .add_service(v1::cluster_server::ClusterServer::new(cluster))
-        .add_service(v1::backups_server::BackupsServer::new(backups))
-        .add_service(v1::health_server::HealthServer::new(looking))
+        .add_service(v1::cluster_server::ClusterServer::new(guard.protect(cluster)))
+        .add_service(v1::backups_server::BackupsServer::new(guard.protect(backups)))
+        .add_service(v1::health_server::HealthServer::new(guard.protect(looking)))
+        .add_service(v1::security_server::SecurityServer::new(guard.protect(security)))
         .add_service(InterceptedService::new(
-            v1::aggregates_server::AggregatesServer::new(aggregates)
+            v1::aggregates_server::AggregatesServer::new(guard.protect(aggregates))
                 .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
             admit.clone(),
         ))
         .add_service(InterceptedService::new(
-            v1::causation_server::CausationServer::new(causation)
+            v1::causation_server::CausationServer::new(guard.protect(causation))
                 .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
             admit.clone(),
         ))
         .add_service(InterceptedService::new(
-            v1::scavenge_server::ScavengeServer::new(scavenge)
+            v1::scavenge_server::ScavengeServer::new(guard.protect(scavenge))
                 .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
             admit.clone(),
         ))
         .add_service(InterceptedService::new(
-            v1::snapshots_server::SnapshotsServer::new(snapshots)
+            v1::snapshots_server::SnapshotsServer::new(guard.protect(snapshots))
                 .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
             admit.clone(),
         ))
         .add_service(InterceptedService::new(
-            v1::streams_server::StreamsServer::new(streams)
+            v1::streams_server::StreamsServer::new(guard.protect(streams))
                 .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
             admit.clone(),
         ))
         .add_service(InterceptedService::new(
-            v1::subscriptions_server::SubscriptionsServer::new(subscriptions)
+            v1::subscriptions_server::SubscriptionsServer::new(guard.protect(subscriptions))
                 .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
             admit,

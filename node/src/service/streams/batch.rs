@@ -10,6 +10,7 @@ use futures::stream::{self, FuturesOrdered};
 use futures::{FutureExt as _, StreamExt as _};
 use prost::Message as _;
 use reckon_api::v1;
+use reckon_security::right::Action;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -21,18 +22,22 @@ use crate::limits;
 use crate::service::admission;
 use crate::service::answer::Pages;
 use crate::service::decide::Arrival;
+use crate::service::guard::{Permit, Somewhere};
 
 impl StreamsService {
-    /// Answers the appends of one stream until the caller closes it or stops reading, or the node stops.
+    /// Answers the appends of one stream until the caller closes it or stops reading, its permit lapses, or the node
+    /// stops.
     pub(super) fn answer_batch(
         &self,
         requests: Streaming<v1::AppendBatchRequest>,
         forwarded: bool,
+        permit: Option<Permit>,
     ) -> Pages<v1::AppendBatchResponse> {
         let (answers, receiver) = mpsc::channel(limits::APPEND_BATCH_IN_FLIGHT_MAX);
         let batch = Batch {
             service: self.clone(),
             forwarded,
+            permit,
             answers,
             open: true,
             end: Ok(()),
@@ -50,6 +55,8 @@ type Answers = Vec<Result<v1::AppendBatchResponse, Status>>;
 struct Batch {
     service: StreamsService,
     forwarded: bool,
+    /// `None`: the node checks no rights.
+    permit: Option<Permit>,
     answers: mpsc::Sender<Answers>,
     /// Whether more requests can arrive.
     open: bool,
@@ -66,6 +73,10 @@ impl Batch {
         let node = self.service.admission.node.clone();
         let drained = node.wait_for_drain();
         tokio::pin!(drained);
+        let mut renewals: Pages<Permit> = match self.permit.clone() {
+            Some(permit) => permit.renewals(Somewhere(Action::StreamAppend)),
+            None => Box::pin(stream::pending()),
+        };
         while self.open || !chunks.is_empty() {
             tokio::select! {
                 biased;
@@ -79,6 +90,10 @@ impl Batch {
                         return;
                     }
                 }
+                Some(renewed) = renewals.next(), if self.open => match renewed {
+                    Ok(permit) => self.permit = Some(permit),
+                    Err(lapsed) => (self.open, self.end) = (false, Err(lapsed)),
+                },
                 request = requests.message(), if self.open && self.has_capacity() => {
                     if let Some(first) = self.accept_request(request) {
                         for (chunk, bytes) in self.gather(first, &mut requests) {
@@ -133,7 +148,7 @@ impl Batch {
             let bytes = request.encoded_len();
             self.in_flight += 1;
             self.in_flight_bytes += bytes;
-            let checked = self.service.check_append(request.append);
+            let checked = self.service.check_append(request.append, self.permit.as_ref());
             let joins =
                 |chunk: &Chunk| timeout_ms == Some(request.timeout_ms) && chunk.fits(&checked);
             match chunks.last_mut() {

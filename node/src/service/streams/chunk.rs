@@ -18,6 +18,7 @@ use crate::metrics::AppendObserved;
 use crate::raft::proposer::ProposeError;
 use crate::service::decide::Arrival;
 use crate::service::forward::deadline_exceeded;
+use crate::service::guard::Permit;
 use crate::service::{admission, condition};
 use crate::service::{outcome_or_status, wire};
 
@@ -86,10 +87,17 @@ enum Decided {
 
 impl StreamsService {
     /// Checks and encodes an append.
-    pub(super) fn check_append(&self, append: Option<v1::AppendRequest>) -> Checked {
+    pub(super) fn check_append(
+        &self,
+        append: Option<v1::AppendRequest>,
+        permit: Option<&Permit>,
+    ) -> Checked {
         let appends = append.as_ref().map_or(&[][..], |append| &append.appends);
         let observed = self.admission.metrics.observe_append(appends);
         let checked = append.ok_or_else(wire::no_append).and_then(|request| {
+            if let Some(permit) = permit {
+                permit.check(&request)?;
+            }
             let command = self.admission.append_command(&request)?;
             Ok((request, command))
         });

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckon_api::v1;
+use reckon_security::right::{Action, Resource};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -14,6 +15,7 @@ use crate::filter::StreamNameFilter;
 use crate::limits;
 use crate::metrics::ReadKind;
 use crate::raft::Member;
+use crate::security::callers::Caller;
 use crate::service::admission;
 use crate::service::wire;
 
@@ -49,14 +51,20 @@ impl StreamsService {
         .await
     }
 
+    /// An event that the caller may not read gets the same refusal as an unknown id.
     pub(super) async fn event_by_id(
         &self,
         request: v1::GetEventRequest,
+        caller: Option<Arc<Caller>>,
         deadline: Instant,
     ) -> Result<v1::GetEventResponse, Status> {
         let event_id = wire::event_id(&request.event_id)?;
         self.look_up(ReadKind::Event, request.consistency, deadline, move |reader| {
             let found = reader.event(event_id).map_err(wire::read_failed)?;
+            let found = found.filter(|event| {
+                let stream = Resource::Stream(event.stream_id());
+                caller.is_none_or(|caller| caller.rights().allows(Action::StreamRead, stream))
+            });
             let found = found.ok_or_else(|| wire::event_not_found(event_id))?;
             Ok(v1::GetEventResponse { event: Some(wire::event(&found)) })
         })

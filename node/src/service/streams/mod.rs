@@ -15,6 +15,8 @@ pub(super) mod stream_part;
 pub(super) mod tests;
 mod watch;
 
+use std::sync::Arc;
+
 use reckon_api::v1;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
@@ -23,7 +25,9 @@ use v1::streams_client::StreamsClient;
 use super::admission::Admission;
 use super::answer::Pages;
 use super::forward;
+use super::guard::Permit;
 use crate::limits;
+use crate::security::callers::Caller;
 use crate::service::in_flight::InFlight;
 
 /// The streams service of one node.
@@ -63,7 +67,8 @@ impl v1::streams_server::Streams for StreamsService {
         request: Request<Streaming<v1::AppendBatchRequest>>,
     ) -> Result<Response<Self::AppendBatchStream>, Status> {
         let forwarded = forward::was_forwarded(request.metadata());
-        Ok(Response::new(self.answer_batch(request.into_inner(), forwarded)))
+        let permit = request.extensions().get::<Permit>().cloned();
+        Ok(Response::new(self.answer_batch(request.into_inner(), forwarded, permit)))
     }
 
     type ReadStream = Pages<v1::ReadResponse>;
@@ -146,7 +151,8 @@ impl v1::streams_server::Streams for StreamsService {
         request: Request<v1::GetEventRequest>,
     ) -> Result<Response<v1::GetEventResponse>, Status> {
         let deadline = self.admission.deadline(&request);
-        self.event_by_id(request.into_inner(), deadline).await.map(Response::new)
+        let caller = request.extensions().get::<Arc<Caller>>().cloned();
+        self.event_by_id(request.into_inner(), caller, deadline).await.map(Response::new)
     }
 
     async fn delete(

@@ -14,13 +14,16 @@ use v1::consume_response::Message as ToConsumer;
 
 use super::SubscriptionsService;
 use super::definitions::find;
+use super::lease::{ConsumerLease, Messages};
 use super::on_leader::{Leading, client};
 use crate::delivery::dispatch::{ConsumerId, Delivery, Demand};
 use crate::delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order, Sent};
 use crate::engine::RecordedEvent;
 use crate::raft::Member;
 use crate::service::answer::Pages;
+use crate::service::decide::Arrival;
 use crate::service::forward::{self, Leader, Route, deadline_exceeded};
+use crate::service::guard::Permit;
 use crate::service::wire;
 
 impl SubscriptionsService {
@@ -30,8 +33,28 @@ impl SubscriptionsService {
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         let arrival = self.admission.arrival(&request);
         let slot = self.consumers.enter()?;
+        let permit = request.extensions().get::<Permit>().cloned();
         let mut requests = request.into_inner();
         let open = receive_open(&mut requests, arrival.deadline).await?;
+        let requests = Messages::new(requests);
+        let Some(permit) = permit else {
+            return self.connect_consumer(slot, open, requests, arrival).await;
+        };
+        permit.check(&open)?;
+        let lease = ConsumerLease::new(permit.lapse(open.clone()));
+        let requests = lease.limit_requests(requests);
+        let answers = self.connect_consumer(slot, open, requests, arrival).await?;
+        Ok(lease.limit_answers(answers))
+    }
+
+    /// Connects a consumer to the emitter on this node, or to the leader.
+    async fn connect_consumer(
+        &self,
+        slot: OwnedSemaphorePermit,
+        open: v1::OpenConsumer,
+        requests: Messages,
+        arrival: Arrival,
+    ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         let member = self.admission.open_store()?;
         let (forwarder, open) = (&self.admission.forwarder, &open);
         // Forward only the first message until the leader has accepted the consumer. If it does not, the other messages
@@ -121,7 +144,7 @@ async fn receive_open(
 
 /// The messages of a consumer.
 struct Requests {
-    messages: Streaming<v1::ConsumeRequest>,
+    messages: Messages,
     /// Another node forwards the call. If its connection breaks, the consumer itself may still be available.
     is_forwarded: bool,
 }
@@ -205,7 +228,7 @@ async fn send_to_emitter(
     fail: oneshot::Sender<Status>,
 ) {
     let last = loop {
-        let order = match requests.messages.message().await {
+        let order = match requests.messages.next().await.transpose() {
             Ok(None) => break Order::Leave(id),
             Err(broken) => break requests.end(id, &broken),
             Ok(Some(request)) => match request.message {
@@ -243,7 +266,7 @@ fn delivery(delivery: &Delivery<RecordedEvent>) -> v1::Delivery {
 
 /// Returns the messages after the first one, to forward them once the leader has accepted the consumer.
 fn forward_requests(
-    following: oneshot::Receiver<Streaming<v1::ConsumeRequest>>,
+    following: oneshot::Receiver<Messages>,
 ) -> impl Stream<Item = v1::ConsumeRequest> + Send {
     let requests = stream::once(following).filter_map(|requests| async { requests.ok() });
     requests.flat_map(|requests| {
@@ -271,7 +294,9 @@ fn forward_answers(
 /// Converts an error of the forwarded call. A refusal by the leader keeps its code, message and details, but not the
 /// headers. An error without a reason means that the connection to the leader broke.
 fn leader_status(status: &Status) -> Status {
-    if Reason::of(status).is_none() {
+    // These two reasons concern a plain connection of this node after a change of the policy, not the consumer.
+    if matches!(Reason::of(status), None | Some(Reason::TlsRequired | Reason::CredentialsRequired))
+    {
         return Reason::NotLeader
             .plain(format!("the connection to the leader broke: {}", status.message()));
     }

@@ -6,6 +6,7 @@ mod consume;
 mod definitions;
 mod follow;
 mod health;
+mod lease;
 mod on_leader;
 mod parked;
 mod waking;

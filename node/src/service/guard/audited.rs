@@ -1,0 +1,114 @@
+//! The fields of requests that the audit log records. Each one is listed, so that no secret is recorded by accident.
+
+use reckon_api::v1;
+use serde_json::{Value, json};
+use url::Url;
+
+use super::demand::Demand;
+
+/// A request that is written to the audit log also if it is permitted.
+pub trait Audited: Demand {
+    fn describe(&self) -> Value;
+}
+
+/// A field is recorded as it is, or as the result of the function after its colon.
+macro_rules! audited {
+    ($($message:ident { $($field:ident $(: $convert:ident)?),* })+) => {$(
+        impl Audited for v1::$message {
+            fn describe(&self) -> Value {
+                object(vec![$((stringify!($field), field!(self.$field $(, $convert)?))),*])
+            }
+        }
+    )+};
+}
+
+macro_rules! field {
+    ($value:expr) => {
+        json!($value)
+    };
+    ($value:expr, $convert:ident) => {
+        $convert($value.as_ref())
+    };
+}
+
+audited! {
+    DeleteRequest {}
+    TombstoneRequest {}
+    TruncateRequest { before_version }
+    DeleteSnapshotsRequest { which: as_text, force }
+    ScavengeRequest {
+        streams: as_text, before_time_us, before_version, keep_versions, require_snapshot,
+        ignore_subscriptions, dry_run
+    }
+    SetRetentionRequest { retention: as_text }
+
+    CreateSubscriptionRequest { definition: without_sink_secrets }
+    UpdateSubscriptionRequest { definition: without_sink_secrets }
+    DeleteSubscriptionRequest { subscription: as_text }
+    ResetSubscriptionRequest { subscription: as_text, to }
+    ReplayParkedRequest { subscription: as_text }
+    DiscardParkedRequest { subscription: as_text, all }
+
+    InitialiseRequest { cluster_id, volume_id }
+    ActivateRequest { cluster_id }
+    JoinRequest { cluster_id, volume_id }
+    AllocateNodeIdRequest { volume_id }
+    AddLearnerRequest { node_id, name, peer_address }
+    PromoteRequest { node_id }
+    RemoveRequest { node_id }
+    TransferLeaderRequest { to_node_id }
+    RaiseFeatureLevelRequest {}
+    CheckpointRequest {}
+    FenceRequest { volume_id, reason }
+    RecoverRequest { volume_id, last_log_term, last_log_index }
+    SetAsideRequest { volume_id }
+    DeleteSetAsideRequest { volume_id, name }
+    ConfigureHealthRequest {
+        probe_interval_ms, probe_timeout_ms, probe_failures, probe_type, consistency_interval_ms,
+        memory_interval_ms, memory_elevated_percent, memory_critical_percent
+    }
+
+    CreateBackupRequest { url: without_credentials }
+    VerifyBackupRequest { url: without_credentials, backup_id }
+    DeleteBackupRequest { url: without_credentials, backup_id }
+    PruneBackupsRequest { url: without_credentials, keep_last, keep_within_ms, dry_run }
+    RestoreRequest { url: without_credentials, from_cluster_id, point: as_text }
+
+    RevokeRequest { target: without_token, reason }
+    UndoRevocationRequest { target: without_token }
+}
+
+fn object(fields: Vec<(&str, Value)>) -> Value {
+    fields.into_iter().filter(|(_, value)| !value.is_null()).collect()
+}
+
+fn as_text(value: Option<&impl std::fmt::Debug>) -> Value {
+    value.map(|value| format!("{value:?}")).into()
+}
+
+fn without_credentials(url: &str) -> Value {
+    let Ok(url) = Url::parse(url) else { return Value::Null };
+    // `user:password@host` parses as a scheme and a path.
+    let path = if url.cannot_be_a_base() { "" } else { url.path() };
+    format!("{}://{}{path}", url.scheme(), url.host_str().unwrap_or_default()).into()
+}
+
+/// The headers of a sink, and the path of its URL, often contain a secret.
+fn without_sink_secrets(definition: Option<&v1::SubscriptionDefinition>) -> Value {
+    let Some(definition) = definition else { return Value::Null };
+    let sink = definition.sink.as_ref().and_then(|sink| Url::parse(&sink.url).ok());
+    let selector = definition.selector.as_ref().and_then(|selector| selector.kind.as_ref());
+    let host = sink.as_ref().and_then(Url::host_str);
+    object(vec![("selector", as_text(selector)), ("sink_host", host.into())])
+}
+
+/// A caller may send a whole token by mistake. Unlike a token, an id has no dot, and an issuer has a colon.
+fn without_token(target: Option<&v1::RevocationTarget>) -> Value {
+    use v1::revocation_target::Kind;
+    match target.and_then(|target| target.kind.as_ref()) {
+        Some(Kind::TokenId(id)) if !id.contains('.') => json!({"token_id": id}),
+        Some(Kind::Issuer(issuer)) if issuer.contains(':') => json!({"issuer": issuer}),
+        Some(Kind::IssuedBeforeUs(time_us)) => json!({"issued_before_us": time_us}),
+        _ => Value::Null,
+    }
+}

@@ -1,0 +1,176 @@
+//! The permission for one call. A streaming call loses it when its token expires or is revoked, or the policy changes.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, stream};
+use reckon_api::Reason;
+use reckon_security::right::Rights;
+use tonic::{Response, Status};
+
+use super::audited::Audited;
+use super::demand::Demand;
+use super::holder::{Holder, Missing};
+use super::{Call, Guard};
+use crate::security::audit::{Act, Entry};
+use crate::security::callers::{Caller, Lease};
+use crate::service::answer::Pages;
+
+/// An admitted call. A call with a stream of requests has it in its extensions, and must check each message.
+#[derive(Debug, Clone)]
+pub struct Permit {
+    guard: Arc<Guard>,
+    call: Call,
+    caller: Arc<Caller>,
+}
+
+impl Permit {
+    pub(super) const fn new(guard: Arc<Guard>, call: Call, caller: Arc<Caller>) -> Self {
+        Self { guard, call, caller }
+    }
+
+    /// Checks that the caller has the rights for a message. Audits a refusal.
+    pub fn check(&self, message: &impl Demand) -> Result<(), Status> {
+        // Members are anonymous until they dial with TLS. A store that accepts anonymous callers permits everything.
+        let is_member = self.caller.is_member() || self.caller.is_anonymous();
+        message.check(Holder { rights: self.caller.rights(), is_member }).map_err(|missing| {
+            let status = missing.to_status(self.caller.name());
+            self.guard.audit.record_refusal(self.entry(Some(&missing)), &status);
+            status
+        })
+    }
+
+    /// Returns the permit with its current rights after each change of the policy. The call must end at the first error.
+    pub fn renewals(self, demand: impl Demand + Send + 'static) -> Pages<Self> {
+        let lease = self.lease();
+        Box::pin(stream::unfold(
+            (self, lease, demand),
+            |(mut permit, mut lease, demand)| async move {
+                let renewed = permit.renew(&mut lease).await;
+                let renewed = renewed.and_then(|()| permit.check(&demand)).map(|()| permit.clone());
+                Some((renewed, (permit, lease, demand)))
+            },
+        ))
+    }
+
+    /// Waits until the call is no longer permitted, and returns why.
+    pub fn lapse(mut self, demand: impl Demand + Send + 'static) -> BoxFuture<'static, Status> {
+        let mut lease = self.lease();
+        Box::pin(async move {
+            loop {
+                let renewed = self.renew(&mut lease).await;
+                if let Err(status) = renewed.and_then(|()| self.check(&demand)) {
+                    return status;
+                }
+            }
+        })
+    }
+
+    /// Writes the start of the call to the audit log, unless the member that forwarded it has done so.
+    pub(super) fn begin_act(&self, request: &impl Audited) -> Option<Act> {
+        if self.call.is_forwarded {
+            return None;
+        }
+        // A holder of no rights lacks the first right that the request needs.
+        let right = request.check(Holder { rights: &Rights::default(), is_member: false }).err();
+        Some(self.guard.audit.begin_act(self.entry(right.as_ref()), request.describe()))
+    }
+
+    fn lease(&self) -> Lease {
+        self.guard.callers.lease(Arc::clone(&self.caller))
+    }
+
+    async fn renew(&mut self, lease: &mut Lease) -> Result<(), Status> {
+        let refusal = match lease.changed().await {
+            Ok(caller) => {
+                self.caller = caller;
+                let loaded = self.guard.node.security().current();
+                loaded.and_then(|loaded| self.call.check_transport(&loaded.policy).err())
+            }
+            Err(refusal) => Some(refusal.reason.plain(refusal.message)),
+        };
+        match refusal {
+            None => Ok(()),
+            // Every long call reaches the expiry of its token, so that is not audited.
+            Some(status) if is_expiry(&status) => Err(status),
+            Some(status) => Err(self.guard.refuse(self.call, Some(&*self.caller), status)),
+        }
+    }
+
+    fn entry<'a>(&'a self, right: Option<&'a Missing>) -> Entry<'a> {
+        Entry {
+            method: self.call.method,
+            remote: self.call.remote,
+            caller: Some(&*self.caller),
+            right: right.map(|right| (right.action, right.resource.as_str())),
+        }
+    }
+}
+
+/// Whether a permit has lapsed only because its token has expired.
+pub fn is_expiry(status: &Status) -> bool {
+    Reason::of(status) == Some(Reason::Expired)
+}
+
+/// Ignores the expiry of the token. A backup or a restore can take longer than any token is valid.
+pub(super) fn ignore_expiry(lapse: BoxFuture<'static, Status>) -> BoxFuture<'static, Status> {
+    Box::pin(async move {
+        let status = lapse.await;
+        if is_expiry(&status) {
+            std::future::pending::<()>().await;
+        }
+        status
+    })
+}
+
+/// Writes the end of a call to the audit log.
+pub(super) fn finish_act(act: Option<Act>, failure: Option<&Status>) {
+    if let Some(act) = act {
+        act.finish(failure);
+    }
+}
+
+/// Ends a streamed answer when its permit lapses.
+pub(super) fn limit_answer<T: Send + 'static>(
+    answer: Result<Response<Pages<T>>, Status>,
+    lapse: BoxFuture<'static, Status>,
+    act: Option<Act>,
+) -> Result<Response<Pages<T>>, Status> {
+    match answer {
+        Ok(response) => Ok(response.map(|pages| {
+            stream::unfold(Some(LimitedAnswer { pages, lapse, act }), next_page).boxed()
+        })),
+        Err(status) => {
+            finish_act(act, Some(&status));
+            Err(status)
+        }
+    }
+}
+
+struct LimitedAnswer<T> {
+    pages: Pages<T>,
+    lapse: BoxFuture<'static, Status>,
+    act: Option<Act>,
+}
+
+async fn next_page<T>(
+    answer: Option<LimitedAnswer<T>>,
+) -> Option<(Result<T, Status>, Option<LimitedAnswer<T>>)> {
+    let mut answer = answer?;
+    let page = tokio::select! {
+        biased;
+        status = &mut answer.lapse => Some(Err(status)),
+        page = answer.pages.next() => page,
+    };
+    match page.transpose() {
+        Ok(Some(page)) => Some((Ok(page), Some(answer))),
+        Ok(None) => {
+            finish_act(answer.act, None);
+            None
+        }
+        Err(status) => {
+            finish_act(answer.act, Some(&status));
+            Some((Err(status), None))
+        }
+    }
+}
