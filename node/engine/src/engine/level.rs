@@ -40,7 +40,7 @@ impl FeatureLevel {
     /// Adds snapshots: their commands, their records, and their keys in runs. Also adds one spelling for the UUIDs of
     /// causes and correlations.
     pub const SNAPSHOTS: Self = Self(3);
-    /// Adds scavenges: their command, and their notices.
+    /// Adds scavenges: their command, and their notices. Also adds the time of a restore to the small state.
     pub const SCAVENGES: Self = Self(4);
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::SCAVENGES;

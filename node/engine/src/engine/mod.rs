@@ -80,7 +80,7 @@ pub use scavenging::{CutOutcome, Scavenge, ScavengeNotice, StreamCut};
 pub use sealing::Sealing;
 pub use select::{Select, SelectError};
 use small_state::SmallState;
-pub use small_state::{CorruptState, StateSummary, restored_state};
+pub use small_state::{CorruptState, StateSummary, restored_state, with_restore_time};
 pub use snapshots::{
     DeletedSnapshots, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotChange, SnapshotCommand,
     SnapshotDraft, SnapshotEntry, SnapshotList, SnapshotNotice, SnapshotRefusal,
@@ -168,6 +168,11 @@ impl Engine {
     /// The retention rules in the encoding of the service; empty: there are none.
     pub const fn retention(&self) -> &Bytes {
         &self.state.retention
+    }
+
+    /// When the store was restored from a backup, in microseconds since 1970 UTC; 0: never.
+    pub const fn restored_us(&self) -> u64 {
+        self.state.restored_us
     }
 
     /// Whether a command was applied since the last seal, also if it was refused.

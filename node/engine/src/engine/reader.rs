@@ -133,6 +133,11 @@ impl StateReader {
         self.engine.read().retention().clone()
     }
 
+    /// When the store was restored from a backup, in microseconds since 1970 UTC; 0: never.
+    pub fn restored_us(&self) -> u64 {
+        self.engine.read().restored_us()
+    }
+
     /// Whether the store is open to clients.
     pub fn activated(&self) -> bool {
         self.engine.read().activated()

@@ -6,7 +6,7 @@
 //! format version (1): 1 without subscriptions, 2 with them, 3 above the first feature level
 //! | [level] | next position | epoch_us | seals | activated (1) | events | streams | system events | next node id
 //! | node id count, per node id: volume id, node id | since version 2: subscriptions
-//! | since the feature level of scavenges: retention rules
+//! | since the feature level of scavenges: retention rules, and in a restored store the time of the restore
 //! ```
 
 use std::collections::BTreeMap;
@@ -67,6 +67,8 @@ pub(super) struct SmallState {
     pub subscriptions: Subscriptions,
     /// The retention rules in the encoding of the service; empty: there are none.
     pub retention: Bytes,
+    /// When the store was restored from a backup, in microseconds since 1970 UTC; 0: never.
+    pub restored_us: u64,
     next_node_id: u64,
     node_ids: BTreeMap<String, u64>,
 }
@@ -106,6 +108,12 @@ pub fn restored_state(state: &[u8], activated: bool) -> Result<Bytes, CorruptSta
     Ok(state.encode())
 }
 
+/// Adds the time of the restore, in microseconds since 1970 UTC, to the first state of a restored store. A state below
+/// the feature level of scavenges has no field for it and stays unchanged.
+pub fn with_restore_time(state: &[u8], restored_us: u64) -> Result<Bytes, CorruptState> {
+    Ok(SmallState { restored_us, ..SmallState::decode(state)? }.encode())
+}
+
 impl Default for SmallState {
     fn default() -> Self {
         Self {
@@ -119,6 +127,7 @@ impl Default for SmallState {
             system_events: 0,
             subscriptions: Subscriptions::default(),
             retention: Bytes::new(),
+            restored_us: 0,
             next_node_id: FIRST_ALLOCATED_NODE_ID,
             node_ids: BTreeMap::new(),
         }
@@ -194,6 +203,9 @@ impl SmallState {
         }
         if self.level >= FeatureLevel::SCAVENGES {
             put_prefixed(&mut buf, &self.retention);
+            if self.restored_us > 0 {
+                put_varint(&mut buf, self.restored_us);
+            }
         }
         buf.freeze()
     }
@@ -225,6 +237,7 @@ impl SmallState {
             system_events: reader.varint()?,
             subscriptions: Subscriptions::default(),
             retention: Bytes::new(),
+            restored_us: 0,
             next_node_id: reader.varint()?,
             node_ids: BTreeMap::new(),
         };
@@ -238,6 +251,9 @@ impl SmallState {
         }
         if level >= FeatureLevel::SCAVENGES {
             state.retention = Bytes::copy_from_slice(reader.prefixed()?);
+            if reader.at() < bytes.len() {
+                state.restored_us = reader.varint()?;
+            }
         }
         reader.finish()?;
         Ok(state)

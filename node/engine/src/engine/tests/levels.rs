@@ -130,3 +130,15 @@ fn rules_of_released_levels_never_change() {
         assert_eq!(*level.rules(), rules, "level {level}");
     }
 }
+
+#[test]
+fn restore_time_is_stored_from_level_four() {
+    for (level, expected) in [(FeatureLevel::SNAPSHOTS, 0), (FeatureLevel::SCAVENGES, 77)] {
+        let mut tested = Tested::default();
+        tested.command(Command::RaiseLevel(level));
+        let state = with_restore_time(&tested.shared.read().encoded_state(), 77).unwrap();
+        let restored = Engine::from_checkpoint(&state, &[], Arc::default()).unwrap();
+        assert_eq!(restored.restored_us(), expected);
+        assert_eq!(restored.encoded_state(), state);
+    }
+}

@@ -1,0 +1,213 @@
+//! Turns the token or certificate of a call into a caller with rights.
+//!
+//! Tokens are refused until a member has caught up with the revocations. A member without a leader accepts the tokens of
+//! administrators, so that a lost quorum can be repaired. It checks them against the revocations on its own volume.
+
+mod cache;
+mod caller;
+mod credential;
+mod keys;
+mod lease;
+#[cfg(test)]
+mod tests;
+mod verifier;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use reckon_api::Reason;
+use reckon_security::policy::Mode;
+use reckon_security::right::{Action, Rights};
+use tonic::metadata::MetadataMap;
+
+pub use caller::{Caller, Refusal};
+use credential::Credential;
+pub use lease::Lease;
+use verifier::{Origin, Verifier};
+
+use super::revocations::{Known, MICROS_PER_SECOND, Progress, Revocations};
+use super::{Connection, Loaded};
+use crate::limits;
+use crate::metrics::Metrics;
+use crate::node::Node;
+use crate::service::forward;
+use crate::supervise::supervise;
+
+/// Identifies the callers of one node. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Callers {
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    node: Node,
+    metrics: Metrics,
+    revocations: Revocations,
+    /// Every caller of a node without a security folder.
+    open: Arc<Caller>,
+    current: RwLock<Option<Current>>,
+}
+
+/// A set of security files, and the verifier of its policy.
+#[derive(Debug)]
+struct Current {
+    loaded: Arc<Loaded>,
+    verifier: Arc<Verifier>,
+}
+
+impl Callers {
+    /// If the node has a security folder, starts to follow the revocations on the current runtime.
+    pub fn start(node: &Node, metrics: &Metrics) -> Self {
+        let revocations = Revocations::new(node.clone());
+        if node.security().current().is_some() {
+            let followed = revocations.clone();
+            tokio::spawn(supervise("revocations", metrics.clone(), move || {
+                followed.clone().follow()
+            }));
+        }
+        let shared = Shared {
+            node: node.clone(),
+            metrics: metrics.clone(),
+            revocations,
+            open: Arc::new(Caller::new(Credential::Missing, None, Rights::all(), 0)),
+            current: RwLock::default(),
+        };
+        Self { shared: Arc::new(shared) }
+    }
+
+    /// Identifies the caller of a request. A token takes precedence over the certificate of the connection.
+    pub async fn identify(
+        &self,
+        metadata: &MetadataMap,
+        connection: Option<&Connection>,
+    ) -> Result<Arc<Caller>, Refusal> {
+        let Some(verifier) = self.verifier() else { return Ok(Arc::clone(&self.shared.open)) };
+        let credential = Credential::of(metadata, connection.map(Connection::peer));
+        let caller = self.resolve(&verifier, &credential, Origin::NewCall).await?;
+        // The member that received a forwarded call has counted it.
+        if matches!(credential, Credential::Missing) && !forward::was_forwarded(metadata) {
+            self.shared.node.security().count_anonymous_call();
+        }
+        Ok(caller)
+    }
+
+    /// Checks a token in its text or binary form, in every mode.
+    pub async fn verify(&self, token: &[u8]) -> Result<Arc<Caller>, Refusal> {
+        let Some(verifier) = self.verifier() else {
+            let message = "this node has no security folder, so it trusts no issuer";
+            return Err(Refusal::new(Reason::InvalidSignature, message));
+        };
+        self.resolve_token(&verifier, token, Origin::NewCall).await
+    }
+
+    /// Watches the caller of a streaming call.
+    pub fn lease(&self, caller: Arc<Caller>) -> Lease {
+        Lease::new(self.clone(), caller)
+    }
+
+    pub fn revocations(&self) -> &Revocations {
+        &self.shared.revocations
+    }
+
+    async fn resolve(
+        &self,
+        verifier: &Arc<Verifier>,
+        credential: &Credential<'_>,
+        origin: Origin,
+    ) -> Result<Arc<Caller>, Refusal> {
+        match (credential, verifier.policy.mode) {
+            (Credential::Member, _) => Ok(Arc::clone(&verifier.member)),
+            (Credential::Operator, _) => Ok(Arc::clone(&verifier.operator)),
+            (Credential::Missing, Mode::Required) => Err(Refusal::new(
+                Reason::CredentialsRequired,
+                "the store requires a token in the header `authorization: Bearer <token>`, or a client certificate",
+            )),
+            (Credential::Missing, _) => Ok(Arc::clone(&verifier.anonymous)),
+            (Credential::Certificate(names), Mode::Disabled) => {
+                Ok(verifier.unchecked(Credential::Certificate(Cow::Owned(names.to_vec()))))
+            }
+            (Credential::Token(token), Mode::Disabled) => {
+                Ok(verifier.unchecked(Credential::Token(Cow::Owned(token.to_vec()))))
+            }
+            (Credential::Certificate(names), _) => Ok(verifier.certificate(names)),
+            (Credential::Token(token), _) => self.resolve_token(verifier, token, origin).await,
+        }
+    }
+
+    /// The rare paths are boxed, because this future is a part of every call.
+    async fn resolve_token(
+        &self,
+        verifier: &Arc<Verifier>,
+        token: &[u8],
+        origin: Origin,
+    ) -> Result<Arc<Caller>, Refusal> {
+        let now = self.now_us() / MICROS_PER_SECOND;
+        let caller = if let Some(cached) = verifier.cache.get(token, now) {
+            cached?
+        } else {
+            let offload = &self.shared.node.environment().offload;
+            Box::pin(verifier.verify(token, now, origin, offload)).await?
+        };
+        let mut known = self.revocations().known();
+        if known.progress != Progress::Complete {
+            known = Box::pin(self.wait_for_revocations(&caller)).await?;
+        }
+        caller.check_token(&known, now)?;
+        Ok(caller)
+    }
+
+    /// Returns revocations that suffice for this caller. Waits only if they are about to be read.
+    async fn wait_for_revocations(&self, caller: &Caller) -> Result<Arc<Known>, Refusal> {
+        let node = &self.shared.node;
+        let is_administrator = [Action::ClusterRead, Action::ClusterAdmin]
+            .into_iter()
+            .any(|action| caller.rights().allows_somewhere(action));
+        let give_up = tokio::time::Instant::now() + limits::REVOCATIONS_WAIT;
+        let mut changes = self.revocations().changes();
+        loop {
+            let known = changes.borrow_and_update().clone();
+            let waits = match known.progress {
+                Progress::Complete => return Ok(known),
+                Progress::NoMember if node.member().is_none() => return Ok(known),
+                Progress::Partial if is_administrator => return Ok(known),
+                Progress::Starting | Progress::NoMember => true,
+                Progress::Partial | Progress::Behind => node.ready().is_ok(),
+            };
+            if !waits || tokio::time::timeout_at(give_up, changes.changed()).await.is_err() {
+                let message = "the node is catching up with its store, and cannot check tokens for revocations yet; use another node";
+                return Err(Refusal::new(Reason::NotReady, message));
+            }
+        }
+    }
+
+    /// The verifier of the loaded policy. It is replaced here and not by a task, so that a policy is in force as soon as
+    /// the node reports its digest.
+    fn verifier(&self) -> Option<Arc<Verifier>> {
+        let security = self.shared.node.security();
+        let loaded = security.current()?;
+        if let Some(current) = &*self.shared.current.read()
+            && Arc::ptr_eq(&current.loaded, &loaded)
+        {
+            return Some(Arc::clone(&current.verifier));
+        }
+        let mut current = self.shared.current.write();
+        // Another thread may have installed newer files meanwhile.
+        let loaded = security.current()?;
+        let verifier = match current.take().map(|current| current.verifier) {
+            Some(previous) if previous.policy == loaded.policy => previous,
+            previous => Arc::new(Verifier::new(
+                loaded.policy.clone(),
+                previous.as_deref(),
+                &self.shared.metrics,
+            )),
+        };
+        *current = Some(Current { loaded, verifier: Arc::clone(&verifier) });
+        Some(verifier)
+    }
+
+    fn now_us(&self) -> u64 {
+        (self.shared.node.environment().clock)()
+    }
+}
