@@ -74,10 +74,10 @@ def answers(url):
 class Reckon:
     """A Reckon store, with `reckon bench` as its load tool."""
 
-    def __init__(self, options, nodes):
+    def __init__(self, options, nodes, first_port=17430):
         self.options = options
         self.servers = Servers(options.data / "reckon")
-        self.ports = [17430 + 10 * node for node in range(nodes)]
+        self.ports = [first_port + 10 * node for node in range(nodes)]
         self.leader = None
         self.nodes = {}
 
