@@ -321,7 +321,10 @@ async fn events_stay_in_order_after_failures() {
 
 #[tokio::test]
 async fn unreachable_sink_is_retried() {
-    let unused_address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    // Bound, but not listening: connections are refused, and no other test gets the port.
+    let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+    reserved.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let unused_address = reserved.local_addr().unwrap();
     let broker = broker(sink_to(unused_address)).await;
     offer(&broker, "orders-1", "{}");
     let child = start(&broker, &[]);
@@ -424,7 +427,9 @@ async fn probe_port_serves_health_and_metrics() {
     server.answer(500, None, "");
     let broker = broker(sink_to(server.start().await)).await;
     offer(&broker, "orders-1", "{}");
-    let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    // Below the ephemeral ports, which other tests take.
+    let mut addresses = (9_200..10_000).map(|port| format!("127.0.0.1:{port}"));
+    let free = addresses.find(|it| std::net::TcpListener::bind(it).is_ok()).unwrap();
     let child = start(&broker, &["--probe-listen", &free]);
     broker.until_done(1).await;
     assert!(got(&free, "/healthz").await.ends_with("ok\n"));

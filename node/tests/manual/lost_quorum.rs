@@ -78,7 +78,9 @@ async fn lost_quorum_is_recovered_as_documented() {
     let node = &mut store.nodes[survivor];
     let refused = run_documented("recover", node).expect_err("the member is not fenced");
     assert!(refused.contains("is not fenced"), "{refused}");
-    let approved = run_documented("fence", node).expect("the member is fenced");
+    // The log of an active member may change between the two documented lines, so they are repeated.
+    let approved =
+        eventually("the member is fenced", || async { run_documented("fence", node).ok() }).await;
     restart_after_exit(node).await;
     wait_for_fence(node).await;
     let nonce = approved["fenced"].as_str().expect("the nonce of the fence");
@@ -96,7 +98,6 @@ async fn lost_quorum_is_recovered_as_documented() {
     store.nodes[leader].streams().append(event()).await.expect("an acknowledgement");
     wait_for_events(&store, 2).await;
 
-    // The log of an active member may change between the two documented lines, so they are repeated.
     let node = &mut store.nodes[other];
     eventually("the member is fenced", || async { run_documented("fence", node).ok() }).await;
     restart_after_exit(node).await;
