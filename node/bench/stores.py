@@ -80,11 +80,29 @@ class Reckon:
         self.ports = [first_port + 10 * node for node in range(nodes)]
         self.leader = None
         self.nodes = {}
+        self.settings = list(options.set)
+        self.credentials = []
 
     def __enter__(self):
         self.servers.__enter__()
+        if getattr(self.options, "secure", False):
+            self.secure()
         self.start()
         return self
+
+    def secure(self):
+        """Makes the store require TLS and a capability token."""
+        folder, store = self.servers.folder / "secrets", "reckon://bench/bench"
+        reckon = lambda *arguments: subprocess.check_output([self.options.programs / "reckon", *arguments], text=True)
+        reckon("security", "init", folder, "--audience", store, "--node", "127.0.0.1")
+        did = reckon("token", "key", folder / "root.key").strip()
+        with open(folder / "access.yaml", "a") as policy:
+            policy.write(f'- {{to: {{did: "{did}"}}, can: ["*"]}}\n')
+        reckon("security", "renew", folder)
+        rights = ("--for", store, "--can", "*", "--on", "*", "--lifetime", "8h")
+        (folder / "token").write_text(reckon("token", "create", "--signing-key", folder / "root.key", *rights))
+        self.settings.append(f"security.dir={folder}/nodes/127.0.0.1")
+        self.credentials = ["--ca-file", folder / "ca.crt", "--token-file", folder / "token"]
 
     def start(self):
         for number in range(len(self.ports)):
@@ -107,7 +125,7 @@ class Reckon:
             "discovery.mode": "static",
             "discovery.static": peers,
         }
-        settings = [f"{name}={value}" for name, value in settings.items()] + self.options.set
+        settings = [f"{name}={value}" for name, value in settings.items()] + self.settings
         settings = [part for setting in settings for part in ("--set", setting)]
         process = self.servers.start(f"n{number}", self.options.programs / "reckon-node", "run", *settings)
         self.nodes[number] = process
@@ -155,7 +173,7 @@ class Reckon:
 
     def run(self, port, *arguments):
         program = self.options.programs / "reckon"
-        command = [program, "--endpoint", f"127.0.0.1:{port}", "--output", "json", *arguments]
+        command = [program, "--endpoint", f"127.0.0.1:{port}", "--output", "json", *self.credentials, *arguments]
         done = subprocess.run([str(part) for part in command], capture_output=True, text=True)
         if done.returncode != 0:
             sys.exit(f"{' '.join(map(str, arguments))}: {done.stderr}")
