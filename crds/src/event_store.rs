@@ -175,7 +175,7 @@ pub struct EventStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionSpec>,
 
-    /// If true, the operator reports the status but changes nothing.
+    /// If true, the operator reports the status but changes nothing. It does not renew certificates either.
     #[serde(default)]
     pub paused: bool,
 

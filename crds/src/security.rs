@@ -143,8 +143,11 @@ pub enum AccessMode {
 }
 
 /// Allows a caller some actions on some streams or subscriptions.
+// kubectl reads the key `on` of the nodes' `access.yaml` as `true`, and the error would be `unknown field "true"`. With
+// unknown fields kept, it is `scopes: Required value`. All three fields are required, so no other field is accepted.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "maxProperties" = 3))]
 pub struct Grant {
     /// The caller.
     pub to: Grantee,
@@ -154,8 +157,7 @@ pub struct Grant {
     pub can: Vec<String>,
 
     /// What the actions apply to: `stream/<name>`, `subscription/<name>`, `store` or `*`. A name that ends with `*` is
-    /// a prefix.
-    // The nodes call this `on`, which kubectl and Helm would read as the boolean `true`.
+    /// a prefix. In the `access.yaml` of a node, this field is called `on`.
     #[schemars(length(min = 1, max = 32))]
     pub scopes: Vec<String>,
 }

@@ -306,3 +306,14 @@ fn own_certificate_has_one_source() {
         check(|store| store.spec.tls = serde_json::from_value(tls).unwrap(), expect);
     }
 }
+
+#[test]
+fn misnamed_grant_field_is_reported_as_missing() {
+    let definition = json!(<EventStore as kube::CustomResourceExt>::crd());
+    let root = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+    let grant =
+        &root["properties"]["spec"]["properties"]["access"]["properties"]["grants"]["items"];
+    assert_eq!(grant["x-kubernetes-preserve-unknown-fields"], true);
+    assert_eq!(grant["maxProperties"], grant["required"].as_array().unwrap().len());
+    assert_eq!(grant["maxProperties"], grant["properties"].as_object().unwrap().len());
+}

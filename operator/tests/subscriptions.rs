@@ -631,6 +631,19 @@ async fn foreign_account_is_neither_changed_nor_used() {
 }
 
 #[tokio::test]
+async fn account_precedes_grant_and_deployment() {
+    let cluster = Cluster::new().await;
+    let store = path("eventstores", "orders");
+    cluster.server.change(&store, |it| it["status"]["security"]["tls"] = json!(true));
+    cluster.subscribe(json!({ "sink": { "url": "http://a" } }));
+    cluster.step().await;
+    assert!(cluster.server.get(ACCOUNT).is_some() && cluster.server.get(DEPLOYMENT).is_none());
+    cluster.server.change(&store, |it| it["status"]["security"]["sinks"] = json!(["billing"]));
+    cluster.step().await;
+    assert!(cluster.server.get(DEPLOYMENT).is_some());
+}
+
+#[tokio::test]
 async fn foreign_deployment_is_not_changed() {
     let cluster = Cluster::new().await;
     let theirs = json!({ "metadata": { "name": "billing-sink" }, "spec": { "replicas": 7, "selector": {}, "template": {} } });

@@ -171,16 +171,15 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
     // Certificates are renewed also while the objects must stay unchanged. For a store without a `StatefulSet` they are
     // created together with the objects.
     let desired = &seen.observed.desired;
-    let is_managed = desired.finalizer
-        && desired.mode != ManagementMode::Paused
-        && !ownership::is_deleted(&seen.store);
+    let is_managed = desired.finalizer && !ownership::is_deleted(&seen.store);
     let secured = if is_managed && seen.observed.set.is_some() {
         secure(context, seen).await
     } else {
         Ok(())
     };
     // A failure must not stop the repair of members. But new pods cannot start without their Secret.
-    let has_files = secured.is_ok() || seen.observed.status.security.is_some();
+    let has_files =
+        secured.is_ok() || seen.observed.status.security.as_ref().is_some_and(|it| it.tls);
     if let Some(shape) = plan.shape.filter(|_| has_files) {
         done.reshaped = Box::pin(apply_objects(context, seen, shape)).await?;
     }
@@ -205,10 +204,14 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
     secured.map(|()| done)
 }
 
-/// Applies the certificates and the grants.
+/// Applies the certificates and the grants. The certificates of a paused store are only checked.
 async fn secure(context: &Context, seen: &mut Observation) -> Result<(), Error> {
-    let report = Box::pin(security::apply(context, seen)).await?;
-    seen.security.report = Some(report);
+    let report = if seen.observed.desired.mode == ManagementMode::Paused {
+        Box::pin(security::check_expiry(&context.client, seen)).await?
+    } else {
+        Some(Box::pin(security::apply(context, seen)).await?)
+    };
+    seen.security.report = report;
     Ok(())
 }
 

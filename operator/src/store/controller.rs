@@ -25,7 +25,7 @@ use crate::metrics::Metrics;
 use crate::nodes::Nodes;
 use crate::reconcile::{
     self, AFTER_ACTION, ActionError as _, Reconciles, SETTLED, WATCH_SECONDS, WORKING, api,
-    count_conditions,
+    count_conditions, has_condition,
 };
 
 /// The kind of the resource, in metrics.
@@ -205,8 +205,10 @@ pub async fn run(
     // A new sink waits for its grant.
     let subscriptions: Api<Subscription> = api(&watching, namespace);
     let controller = controller.watches(subscriptions, all, |one: Subscription| {
-        let observed = one.status.as_ref().and_then(|status| status.observed_generation);
-        let is_new = one.spec.sink.is_some() && observed != one.metadata.generation;
+        let status = one.status.as_ref();
+        let is_ready =
+            status.is_some_and(|it| has_condition(&it.conditions, condition::SINK_READY, "True"));
+        let is_new = one.spec.sink.is_some() && !is_ready;
         let namespace = one.namespace().unwrap_or_default();
         is_new.then(|| ObjectRef::new(&one.spec.store_ref.name).within(&namespace))
     });

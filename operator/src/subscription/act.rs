@@ -192,13 +192,11 @@ async fn apply_sink(context: &Context, seen: &Observation) -> Result<bool, Error
         pods: &context.operator.pods,
         secrets_digest: &seen.secrets_digest,
     };
-    if sink::awaits_grant(inputs) {
-        return Ok(false);
-    }
+    let awaits_grant = sink::awaits_grant(inputs);
     let deployment = sink::deployment(inputs);
     let uid = subscription.uid().unwrap_or_default();
     let exists = seen.observed.sink.as_ref().is_some_and(|found| found.replicas == needs.replicas);
-    if exists && context.sinks.fresh(&uid, &deployment) {
+    if exists && !awaits_grant && context.sinks.fresh(&uid, &deployment) {
         return Ok(false);
     }
     if !context.operator.leadership.holds() {
@@ -206,6 +204,10 @@ async fn apply_sink(context: &Context, seen: &Observation) -> Result<bool, Error
     }
     if let Some(account) = sink::service_account(inputs) {
         apply_account(context, subscription, &account).await?;
+    }
+    // The store grants rights only to an account that exists.
+    if awaits_grant {
+        return Ok(false);
     }
     let namespace = subscription.namespace().unwrap_or_default();
     let (client, seen_uid) = (&context.operator.client, seen.sink_uid.as_ref());

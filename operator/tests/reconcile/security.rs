@@ -1,6 +1,8 @@
 //! Tests of the security objects of a store. The simulated nodes are of a version without TLS.
 
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use reckon_security::authority::{Authority, Validity};
 
 use super::*;
 
@@ -71,4 +73,84 @@ async fn certificates_follow_the_specification() {
     cluster.step().await;
     assert!(read_file(&cluster, "orders-security", "public.pem").is_none());
     assert!(cluster.server.get(&client).is_none() && cluster.server.get(request).is_none());
+}
+
+#[tokio::test]
+async fn taken_name_does_not_stop_plain_store() {
+    let paths = ["secrets/orders-ca", "configmaps/orders-ca", "secrets/orders-security"]
+        .map(|path| format!("/api/v1/namespaces/shop/{path}"));
+    let cluster = Cluster::with(three_replicas()).await;
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    let mounts_files = || cluster.server.get(SET).unwrap().to_string().contains("orders-security");
+    let pods = cluster.pod_uids();
+    for taken in &paths {
+        for path in &paths {
+            cluster.server.delete(path);
+        }
+        cluster.server.change(STORE, |store| store["status"]["security"] = Value::Null);
+        let name = taken.rsplit('/').next().unwrap();
+        cluster.server.create(taken, json!({ "metadata": { "name": name } }));
+        let before = cluster.server.get(taken);
+        cluster.step().await;
+        cluster.reconcile_until("the store is ready", Cluster::ready).await;
+        assert_eq!(cluster.reason("Secured"), "NameTaken");
+        assert!(!mounts_files(), "new pods must be able to start");
+        assert_eq!(cluster.server.get(taken), before);
+
+        cluster.server.delete(taken);
+        cluster.step().await;
+        assert!(mounts_files());
+    }
+    assert_eq!(cluster.pod_uids(), pods, "the mount alone restarts no pod");
+}
+
+#[tokio::test]
+async fn only_own_sink_account_gets_a_grant() {
+    let cluster = Cluster::with(three_replicas()).await;
+    cluster.reconcile_until("the pods exist", |it| it.server.get(SET).is_some()).await;
+    let subscription = json!({
+        "apiVersion": "reckon.dev/v1alpha1", "kind": "Subscription",
+        "metadata": { "name": "billing", "uid": "own" },
+        "spec": {
+            "storeRef": { "name": "orders" }, "selector": { "stream": "a" },
+            "sink": { "url": "http://a" },
+        },
+    });
+    let path = "/apis/reckon.dev/v1alpha1/namespaces/shop/subscriptions/billing";
+    cluster.server.create(path, subscription);
+    for uid in ["own", "other"] {
+        let account = json!({ "metadata": {
+            "name": "billing-sink",
+            "labels": { "app.kubernetes.io/managed-by": "reckon-operator" },
+            "ownerReferences": [
+                { "apiVersion": "v1", "kind": "Any", "name": "a", "uid": uid, "controller": true },
+            ],
+        } });
+        cluster.server.create("/api/v1/namespaces/shop/serviceaccounts/billing-sink", account);
+        cluster.step().await;
+        let policy = read_file(&cluster, "orders-security", "access.yaml").unwrap();
+        assert_eq!(policy.contains("shop/billing-sink"), uid == "own");
+    }
+}
+
+#[tokio::test]
+async fn paused_store_warns_of_due_certificates() {
+    let mut spec = three_replicas();
+    spec["tls"] = json!({ "clientCertificates": ["web"] });
+    let cluster = Cluster::with(spec).await;
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    let old = Authority::generate("old", Validity { not_before: 0, not_after: 86_400 }).unwrap();
+    let encoded = json!(ByteString(old.certificate_pem().as_bytes().to_vec()));
+    for (secret, file) in [("orders-security", "orders-0.pem"), ("orders-client-web", "tls.crt")] {
+        cluster
+            .server
+            .change(&format!("{SECRETS}/{secret}"), |it| it["data"][file] = json!(encoded));
+        for paused in [true, false] {
+            cluster.server.change(STORE, |store| store["spec"]["paused"] = json!(paused));
+            cluster.step().await;
+            assert_eq!(cluster.has_reason("Secured", "RenewalPaused"), paused);
+            assert_eq!(read_file(&cluster, secret, file).unwrap() == old.certificate_pem(), paused);
+        }
+    }
+    cluster.expect_events(&["RenewalPaused"]);
 }

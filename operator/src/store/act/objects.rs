@@ -27,15 +27,7 @@ pub(super) async fn apply_objects(
     seen: &mut Observation,
     shape: Shape,
 ) -> Result<bool, Error> {
-    let objects = Objects::build(Inputs {
-        store: &seen.store,
-        shape,
-        pods: &context.pods,
-        template_size: seen.template_size.as_ref(),
-        volume_size: &wanted_size(&seen.store),
-        credentials: seen.credentials.as_deref(),
-        lacks_backup_claim: lacks_backup_claim(seen),
-    })?;
+    let mut objects = build_objects(context, seen, shape)?;
     let uid = uid(seen);
     let exists = seen.observed.set.as_ref().is_some_and(|set| set.replicas == shape.replicas);
     if exists && context.applied.fresh(&uid, &objects) {
@@ -59,6 +51,8 @@ pub(super) async fn apply_objects(
     )?;
     if seen.observed.set.is_none() {
         secure(context, seen).await?;
+        // The pod template depends on the result.
+        objects = build_objects(context, seen, shape)?;
     }
     apply(context, seen, &objects.service_account, account).await?;
     apply(context, seen, &objects.configuration, configuration).await?;
@@ -75,6 +69,20 @@ pub(super) async fn apply_objects(
     let set = apply(context, seen, &objects.set, set).await?;
     context.applied.note(uid, objects);
     Ok(set.metadata.generation != seen.set_generation)
+}
+
+fn build_objects(context: &Context, seen: &Observation, shape: Shape) -> Result<Objects, Error> {
+    let objects = Objects::build(Inputs {
+        store: &seen.store,
+        shape,
+        pods: &context.pods,
+        template_size: seen.template_size.as_ref(),
+        volume_size: &wanted_size(&seen.store),
+        credentials: seen.credentials.as_deref(),
+        lacks_backup_claim: lacks_backup_claim(seen),
+        lacks_security_files: seen.security.lacks_files(),
+    })?;
+    Ok(objects)
 }
 
 /// Whether the claim for backups is missing.

@@ -211,6 +211,8 @@ async fn announce_reason(
         reason::RETENTION_HELD_BACK,
         security::INVALID_SETTINGS,
         security::LOAD_FAILED,
+        security::RENEWAL_PAUSED,
+        reason::NAME_TAKEN,
     ];
     let type_ = if warnings.contains(&now.reason.as_str()) {
         EventType::Warning

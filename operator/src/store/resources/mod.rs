@@ -91,6 +91,8 @@ pub struct Inputs<'a> {
     pub credentials: Option<&'a str>,
     /// The claim in `spec.backup.volume` does not exist, so pods must start without it.
     pub lacks_backup_claim: bool,
+    /// The store is plain and cannot get its security files, so pods must start without them.
+    pub lacks_security_files: bool,
 }
 
 /// The target size of each volume: the specified size, or the size after automatic growth if that is larger.

@@ -171,7 +171,7 @@ fn volumes(inputs: Inputs<'_>) -> Vec<Volume> {
     std::iter::once(configuration)
         .chain(repository_volumes)
         .chain(trusted)
-        .chain([security])
+        .chain((!inputs.lacks_security_files).then_some(security))
         .collect()
 }
 
@@ -233,7 +233,7 @@ fn volume_mounts(inputs: Inputs<'_>) -> Vec<VolumeMount> {
         .into_iter()
         .chain(repository_volumes)
         .chain(trusted)
-        .chain([security])
+        .chain((!inputs.lacks_security_files).then_some(security))
         .collect()
 }
 

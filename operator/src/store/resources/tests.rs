@@ -29,6 +29,7 @@ fn build(store: &EventStore) -> Objects {
         volume_size: &wanted_size(store),
         credentials: None,
         lacks_backup_claim: false,
+        lacks_security_files: false,
     })
     .expect("objects of a valid store")
 }
@@ -67,6 +68,7 @@ fn existing_claim_template_is_not_changed() {
         volume_size: &wanted_size(&store),
         credentials: None,
         lacks_backup_claim: false,
+        lacks_security_files: false,
     })
     .unwrap();
     let set = serde_json::to_value(objects.set).unwrap();
@@ -429,6 +431,7 @@ fn cluster_can_assign_the_user() {
             volume_size: &wanted_size(&store),
             credentials: None,
             lacks_backup_claim: false,
+            lacks_security_files: false,
         });
         let set = serde_json::to_value(objects.unwrap().set).unwrap();
         let context = set["spec"]["template"]["spec"]["securityContext"].clone();

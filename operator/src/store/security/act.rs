@@ -12,15 +12,17 @@ use kube::api::{
 };
 use kube::{Client, ResourceExt};
 use reckon_crds::{EventStore, pods};
-use reckon_security::files;
+use reckon_security::{certificate, files};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::{debug, info};
 
 use super::Files;
+use super::limits::is_due;
 use super::observe::{self, ANNOTATION_SETTINGS, Stored, annotation, read, read_secret};
 use super::plan::{self, Answer, Plan};
 use super::report::Report;
+use super::settings::Stage;
 use crate::failpoint;
 use crate::ownership::{Foreign, check_ownership, is_controlled, is_own};
 use crate::requests::{self, Namespaced};
@@ -48,9 +50,12 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
     );
     let (mounted, published, admin) = with_action_name(SECURE, found)?;
     let authority = seen.security.authority.as_ref();
-    check_name::<Secret>(authority.map(|it| &it.metadata), store)?;
-    check_name::<Secret>(mounted.as_ref().map(|it| &it.metadata), store)?;
-    check_name::<ConfigMap>(published.as_ref().map(|it| &it.metadata), store)?;
+    let foreign_secret = [authority, mounted.as_ref()]
+        .into_iter()
+        .find_map(|secret| check_name::<Secret>(secret.map(|it| &it.metadata), store).err());
+    let foreign_map =
+        check_name::<ConfigMap>(published.as_ref().map(|it| &it.metadata), store).err();
+    let mounted = mounted.filter(|it| is_own(&it.metadata, store));
     // An application's account with this name must not get all rights.
     let admin = admin.map(|it| it.metadata);
     let foreign_admin = check_name::<ServiceAccount>(admin.as_ref(), store).err();
@@ -59,14 +64,28 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
     let observed =
         Box::pin(observe::observe(context, seen, current, foreign_admin.is_none())).await;
     let observed = with_action_name(SECURE, observed)?;
+    if let Some(foreign) = foreign_secret.as_ref().or(foreign_map.as_ref()) {
+        if observed.is_plain(store) {
+            return Ok(Report::of_taken_name(foreign));
+        }
+        // Only clients need the `ConfigMap`, so running nodes still get their certificates and grants.
+        if foreign_secret.is_some() || observed.stage != Stage::Formed {
+            return Err(foreign.clone().into());
+        }
+    }
     let mut plan = plan::plan(store, &observed)?;
     if !context.leadership.holds() {
         return Err(Error::NotLeading);
     }
 
     write_secret(client, store, &ca_name, authority, &plan.keyring.to_files()).await?;
-    let data = Some(BTreeMap::from([(files::AUTHORITIES.to_owned(), plan.keyring.trusted())]));
-    if published.as_ref().is_none_or(|it| it.data != data || !is_controlled(&it.metadata, store)) {
+    let trusted = plan.keyring.trusted();
+    let controlled = published.as_ref().filter(|it| is_controlled(&it.metadata, store));
+    if let Some(foreign) = foreign_map {
+        plan.problems.push(format!("{foreign}."));
+    } else if controlled.and_then(|it| it.data.as_ref()?.get(files::AUTHORITIES)) != Some(&trusted)
+    {
+        let data = Some(BTreeMap::from([(files::AUTHORITIES.to_owned(), trusted)]));
         let map = ConfigMap { metadata: metadata(store, ca_name), data, ..ConfigMap::default() };
         apply_object(client, &map, published.and_then(|it| it.metadata.uid)).await?;
     }
@@ -94,6 +113,26 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
         }
     }
     Ok(Report::new(store, &observed, &plan))
+}
+
+/// Reports the first expiry among the certificates of a paused store that are due for renewal. Writes nothing.
+pub async fn check_expiry(client: &Client, seen: &Observation) -> Result<Option<Report>, Error> {
+    let (store, name) = (&seen.store, seen.store.name_any());
+    let Some(status) = &seen.observed.status.security else { return Ok(None) };
+    let mut sources = vec![(Names::security(&name), files::of_node(&format!("{name}-0")))];
+    for holder in &status.client_certificates {
+        sources.push((Names::client_certificate(&name, holder), plan::TLS_CERTIFICATE.to_owned()));
+    }
+    let now = seen.observed.now.as_second().unsigned_abs();
+    let mut due = Vec::new();
+    for (secret, file) in sources {
+        let found = with_action_name(SECURE, read_secret(client, store, &secret).await)?;
+        let found = found.and_then(|it| certificate::describe(it.files.get(&file)?).ok());
+        if let Some(found) = found.filter(|it| is_due(it.validity, now)) {
+            due.push((found.validity.not_after, secret));
+        }
+    }
+    Ok(due.iter().min().map(|(expiry, secret)| Report::of_paused_renewal(secret, *expiry)))
 }
 
 fn check_name<K: Namespaced>(

@@ -16,11 +16,11 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use act::apply;
+pub(crate) use act::{apply, check_expiry};
 pub(crate) use issuer::IssuerCache;
 pub(crate) use limits::{FEATURE_LEVEL_OF_TLS, certificate_validity};
 pub(crate) use observe::{Seen, credentials, read_authority};
-pub(crate) use report::{INVALID_SETTINGS, LOAD_FAILED, complete_status};
+pub(crate) use report::{INVALID_SETTINGS, LOAD_FAILED, RENEWAL_PAUSED, complete_status};
 
 /// The contents of a Secret. No type that contains them derives `Debug`.
 type Files = std::collections::BTreeMap<String, Vec<u8>>;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, ServiceAccount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use kube::{Client, ResourceExt};
@@ -23,7 +23,7 @@ use crate::requests::{Namespaced, api};
 use crate::store::controller::Context;
 use crate::store::observe::{Error, Observation, bounded};
 use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY, Names};
-use crate::subscription::definition;
+use crate::subscription::{definition, sink};
 
 /// The annotation of a volume claim with the [`Settings`] of its store. It outlives the store.
 pub const ANNOTATION_SETTINGS: &str = "reckon.dev/security";
@@ -72,6 +72,11 @@ impl Seen {
             claims: claims.iter().map(|claim| claim.metadata.clone()).collect(),
             report: None,
         }
+    }
+
+    /// Whether pods must start without security files.
+    pub fn lacks_files(&self) -> bool {
+        self.report.as_ref().is_some_and(Report::lacks_files)
     }
 }
 
@@ -142,7 +147,8 @@ pub async fn observe(
         Stage::Formed
     } else if observed.set.is_some() || !observed.pods.is_empty() {
         Stage::Forming
-    } else if observed.claims.is_empty() {
+    } else if observed.claims.iter().all(|claim| claim.deleting) {
+        // The last claims of a deleted plain store must not open a new store of its name.
         Stage::New
     } else {
         Stage::Volumes
@@ -157,21 +163,33 @@ pub async fn observe(
         secure_new_stores: context.secure_new_stores,
         keyring: seen.security.authority.as_ref().and_then(|found| Keyring::read(&found.files)),
         files,
-        on_claims,
+        on_claims: on_claims.filter(|_| stage != Stage::New),
         pods: answers.into_iter().collect(),
         supplied,
         callers: Callers { issuer, has_admin, sinks },
     })
 }
 
+/// The subscriptions with a sink that own their account. A subscription creates it only after it is registered, so a
+/// resource that conflicts with another subscription gets no grant for that one.
 async fn list_sinks(
     client: &Client,
     store: &EventStore,
 ) -> Result<BTreeMap<String, String>, Error> {
-    let all = api::<Subscription>(client, &store.namespace().unwrap_or_default());
-    let listed = bounded(all.list(&ListParams::default())).await?;
-    let name = store.name_any();
-    let own = listed.iter().filter(|it| it.spec.sink.is_some() && it.spec.store_ref.name == name);
+    let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
+    let all = api::<Subscription>(client, &namespace);
+    let mut listed = bounded(all.list(&ListParams::default())).await?.items;
+    listed.retain(|it| it.spec.sink.is_some() && it.spec.store_ref.name == name);
+    if listed.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let managed = ListParams::default().labels(&format!("{LABEL_MANAGED_BY}={FIELD_MANAGER}"));
+    let accounts = bounded(api::<ServiceAccount>(client, &namespace).list(&managed)).await?;
+    let accounts: BTreeMap<_, _> =
+        accounts.iter().map(|it| (it.name_any(), &it.metadata)).collect();
+    let own = listed.iter().filter(|it| {
+        accounts.get(&sink::name(&it.name_any())).is_some_and(|account| sink::is_own(account, it))
+    });
     Ok(own.map(|it| (it.name_any(), definition::name(it))).collect())
 }
 

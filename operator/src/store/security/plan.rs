@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use kube::ResourceExt;
 use reckon_api::v1;
-use reckon_crds::{EventStore, pods};
+use reckon_crds::{EventStore, MemberTls, pods};
 use reckon_security::authority::{Authority, AuthorityError, Issued, Usage};
 use reckon_security::{certificate, files};
 
@@ -90,6 +90,22 @@ impl Observed {
             Loading::Incomplete
         }
     }
+
+    /// Whether the store exists, and neither its members nor its clients depend on TLS.
+    pub fn is_plain(&self, store: &EventStore) -> bool {
+        let settings = self.find_settings(store, policy::Recorded::read(&self.files).settings);
+        let in_status = store.status.as_ref().and_then(|status| status.security.as_ref());
+        settings.members == MemberTls::Accept && in_status.is_none_or(|it| !it.tls)
+    }
+
+    /// The current settings, from the first record that exists.
+    fn find_settings(&self, store: &EventStore, in_files: Option<Settings>) -> Settings {
+        let in_status = store.status.as_ref().and_then(|status| status.security.as_ref());
+        in_files
+            .or_else(|| in_status.map(Settings::of_status))
+            .or(self.on_claims)
+            .unwrap_or_else(|| Settings::initial(&store.spec, self.stage, self.secure_new_stores))
+    }
 }
 
 /// Plans the keyring and the files of the nodes.
@@ -115,15 +131,8 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Result<Plan, AuthorityEr
     let keyring = Keyring::advance(observed.keyring.clone(), facts)?;
 
     let recorded = policy::Recorded::read(current);
-    let in_status = store.status.as_ref().and_then(|status| status.security.as_ref());
-    let settings = recorded
-        .settings
-        .or_else(|| in_status.map(Settings::of_status))
-        .or(observed.on_claims)
-        .unwrap_or_else(|| {
-            Settings::initial(&store.spec, observed.stage, observed.secure_new_stores)
-        })
-        .advance(&store.spec, observed.stage, loading, observed.feature_level);
+    let settings = observed.find_settings(store, recorded.settings);
+    let settings = settings.advance(&store.spec, observed.stage, loading, observed.feature_level);
 
     let mut problems = Vec::new();
     let mut next = Files::from([(files::AUTHORITIES.to_owned(), keyring.trusted().into_bytes())]);

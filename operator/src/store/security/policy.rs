@@ -15,9 +15,8 @@ use super::settings::Settings;
 use super::{Files, read_text};
 use crate::subscription::sink;
 
-/// A sink reads its definition and the cluster id, and consumes.
-const SINK_ACTIONS: [Action; 3] =
-    [Action::SubscriptionList, Action::ClusterRead, Action::SubscriptionConsume];
+/// A sink reads its definition and consumes.
+const SINK_ACTIONS: [Action; 2] = [Action::SubscriptionList, Action::SubscriptionConsume];
 
 const NO_ISSUER: &str = "Tokens of ServiceAccounts are refused, because the operator gets no keys \
                          from /.well-known/openid-configuration and /openid/v1/jwks. It needs the \
@@ -99,7 +98,7 @@ pub fn write(
     let of_sinks = callers.sinks.iter().map(|(resource, subscription)| Grant {
         to: account(&sink::name(resource)),
         can: SINK_ACTIONS.map(Actions::from).to_vec(),
-        on: vec![Scope::Subscription(subscription.clone()), Scope::Store],
+        on: vec![Scope::Subscription(subscription.clone())],
     });
     policy.grants.extend(of_sinks.filter(|grant| grant.check().is_ok()));
     let count = policy.grants.len();

@@ -7,14 +7,17 @@ use reckon_crds::{EventStore, EventStoreStatus, MemberTls, SecurityStatus, condi
 use super::limits::FEATURE_LEVEL_OF_TLS;
 use super::plan::{Answer, Observed, Plan};
 use super::settings::{Loading, Settings};
+use crate::ownership::Foreign;
 use crate::reconcile::has_condition;
-use crate::store::plan::Finding;
+use crate::store::plan::{Finding, reason};
 use crate::store::report::condition_since;
 
 /// The reason if a part of the specification is not applied.
 pub const INVALID_SETTINGS: &str = "InvalidSettings";
 /// The reason if a node refuses the newest files.
 pub const LOAD_FAILED: &str = "LoadFailed";
+/// The reason if `spec.paused` prevents a renewal that is due.
+pub const RENEWAL_PAUSED: &str = "RenewalPaused";
 
 /// The shortest time between two updates of the counters. Each write of the status triggers a reconcile.
 const COUNT_INTERVAL_S: u64 = 10;
@@ -22,8 +25,9 @@ const COUNT_INTERVAL_S: u64 = 10;
 /// The security of a store after a reconcile.
 #[derive(Debug)]
 pub struct Report {
-    pub(super) status: SecurityStatus,
-    pub(super) finding: Finding,
+    /// Absent if no files were applied.
+    status: Option<SecurityStatus>,
+    finding: Finding,
     /// A node is about to load the newest files.
     pub is_loading: bool,
 }
@@ -63,7 +67,37 @@ impl Report {
             keep_recent_counters(&mut status, before, observed.now);
         }
         let is_loading = answers.iter().any(|it| it.digest != plan.digest && it.error.is_empty());
-        Self { status, finding: judge(store, observed, plan), is_loading }
+        Self { status: Some(status), finding: judge(store, observed, plan), is_loading }
+    }
+
+    /// The report for a plain store that cannot get its files.
+    pub(super) fn of_taken_name(foreign: &Foreign) -> Self {
+        let message = format!(
+            "{} {} exists but does not belong to this store. The store needs this name for its \
+             certificates, so it accepts all calls, in plain text. Give the object another name.",
+            foreign.kind, foreign.name
+        );
+        Self::of_problem(reason::NAME_TAKEN, message)
+    }
+
+    /// The report for a paused store. `expiry` is in seconds since 1970 UTC.
+    pub(super) fn of_paused_renewal(secret: &str, expiry: u64) -> Self {
+        let expiry = Timestamp::from_second(expiry.cast_signed()).unwrap_or(Timestamp::MAX);
+        let message = format!(
+            "A certificate in Secret {secret} is valid until {expiry}. Connections fail after \
+             that time. Unset spec.paused, so that the operator renews it."
+        );
+        Self::of_problem(RENEWAL_PAUSED, message)
+    }
+
+    /// Whether pods must start without security files.
+    pub fn lacks_files(&self) -> bool {
+        self.finding.reason == reason::NAME_TAKEN
+    }
+
+    fn of_problem(reason: &'static str, message: String) -> Self {
+        let finding = Finding { status: Some(false), reason, message };
+        Self { status: None, finding, is_loading: false }
     }
 }
 
@@ -79,7 +113,9 @@ pub fn complete_status(
         status.conditions.extend(kept.cloned());
         return;
     };
-    status.security = Some(report.status.clone());
+    if report.status.is_some() {
+        status.security.clone_from(&report.status);
+    }
     let Finding { status: secured, reason, message } = &report.finding;
     let text = secured.map_or("Unknown", |secured| if secured { "True" } else { "False" });
     let secured = condition_since(&old.conditions, now, condition::SECURED, text, reason, message);

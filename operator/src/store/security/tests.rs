@@ -245,6 +245,7 @@ fn each_record_alone_keeps_a_store_strict() {
         world.observed.files.retain(|_, _| kept == "files");
         world.store.status.take_if(|_| kept != "status");
         world.observed.on_claims = (kept == "claims").then_some(Settings::STRICT);
+        assert!(!world.observed.is_plain(&world.store), "{kept}");
         world.reconcile(false);
         assert_eq!(world.settings(), Settings::STRICT, "{kept}");
     }
@@ -287,4 +288,25 @@ fn sink_gets_only_its_own_subscription() {
     assert!(rights.allows(Action::SubscriptionConsume, Resource::Subscription("a*")));
     assert!(!rights.allows(Action::SubscriptionConsume, Resource::Subscription("ab")));
     assert!(!rights.allows_somewhere(Action::StreamRead));
+    assert!(!rights.allows_somewhere(Action::ClusterRead));
+}
+
+#[test]
+fn growing_counters_change_the_status_rarely() {
+    let mut world = World::start(json!({}), Stage::Formed);
+    let next = plan(&world.store, &world.observed).unwrap();
+    let mut writes = 0;
+    for anonymous_calls in 1..=25 {
+        world.observed.now += 1;
+        let digest = next.digest.clone();
+        let answer =
+            v1::SecurityStatus { digest, anonymous_calls, ..v1::SecurityStatus::default() };
+        world.observed.pods[0].1 = Answer::Loaded(answer);
+        let report = Report::new(&world.store, &world.observed, &next);
+        let (old, mut status) = (world.store.status.take().unwrap(), EventStoreStatus::default());
+        complete_status(&mut status, &old, Some(&report), Timestamp::UNIX_EPOCH);
+        writes += usize::from(status != old);
+        world.store.status = Some(status);
+    }
+    assert_eq!(writes, 2);
 }

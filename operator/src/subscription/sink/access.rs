@@ -45,13 +45,16 @@ pub fn mount() -> VolumeMount {
     }
 }
 
-/// For the server name in these variables, every node shows the operator's certificate and not the user's.
-pub fn variables(store: &EventStore) -> [EnvVar; 3] {
+/// For the server name in these variables, every node shows the operator's certificate and not the user's. With the
+/// cluster id in a variable, the sink does not need the right `cluster/read`.
+pub fn variables(store: &EventStore) -> [EnvVar; 4] {
+    let cluster_id = store.status.as_ref().and_then(|status| status.cluster_id.as_deref());
     let domain = pods::domain(&store.name_any(), &store.namespace().unwrap_or_default());
     [
         ("RECKON_CA_FILE", format!("{FOLDER}/{AUTHORITIES}")),
         ("RECKON_TOKEN_FILE", format!("{FOLDER}/{TOKEN}")),
         ("RECKON_SERVER_NAME", domain),
+        ("RECKON_STORE", super::verbatim(cluster_id.unwrap_or_default())),
     ]
     .map(|(name, value)| EnvVar {
         name: name.to_owned(),

@@ -182,7 +182,7 @@ fn sink_of_secured_store_has_own_token() {
     let defaults = PodDefaults::of_image("node");
     let mut store = store();
     for (granted, waits) in [("other", true), ("billing", false)] {
-        let status = json!({ "security": {
+        let status = json!({ "clusterID": "c1", "security": {
             "tls": true, "members": "Required", "plainText": "Refused", "mode": "Required",
             "sinks": [granted],
         } });
@@ -200,6 +200,8 @@ fn sink_of_secured_store_has_own_token() {
         assert_eq!(awaits_grant(inputs), waits);
         let pod = json!(deployment(inputs))["spec"]["template"]["spec"].clone();
         assert_eq!(pod["serviceAccountName"], "billing-sink");
+        let variables = pod["containers"][0]["env"].as_array().unwrap();
+        assert!(variables.contains(&json!({ "name": "RECKON_STORE", "value": "c1" })));
         let sources = &pod["volumes"][1]["projected"]["sources"];
         assert_eq!(sources[0]["serviceAccountToken"]["audience"], "reckon://shop/orders");
         assert_eq!(sources[1]["configMap"]["name"], "orders-ca");
