@@ -5,7 +5,7 @@ mod allocator;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use reckon_node::command::{Cli, Command};
+use reckon_node::command::{Cli, Command, check_local};
 use reckon_node::config::Config;
 use reckon_node::{logging, serve};
 use tikv_jemallocator::Jemalloc;
@@ -29,7 +29,9 @@ fn main() -> ExitCode {
 
 #[allow(clippy::print_stdout, reason = "two flags request output")]
 fn run() -> anyhow::Result<()> {
-    let args = match Cli::parse().command {
+    let command = Cli::parse().command;
+    let stays_local = command.stays_local();
+    let args = match command {
         Command::Run(args) => args.config,
         Command::Dev(args) => args.into_config_args(),
     };
@@ -41,6 +43,9 @@ fn run() -> anyhow::Result<()> {
     if args.dump_config {
         print!("{}", config.dump()?);
         return Ok(());
+    }
+    if stays_local {
+        check_local(&config)?;
     }
     logging::init(&config.logging)?;
     allocator::start_background_threads();

@@ -15,9 +15,10 @@ use crate::check::{self, PrintedReport};
 use crate::failure::Failure;
 use crate::health::{self, PrintedMemberHealth};
 use crate::output::{self, Output};
+use crate::security::status::{PrintedSecurity, print_security};
 
 /// An endpoint and its answer.
-type Answer = (String, Result<v1::StatusResponse, Error>);
+pub type Answer = (String, Result<v1::StatusResponse, Error>);
 
 /// Show the state of each endpoint, and whether the members of the store agree.
 #[derive(Debug, clap::Args)]
@@ -179,6 +180,8 @@ struct PrintedNode<'a> {
     fenced_files: &'a [String],
     feature_level: u32,
     feature_level_max: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    security: Option<PrintedSecurity<'a>>,
 }
 
 impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
@@ -210,6 +213,7 @@ impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
             fenced_files: &status.fenced_files,
             feature_level: store_level(status),
             feature_level_max: newest_supported_level(status),
+            security: status.security.as_ref().map(PrintedSecurity::from),
         }
     }
 }
@@ -296,6 +300,7 @@ fn print_status(
             rows,
         )?;
     }
+    print_security(answers, output)?;
     for (_, answer) in answers {
         if let Err(error) = answer {
             output.line(&error.to_string())?;

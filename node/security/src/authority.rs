@@ -177,6 +177,10 @@ fn parse_name(name: &str) -> Option<SanType> {
 
 #[cfg(test)]
 mod tests {
+    use x509_parser::certificate::X509Certificate;
+    use x509_parser::extensions::ParsedExtension;
+    use x509_parser::parse_x509_certificate;
+
     use super::*;
     use crate::certificate::{Description, check_key, describe, is_issued_by};
 
@@ -198,6 +202,47 @@ mod tests {
             assert_eq!(describe(&pem), Ok(expected));
             assert_eq!(check_key(&pem), Ok(()));
         }
+    }
+
+    /// The identifier of a certificate's own key, and that of its issuer's key.
+    fn key_ids(certificate: &X509Certificate<'_>) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
+        let (mut own, mut issuer) = (None, None);
+        for extension in certificate.extensions() {
+            match extension.parsed_extension() {
+                ParsedExtension::SubjectKeyIdentifier(id) => own = Some(id.0.to_vec()),
+                ParsedExtension::AuthorityKeyIdentifier(named) => {
+                    issuer = named.key_identifier.as_ref().map(|id| id.0.to_vec());
+                }
+                _ => {}
+            }
+        }
+        (own, issuer)
+    }
+
+    /// Other TLS libraries check these rules of RFC 5280, most of which rustls ignores.
+    #[test]
+    fn extensions_satisfy_strict_clients() {
+        let authority = authority();
+        let member = authority.issue("orders", &["orders".to_owned()], Usage::Member, VALIDITY);
+        let pem = member.unwrap().certificate_pem + authority.certificate_pem();
+        let chain = certificate::read_all(pem).unwrap();
+        let (_, leaf) = parse_x509_certificate(&chain[0]).unwrap();
+        let (_, root) = parse_x509_certificate(&chain[1]).unwrap();
+        for (parsed, is_authority) in [(&leaf, false), (&root, true)] {
+            let constraints = parsed.basic_constraints().unwrap().unwrap();
+            assert_eq!((constraints.critical, constraints.value.ca), (true, is_authority));
+            let usage = parsed.key_usage().unwrap().unwrap().value;
+            assert_eq!(usage.key_cert_sign(), is_authority);
+            assert_eq!(usage.digital_signature(), !is_authority);
+            assert!(key_ids(parsed).0.is_some());
+            let serial = parsed.raw_serial();
+            assert!(serial.len() <= 20 && serial[0] < 0x80, "{serial:?}");
+        }
+        assert_eq!(key_ids(&leaf).1, key_ids(&root).0);
+        assert_eq!(leaf.issuer().as_raw(), root.subject().as_raw());
+        assert_ne!(leaf.subject().as_raw(), root.subject().as_raw());
+        let purposes = leaf.extended_key_usage().unwrap().unwrap().value;
+        assert!(purposes.server_auth && purposes.client_auth);
     }
 
     #[test]

@@ -107,7 +107,7 @@ impl Side {
 }
 
 fn accept_plain(arrived: port::Connection) -> Socket<Accepted> {
-    let connection = Connection::new(arrived.connect_info(), arrived.remote(), Peer::Plain);
+    let connection = Connection::new(arrived.connect_info(), arrived.remote(), Peer::Plain, None);
     Socket::new(Box::new(arrived), Accepted { connection, counted: None }, None)
 }
 
@@ -174,7 +174,8 @@ impl Acceptor {
             }
             _ => {}
         }
-        let connection = Connection::new(admission, remote, proof.peer.clone());
+        let certificate = proof.chain.first().cloned();
+        let connection = Connection::new(admission, remote, proof.peer.clone(), certificate);
         let watcher = (proof.peer != Peer::Anonymous)
             .then(|| AbortOnDropHandle::new(tokio::spawn(self.watch(proof))));
         Some(Socket::new(stream, Accepted { connection, counted }, watcher))

@@ -1,8 +1,12 @@
 //! The facts of the connection on which a request has arrived.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use rustls::pki_types::CertificateDer;
+
+use super::Security;
+use super::trust::is_valid_for;
 use crate::port::Admission;
 
 /// Part of the extensions of every request that arrives on a real port. Cheap to clone.
@@ -14,6 +18,9 @@ struct Facts {
     admission: Admission,
     remote: Option<SocketAddr>,
     peer: Peer,
+    certificate: Option<CertificateDer<'static>>,
+    /// A member's address for whose host the certificate is valid.
+    proved_address: OnceLock<String>,
 }
 
 /// The identity that the other end of a connection has proved.
@@ -32,8 +39,19 @@ pub enum Peer {
 }
 
 impl Connection {
-    pub(super) fn new(admission: Admission, remote: Option<SocketAddr>, peer: Peer) -> Self {
-        Self(Arc::new(Facts { admission, remote, peer }))
+    pub(super) fn new(
+        admission: Admission,
+        remote: Option<SocketAddr>,
+        peer: Peer,
+        certificate: Option<CertificateDer<'static>>,
+    ) -> Self {
+        Self(Arc::new(Facts {
+            admission,
+            remote,
+            peer,
+            certificate,
+            proved_address: OnceLock::new(),
+        }))
     }
 
     pub fn admission(&self) -> &Admission {
@@ -47,5 +65,22 @@ impl Connection {
 
     pub fn peer(&self) -> &Peer {
         &self.0.peer
+    }
+
+    /// Whether the certificate may belong to the member at `address`, which is `host:port`. It must be valid for the
+    /// host if that is in `tls.memberNames`. A success is cached.
+    pub fn matches_address(&self, address: &str, security: &Security) -> bool {
+        let Some(certificate) = &self.0.certificate else { return false };
+        if self.0.proved_address.get().is_some_and(|proved| proved == address) {
+            return true;
+        }
+        let (host, _port) = address.rsplit_once(':').unwrap_or_default();
+        let listed = security.current().and_then(|loaded| loaded.trust.find_member_name(host));
+        let Some(name) = listed else { return true };
+        let is_valid = is_valid_for(certificate, &name);
+        if is_valid {
+            self.0.proved_address.get_or_init(|| address.to_owned());
+        }
+        is_valid
     }
 }

@@ -69,7 +69,7 @@ impl Trust {
             certificate::describe_der(leaf).map_err(|_| CertificateError::BadEncoding)?.names;
         if self.own_callers.verify_client_cert(leaf, rest, at).is_err() {
             self.all_callers.verify_client_cert(leaf, rest, at)?;
-        } else if self.member_name(leaf).is_ok() {
+        } else if self.verify_server_cert(leaf, rest, &any_member(), &[], at).is_ok() {
             return Ok(Peer::Member);
         } else if names.iter().any(|name| name == OPERATOR_NAME) {
             return Ok(Peer::Operator);
@@ -87,7 +87,12 @@ impl Trust {
 
     /// The server name that a member requests from this host.
     pub fn server_name(&self, host: &str) -> ServerName<'static> {
-        parse_host(host).filter(|name| self.member_names.contains(name)).unwrap_or_else(any_member)
+        self.find_member_name(host).unwrap_or_else(any_member)
+    }
+
+    /// The entry of `tls.memberNames` for this host.
+    pub fn find_member_name(&self, host: &str) -> Option<ServerName<'static>> {
+        parse_host(host).filter(|name| self.member_names.contains(name))
     }
 
     /// Whether members request this server name. `None`: no name, as in a connection to an IP address.
@@ -222,6 +227,16 @@ mod tests {
         ] {
             assert_eq!(trust.identify(&chain(authority, name), at(time)).ok(), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn client_certificate_never_identifies_a_member() {
+        let (trust, own, _) = prepare();
+        let names = vec!["a.test".to_owned()];
+        let issued = own.issue("test", &names, Usage::Client, VALIDITY).unwrap();
+        let chain = certificate::read_all(issued.certificate_pem).unwrap();
+        assert_eq!(trust.identify(&chain, at(FIRST)), Ok(Peer::Client { names }));
+        assert!(trust.check_member(&chain, at(FIRST)).is_err());
     }
 
     #[test]

@@ -21,6 +21,7 @@ use crate::node::Node;
 use crate::raft::offers::Offer;
 use crate::raft::{Member, wire};
 use crate::recovery::{contradiction, stale_volume};
+use crate::security::{Connection, Peer};
 
 /// The peer service of one node.
 #[derive(Debug, Clone)]
@@ -49,11 +50,20 @@ impl PeerService {
         member.offload().run(looking).await.map_err(read_failed)
     }
 
-    fn addressed_member(&self, envelope: Option<&v1::Envelope>) -> Result<Arc<Member>, Status> {
+    fn addressed_member<T>(
+        &self,
+        request: &Request<T>,
+        envelope: Option<&v1::Envelope>,
+    ) -> Result<Arc<Member>, Status> {
         let member = self.member()?;
-        check_envelope(&self.node, &member, envelope)?;
+        check_envelope(&self.node, &member, secured_connection(request), envelope)?;
         Ok(member)
     }
+}
+
+/// The connection of a request, if it has a member's certificate.
+fn secured_connection<T>(request: &Request<T>) -> Option<&Connection> {
+    request.extensions().get::<Connection>().filter(|it| matches!(it.peer(), Peer::Member))
 }
 
 /// Refuses a call for another member or store. Fences this member if the caller has seen that its log was longer,
@@ -61,6 +71,7 @@ impl PeerService {
 fn check_envelope(
     node: &Node,
     member: &Member,
+    secured: Option<&Connection>,
     envelope: Option<&v1::Envelope>,
 ) -> Result<(), Status> {
     let envelope =
@@ -88,12 +99,37 @@ fn check_envelope(
         let (got, own) = (envelope.from_node_id.to_string(), own.node_id.to_string());
         return mismatch("from_node_id", got, own, Reason::UnknownMember);
     }
+    if let Some(connection) = secured {
+        check_sender(node, member, connection, envelope.from_node_id)?;
+    }
     if let Some(found) = stale_volume::detect_stale_receiver(envelope, member.store(), member.log())
     {
         node.fence_for_stale_volume(found);
         return Err(Reason::Fenced.plain(found.to_string()));
     }
     Ok(())
+}
+
+/// Refuses a sender whose certificate is not valid for its host in the membership. Accepts an unknown sender, because
+/// the membership of a new or lagging member lacks the leader.
+fn check_sender(
+    node: &Node,
+    member: &Member,
+    connection: &Connection,
+    sender: u64,
+) -> Result<(), Status> {
+    let metrics = member.raft().metrics();
+    let own = metrics.borrow_watched();
+    let Some(known) = own.membership_config.get_node(&sender) else { return Ok(()) };
+    let address = &known.peer_address;
+    if connection.matches_address(address, node.security()) {
+        return Ok(());
+    }
+    let message = format!(
+        "a peer call has from_node_id {sender}, but its certificate is not valid for the host of {address}"
+    );
+    let values = [("field", "from_node_id".to_owned()), ("value", sender.to_string())];
+    Err(Reason::UnknownMember.status(message, values))
 }
 
 /// Refuses a leader that could not have been elected with the membership of this member. Fences this member, because
@@ -150,16 +186,17 @@ impl v1::peer_server::Peer for PeerService {
         let member = self.member()?;
         // An invalid request ends the input. Its status is sent after the answers to the earlier requests.
         let ended = Arc::new(Mutex::new(None::<Status>));
-        let node = self.node.clone();
+        let (node, secured) = (self.node.clone(), secured_connection(&request).cloned());
         let input = futures::stream::unfold(
             (request.into_inner(), Arc::clone(&member), Arc::clone(&ended)),
             move |(mut requests, member, ended)| {
-                let node = node.clone();
+                let (node, secured) = (node.clone(), secured.clone());
                 async move {
                     let taken = match requests.message().await {
                         Ok(None) => return None,
                         Ok(Some(message)) => {
-                            check_envelope(&node, &member, message.envelope.as_ref())
+                            let envelope = message.envelope.as_ref();
+                            check_envelope(&node, &member, secured.as_ref(), envelope)
                                 .and_then(|()| check_room(&member, &message))
                                 .and_then(|()| Ok(wire::append_from_wire(message)?))
                                 .and_then(|append| check_history(&node, &member, append))
@@ -192,8 +229,8 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::VoteRequest>,
     ) -> Result<Response<v1::VoteResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
-        let member = self.addressed_member(request.envelope.as_ref())?;
         let vote = wire::vote_request_from_wire(&request)?;
         let envelope = request.envelope.as_ref();
         let found =
@@ -219,8 +256,8 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::ReplicateRequest>,
     ) -> Result<Response<v1::ReplicateResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
-        let member = self.addressed_member(request.envelope.as_ref())?;
         let append = check_history(&self.node, &member, wire::append_from_wire(request)?)?;
         let (prev, last) = (append.prev_log_id, wire::last_log_id(&append));
         let answer =
@@ -238,8 +275,8 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::TransferRequest>,
     ) -> Result<Response<v1::TransferResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
-        let member = self.addressed_member(request.envelope.as_ref())?;
         let transfer = wire::transfer_from_wire(&request)?;
         let answer = member
             .raft()
@@ -254,8 +291,7 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::ReadIndexRequest>,
     ) -> Result<Response<v1::ReadIndexResponse>, Status> {
-        let request = request.into_inner();
-        let member = self.addressed_member(request.envelope.as_ref())?;
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let index = member.reads().next().await.map_err(super::consistency::read_index_status)?;
         Ok(Response::new(v1::ReadIndexResponse { index }))
     }
@@ -283,8 +319,8 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::InstallSnapshotRequest>,
     ) -> Result<Response<Self::InstallSnapshotStream>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
-        let member = self.addressed_member(request.envelope.as_ref())?;
         let leader = wire::vote_from_wire(request.vote)?;
         check_leader(&self.node, &member.raft().metrics().borrow_watched(), &leader)?;
         checkpoints::install(member, request).map(Response::new)
@@ -296,8 +332,8 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::FetchFileRequest>,
     ) -> Result<Response<Self::FetchFileStream>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
-        let member = self.addressed_member(request.envelope.as_ref())?;
         checkpoints::fetch(&member, request).await.map(Response::new)
     }
 
@@ -305,7 +341,7 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::GetCheckpointRequest>,
     ) -> Result<Response<v1::GetCheckpointResponse>, Status> {
-        let member = self.addressed_member(request.into_inner().envelope.as_ref())?;
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let Some(checkpoint) = member.store().checkpoint() else {
             return Ok(Response::new(v1::GetCheckpointResponse::default()));
         };

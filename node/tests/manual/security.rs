@@ -44,7 +44,8 @@ async fn security_commands_form_a_secured_store() {
     page.change("|| echo", "2>&1 || echo");
     page.run_until("export RECKON_ENDPOINTS").await;
     start_secured(&mut store, &page).await;
-    assert_contains(&page.run_rest().await, &["OrderPlaced", "[INSUFFICIENT_PERMISSIONS]"]);
+    let expected = ["CERTIFICATE EXPIRY", "OrderPlaced", "[INSUFFICIENT_PERMISSIONS]"];
+    assert_contains(&page.run_rest().await, &expected);
     let incomplete = "! reckon status 2>&1; ! reckon status --ca-file secrets/ca.crt 2>&1";
     assert_contains(&page.run(incomplete).await, &["[TLS_REQUIRED]", "[CREDENTIALS_REQUIRED]"]);
 }

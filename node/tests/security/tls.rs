@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use uuid::Uuid;
 
-use crate::processes::{NodeProcess, append, eventually};
+use crate::processes::{NodeProcess, append, envelope, eventually};
 use crate::store::{
     MEMBER_NAME, SecureStore, connect, days, issue, member_pem, new_authority, now, with_token,
 };
@@ -175,8 +175,12 @@ async fn unfinished_handshakes_block_no_other_caller() {
     assert!(serves_client(store.admin(0)).await);
     assert!(serves_peer(PeerClient::new(connect(node.peer, &store.tls_as(MEMBER_NAME)))).await);
     writer.check().await;
-    let metrics = store.metrics(0).await;
-    assert!(metrics.contains("reckon_tls_handshake_failures_total{port=\"peer\""), "{metrics}");
+    let counter = "reckon_tls_handshake_failures_total{port=\"peer\"";
+    eventually("failed handshakes are counted", || async {
+        let metrics = store.metrics(0).await;
+        metrics.lines().any(|line| line.starts_with(counter) && !line.ends_with(" 0")).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -203,6 +207,33 @@ async fn ports_accept_only_their_certificates() {
     }
     assert!(!serves_peer(PeerClient::new(connect(node.peer, &store.tls()))).await);
     assert!(!serves_peer(node.peers()).await);
+}
+
+#[tokio::test]
+async fn sender_needs_the_certificate_of_its_host() {
+    let mut store = start_three(OPEN).await;
+    let leader = store.ready().await;
+    let receiver = store.status(leader).await.unwrap();
+    let known = store.status((leader + 1) % 3).await.unwrap().node_id;
+    // Both names are in `memberNames`. The membership has the host 127.0.0.1 for all nodes.
+    let [mut right, mut wrong] = ["127.0.0.1", MEMBER_NAME]
+        .map(|name| PeerClient::new(connect(store.node(leader).peer, &store.tls_as(name))));
+    let from = |sender| v1::GetCheckpointRequest { envelope: Some(envelope(sender, &receiver)) };
+    right.get_checkpoint(from(known)).await.unwrap();
+    wrong.get_checkpoint(from(99)).await.expect("an unknown sender needs only a member name");
+
+    let first = v1::ReplicateRequest { envelope: from(known).envelope, ..Default::default() };
+    let mut answers = wrong.replicate(futures::stream::iter([first])).await.unwrap().into_inner();
+    let streamed = answers.message().await.unwrap_err();
+    let unary = wrong.get_checkpoint(from(known)).await.unwrap_err();
+    for refusal in [streamed, unary] {
+        assert_eq!(Reason::of(&refusal), Some(Reason::UnknownMember), "{refusal}");
+        assert!(refusal.message().contains("not valid for the host of 127.0.0.1"), "{refusal}");
+    }
+
+    store.put_policy(&format!("{OPEN}\ntls: {{memberNames: [{MEMBER_NAME}]}}"));
+    store.publish_to(leader).await;
+    wrong.get_checkpoint(from(known)).await.expect("an unlisted host needs only a member name");
 }
 
 #[tokio::test]

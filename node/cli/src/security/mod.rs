@@ -1,6 +1,7 @@
 //! `reckon security`: certificates and security folders for a store without Kubernetes.
 
 mod folder;
+pub mod status;
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
