@@ -38,6 +38,12 @@ const CERTIFICATES: &str = "etc/ssl/certs/ca-certificates.crt";
 /// `cargo test` builds. `released`: release builds, for measurements.
 pub const PROGRAMS_VARIABLE: &str = "RECKON_E2E_PROGRAMS";
 
+/// The last release without TLS.
+pub const EARLIER_VERSION: &str = "0.1.0";
+
+/// The environment variable with the path of `reckon-node` of [`EARLIER_VERSION`]. Its `reckon` is in the same folder.
+const EARLIER_VARIABLE: &str = "EARLIER_RECKON_NODE";
+
 /// The user of containers. Not root, because clusters can refuse pods that run as root.
 const USER: u32 = 65532;
 
@@ -175,6 +181,24 @@ impl Programs {
             .filter(|(_, path)| path.exists())
             .collect();
         Ok(Self { profile: Profile::Tested, paths })
+    }
+
+    /// The programs of [`EARLIER_VERSION`], if `EARLIER_RECKON_NODE` is set.
+    pub fn of_earlier_release() -> Result<Option<Self>> {
+        let named = std::env::var_os(EARLIER_VARIABLE).filter(|path| !path.is_empty());
+        let Some(node) = named.map(PathBuf::from) else { return Ok(None) };
+        let command_line = node.with_file_name("reckon");
+        let mut paths = HashMap::new();
+        for (name, path) in NODE_PROGRAMS.into_iter().zip([node, command_line]) {
+            let printed = run(&path, &["--version"]).context(EARLIER_VARIABLE)?;
+            let (found, expected) = (printed.trim(), format!("{name} {EARLIER_VERSION}"));
+            if found != expected {
+                bail!("{EARLIER_VARIABLE}: {} is `{found}`, must be `{expected}`", path.display());
+            }
+            paths.insert(name.to_owned(), path);
+        }
+        // Images of this profile include the shared libraries.
+        Ok(Some(Self { profile: Profile::Tested, paths }))
     }
 
     /// How the programs were built.

@@ -55,6 +55,7 @@ pub const STORE: [Page; 10] = [
             // Takes minutes. The test has put the program into the same folder.
             ("cargo install", ": cargo install"),
             ("--namespace shop", "--namespace $NAMESPACE"),
+            ("reckon://shop/", "reckon://$NAMESPACE/"),
             ("--context production", "--context reckon-e2e"),
             // There is no plan yet. `lost-quorum.md` has the same command.
             ("kubectl reckon orders approve", ": kubectl reckon orders approve"),

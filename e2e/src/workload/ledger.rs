@@ -1,7 +1,7 @@
 //! Records the events that were sent to a store, and its answers with their times.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -42,6 +42,7 @@ pub struct Counts {
 #[derive(Debug, Default)]
 pub struct Ledger {
     entries: Mutex<Vec<Entry>>,
+    first_error: OnceLock<String>,
 }
 
 impl Ledger {
@@ -56,6 +57,17 @@ impl Ledger {
     pub fn acknowledged(&self, entry: usize, version: u64, position: u64) {
         let at = Instant::now();
         self.entries()[entry].acknowledged = Some(Acknowledged { at, version, position });
+    }
+
+    /// Records that a call has failed, although the client has retried it until its deadline.
+    pub fn failed(&self, error: String) {
+        self.first_error.get_or_init(|| error);
+    }
+
+    /// The error of the first failed call.
+    #[must_use]
+    pub fn first_error(&self) -> Option<&str> {
+        self.first_error.get().map(String::as_str)
     }
 
     /// The current numbers of sent and acknowledged events.

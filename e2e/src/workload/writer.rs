@@ -168,6 +168,7 @@ pub async fn append(
             }
             Err(error) if error.retryable() => {
                 tracing::debug!("{stream}: {error}");
+                ledger.failed(format!("{stream}: {error}"));
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             Err(error) => return Err(refused(stream, error)),

@@ -81,6 +81,11 @@ pub async fn operator_crashes_at_failpoints_do_no_harm(fixture: Arc<Fixture>) ->
     let sink = "  poolSize: 3\n  sink:\n    url: http://unreachable.invalid/\n";
     fixture.kubernetes.apply(&fixture.namespace, &subscription("billing", "orders", sink))?;
     wait_until_registered(&fixture).await?;
+    // The sink is applied only after the nodes have loaded its grant. Its failpoint must not interrupt the scaling.
+    wait_until("the sink is applied", READY_LIMIT, || async {
+        fixture.kubectl(&["get", "deployment", "billing-sink"]).await.map(Some)
+    })
+    .await?;
     let (client, _endpoint) = fixture.client("orders").await?;
     let ledger = Arc::new(Ledger::default());
     let mut writers = start_writers(&client, &ledger, "writer", 2);

@@ -84,6 +84,10 @@ pub async fn isolated_leader_refuses_appends_and_majority_continues(
     let message = String::from_utf8_lossy(&output.stderr);
     fixture.progress.print(format_args!("the old leader answers: {}", message.trim()));
     ensure!(!output.status.success(), "the old leader acknowledged an append without a majority");
+    ensure!(
+        message.contains("gave up") && !message.contains("certificate"),
+        "the append must fail because the quorum is missing: {message}"
+    );
 
     wait_for_appends(&ledger, APPENDS).await?;
     node.reconnect()?;

@@ -33,6 +33,9 @@ pub async fn invalid_specifications_are_refused_with_a_reason(fixture: Arc<Fixtu
     refused(&manifest("orders", 3, "  colour: red\n"), "unknown field")?;
     refused(&manifest("9orders", 3, ""), "must start with a letter")?;
     refused(&manifest("orders", 3, "").replace("1Gi", "0Gi"), "greater than zero")?;
+    // The form of a grant in the `access.yaml` of a node.
+    let grant = "  access: {grants: [{to: {serviceAccount: checkout}, can: ['*'], on: ['*']}]}\n";
+    refused(&manifest("orders", 3, grant), "scopes: Required value")?;
     // Values that are valid in a new store, but cannot be changed later.
     fixture.kubernetes.apply(&fixture.namespace, &manifest("orders", 1, ""))?;
     refused(&manifest("orders", 1, "").replace("1Gi", "512Mi"), "never shrink")?;

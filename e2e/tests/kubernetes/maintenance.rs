@@ -195,6 +195,13 @@ pub async fn volumes_grow_without_pod_replacement(fixture: Arc<Fixture>) -> Resu
     Ok(())
 }
 
+/// Deletes the pods of all operators without a grace period. Does not wait for the new ones.
+pub async fn kill_operators(fixture: &Fixture) -> Result<()> {
+    let all = ["--namespace=reckon-system", "delete", "pods", "--all", "--force"];
+    let rest = ["--grace-period=0", "--wait=false"];
+    fixture.kubernetes.kubectl(&[&all[..], &rest[..]].concat()).await.map(drop)
+}
+
 /// Waits until all members are ready. Kills all operators each time the store's resource changes.
 async fn kill_operators_until_ready(fixture: &Fixture, replicas: usize) -> Result<()> {
     let last_change = &Mutex::new((String::new(), 0));
@@ -207,9 +214,7 @@ async fn kill_operators_until_ready(fixture: &Fixture, replicas: usize) -> Resul
         }
         let now = store["metadata"]["resourceVersion"].to_string();
         if last_change.lock().await.0 != now {
-            let all = ["--namespace=reckon-system", "delete", "pods", "--all", "--force"];
-            let rest = ["--grace-period=0", "--wait=false"];
-            fixture.kubernetes.kubectl(&[&all[..], &rest[..]].concat()).await?;
+            kill_operators(fixture).await?;
             let mut last_change = last_change.lock().await;
             *last_change = (now, last_change.1 + 1);
         }

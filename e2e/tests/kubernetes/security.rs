@@ -5,16 +5,18 @@ use std::{fs, sync::Arc, time::Instant};
 use anyhow::{Context, Result, ensure};
 use reckon_api::{Client, Reason, client::Options, connect::tls::Tls};
 use reckon_e2e::{
-    images::VERSION,
+    command::run_async,
+    images::{EARLIER_VERSION, Programs, VERSION},
     login::read_authorities,
     wait::wait_until,
     workload::{Ledger, start_writers, verify},
 };
 use serde_json::Value;
+use tokio::process::Command;
 
 use crate::{
     failures::{report_append_gap, wait_for_appends},
-    maintenance::pod_uids,
+    maintenance::{kill_operators, pod_uids, wait_for_ready_members},
     operations::{condition_reason, patch_store},
     suite::{Fixture, READY_LIMIT, SOON, manifest},
 };
@@ -99,9 +101,14 @@ pub async fn authority_rollover_loses_no_append(fixture: Arc<Fixture>) -> Result
     patch_store(&fixture, r#"{"spec":{"tls":{"rotateCA":"now","rolloverDelay":"2s"}}}"#).await?;
     let rollover = wait_until("the rollover is complete", READY_LIMIT, || async {
         let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
-        // Replace the file of the writers atomically, as kubelet does in the volume of an application.
-        fs::write(&next_file, published().await?)?;
-        fs::rename(&next_file, &file)?;
+        // Each of the three steps changes the published authorities. Another operator must complete the step.
+        let authorities = published().await?;
+        if authorities != fs::read_to_string(&file)? {
+            kill_operators(&fixture).await?;
+            // Replace the file of the writers atomically, as kubelet does in the volume of an application.
+            fs::write(&next_file, authorities)?;
+            fs::rename(&next_file, &file)?;
+        }
         let status = &store["status"];
         let enforced = condition_reason(&store, "Secured") == Some("Enforced");
         ensure!(enforced && status["security"]["rotatedCA"] == "now", "its status is {status}");
@@ -112,6 +119,7 @@ pub async fn authority_rollover_loses_no_append(fixture: Arc<Fixture>) -> Result
     let what = format!("authority replaced in {:.0} s", from.elapsed().as_secs_f64());
     report_append_gap(&fixture, &what, &ledger, from);
     writers.finish().await?;
+    check_no_call_failed(&ledger)?;
 
     ensure!(
         !published().await?.contains(old_authority.trim()),
@@ -126,20 +134,22 @@ pub async fn authority_rollover_loses_no_append(fixture: Arc<Fixture>) -> Result
     Ok(())
 }
 
+/// With `EARLIER_RECKON_NODE`, the store begins with release 0.1.0 and is upgraded while the writer runs.
 pub async fn plain_store_is_secured_without_refused_appends(fixture: Arc<Fixture>) -> Result<()> {
-    fixture.kubernetes.apply(&fixture.namespace, EARLIER_CLAIM)?;
-    // Members connect in plain text as long as the store can return to a version without TLS.
-    let held = manifest("orders", 3, "  updates:\n    holdFeatureLevel: true\n");
-    fixture.kubernetes.apply(&fixture.namespace, &held)?;
-    fixture.wait_ready("orders").await?;
-    let security = wait_for_security(&fixture, "MembersPlain").await?;
-    ensure!(security["members"] == "Accept", "{security}");
-    let before = pod_uids(&fixture).await?;
-    let (client, endpoint) = fixture.client("orders").await?;
+    let earlier = Programs::of_earlier_release()?;
+    create_plain_store(&fixture, earlier.as_ref()).await?;
+    let endpoint = fixture.kubernetes.endpoint(&fixture.namespace, "orders").await?;
     let plain = Client::new(Options::new([endpoint.address()]))?;
     let ledger = Arc::new(Ledger::default());
     let mut plain_writers = start_writers(&plain, &ledger, "plain", 1);
     plain_writers.during(wait_for_appends(&ledger, APPENDS)).await?;
+    if earlier.is_some() {
+        plain_writers.during(upgrade_store(&fixture, &ledger)).await?;
+    }
+    let security = plain_writers.during(wait_for_security(&fixture, "MembersPlain")).await?;
+    ensure!(security["members"] == "Accept", "{security}");
+    let before = pod_uids(&fixture).await?;
+    let client = fixture.login("orders").await?.client([endpoint.address()])?;
     let mut writers = start_writers(&client, &ledger, "secured", 1);
 
     let from = Instant::now();
@@ -154,6 +164,12 @@ pub async fn plain_store_is_secured_without_refused_appends(fixture: Arc<Fixture
     plain_writers.during(counted).await?;
     plain_writers.during(wait_for_appends(&ledger, APPENDS)).await?;
     plain_writers.finish().await?;
+    if let Some(programs) = &earlier {
+        let mut command = Command::new(programs.path("reckon")?);
+        command.args(["--endpoint", endpoint.address(), "streams"]);
+        let listed = run_async(&mut command).await?;
+        ensure!(listed.contains("plain-0"), "the earlier command line lists: {listed}");
+    }
 
     let strict = r#"{"spec":{"tls":{"plainText":"Refused"},"access":{"mode":"Required"}}}"#;
     patch_store(&fixture, strict).await?;
@@ -162,10 +178,48 @@ pub async fn plain_store_is_secured_without_refused_appends(fixture: Arc<Fixture
     let what = format!("store secured in {:.0} s", from.elapsed().as_secs_f64());
     report_append_gap(&fixture, &what, &ledger, from);
     writers.finish().await?;
+    check_no_call_failed(&ledger)?;
     let refused = plain.members().await.err().context("a call in plain text was accepted")?;
     ensure!(refused.reason() == Some(Reason::TlsRequired), "{refused}");
     verify(&client, &ledger).await?;
     ensure!(pod_uids(&fixture).await? == before, "pods were replaced");
+    Ok(())
+}
+
+/// Creates a ready store whose members connect in plain text, with the `earlier` programs if they are given.
+async fn create_plain_store(fixture: &Fixture, earlier: Option<&Programs>) -> Result<()> {
+    let image = if let Some(programs) = earlier {
+        let reference = fixture.load_node_image(programs, EARLIER_VERSION).await?;
+        format!("  image: {reference}\n")
+    } else {
+        fixture.kubernetes.apply(&fixture.namespace, EARLIER_CLAIM)?;
+        String::new()
+    };
+    // Members connect in plain text as long as the store can return to a version without TLS.
+    let held = format!("{image}  updates:\n    holdFeatureLevel: true\n");
+    fixture.kubernetes.apply(&fixture.namespace, &manifest("orders", 3, &held))?;
+    fixture.wait_ready("orders").await
+}
+
+/// Upgrades a store of the earlier release to the image of the operator.
+async fn upgrade_store(fixture: &Fixture, ledger: &Ledger) -> Result<()> {
+    wait_for_security(fixture, "Unsupported").await?;
+    let from = Instant::now();
+    patch_store(fixture, r#"{"spec":{"image":null}}"#).await?;
+    // The reason appears when all pods have loaded their security files, which the earlier release cannot do.
+    wait_for_security(fixture, "MembersPlain").await?;
+    wait_for_ready_members(fixture, 3).await?;
+    wait_for_appends(ledger, APPENDS).await?;
+    let seconds = from.elapsed().as_secs_f64();
+    let what = format!("upgraded from {EARLIER_VERSION} in {seconds:.0} s");
+    report_append_gap(fixture, &what, ledger, from);
+    Ok(())
+}
+
+/// Writers repeat calls that fail with a temporary error. An application would have received this error.
+fn check_no_call_failed(ledger: &Ledger) -> Result<()> {
+    let error = ledger.first_error();
+    ensure!(error.is_none(), "a writer received an error: {error:?}");
     Ok(())
 }
 

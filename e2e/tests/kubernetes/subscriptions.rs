@@ -134,7 +134,7 @@ pub async fn sink_receives_all_events_despite_failures(fixture: Arc<Fixture>) ->
 
 pub async fn rolling_upgrade_loses_no_append_or_delivery(fixture: Arc<Fixture>) -> Result<()> {
     let receiver = Receiver::start(&fixture).await?;
-    let next = fixture.load_node_image(&next_version()).await?;
+    let next = fixture.load_node_image(fixture.local_programs()?.1, &next_version()).await?;
     fixture.apply_store("orders", 3)?;
     let sink =
         "  maxRetries: 100\n  sink:\n    service:\n      name: receiver\n      path: /events\n";

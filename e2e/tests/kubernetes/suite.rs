@@ -316,9 +316,9 @@ impl Fixture {
         Ok(programs)
     }
 
-    /// Loads the node image with `version` as its tag on every node. Returns the reference of the image.
-    pub async fn load_node_image(&self, version: &str) -> Result<String> {
-        let (cluster, programs) = self.local_programs()?;
+    /// Loads a node image of `programs`, with `version` as its tag, on every node. Returns the reference of the image.
+    pub async fn load_node_image(&self, programs: &Programs, version: &str) -> Result<String> {
+        let (cluster, _) = self.local_programs()?;
         let folder = tempfile::tempdir()?;
         let image = programs.node_image(folder.path(), version)?;
         cluster.load(&image.archive).await?;
