@@ -31,3 +31,9 @@ const _: () = {
     assert!(TOKEN_BYTES_MAX < 1 << 16);
     assert!(KEY_SET_BYTES_MAX < POLICY_BYTES_MAX);
 };
+
+/// Shortest time for which a node keeps a revocation, also if its token has expired.
+pub const REVOCATION_SECONDS_MIN: u64 = 100;
+
+/// Longest time that a node waits at its exit for the output of its audit log.
+pub const AUDIT_FLUSH_SECONDS_MAX: u64 = 1;

@@ -6,6 +6,7 @@ use std::ops::Bound;
 use serde::{Deserialize, Serialize};
 
 use crate::jwt::Link;
+use crate::limits::REVOCATION_SECONDS_MIN;
 
 /// The revocations in force.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -64,8 +65,12 @@ impl Revocations {
         }
     }
 
+    /// Keeps new entries of expired tokens, because such a token may still run a backup.
     pub fn remove_expired(&mut self, now: u64) {
-        self.entries.retain(|_, revocation| !revocation.is_expired(now));
+        self.entries.retain(|_, revocation| {
+            !revocation.is_expired(now)
+                || now.saturating_sub(revocation.revoked_at) < REVOCATION_SECONDS_MIN
+        });
     }
 
     pub fn covers(&self, link: &Link) -> bool {

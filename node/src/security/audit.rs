@@ -3,28 +3,33 @@
 //! A thread writes the lines, so that slow output never delays a call. The log is not a stream of the store, because
 //! it must work without a quorum.
 
-use std::io::{self, Write as _};
+use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::sync::mpsc::{self, SyncSender};
+use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use reckon_api::Reason;
+use reckon_security::limits::AUDIT_FLUSH_SECONDS_MAX;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 
+use super::Security;
 use super::callers::Caller;
+use crate::environment::Environment;
 use crate::limits;
 use crate::metrics::Metrics;
-use crate::node::Node;
 
-/// The audit log of one node.
+/// The audit log of one node. Dropping it waits until its lines are written.
 #[derive(Debug)]
 pub struct Audit {
-    node: Node,
+    node_name: String,
+    security: Security,
+    environment: Environment,
     metrics: Metrics,
     /// The first line starts the thread, so a node without a security folder has none.
-    lines: OnceLock<SyncSender<String>>,
+    writer: OnceLock<Writer>,
     refusals: Mutex<RefusalRate>,
 }
 
@@ -32,7 +37,7 @@ pub struct Audit {
 #[derive(Debug, Clone, Copy)]
 pub struct Entry<'a> {
     /// The gRPC path of the method.
-    pub method: &'static str,
+    pub method: &'a str,
     pub remote: Option<SocketAddr>,
     /// `None`: the caller has no valid credentials.
     pub caller: Option<&'a Caller>,
@@ -48,8 +53,20 @@ pub struct Act {
 }
 
 impl Audit {
-    pub fn new(node: Node, metrics: Metrics) -> Self {
-        Self { node, metrics, lines: OnceLock::new(), refusals: Mutex::default() }
+    pub fn new(
+        node_name: String,
+        security: Security,
+        environment: Environment,
+        metrics: Metrics,
+    ) -> Self {
+        Self {
+            node_name,
+            security,
+            environment,
+            metrics,
+            writer: OnceLock::new(),
+            refusals: Mutex::default(),
+        }
     }
 
     /// Records the start of a call. `request` has those fields of the request that contain no secret.
@@ -63,7 +80,7 @@ impl Audit {
 
     /// Records that a call was refused because of its credentials or rights.
     pub fn record_refusal(&self, entry: Entry<'_>, refusal: &Status) {
-        if !self.refusals.lock().admit((self.node.environment().clock)()) {
+        if !self.refusals.lock().admit((self.environment.clock)()) {
             self.metrics.security().count_dropped_audit_line();
             return;
         }
@@ -74,14 +91,14 @@ impl Audit {
     }
 
     fn describe(&self, entry: Entry<'_>) -> Value {
-        let store = self.node.security().current().map(|loaded| loaded.policy.store.clone());
+        let store = self.security.current().map(|loaded| loaded.policy.store.clone());
         let address = entry.remote.map(|remote| remote.ip().to_canonical().to_string());
-        let id = (self.node.environment().new_id)();
+        let id = (self.environment.new_id)();
         let mut line = json!({
             "log": "audit",
             "auditID": id.to_string(),
             "store": store,
-            "node": self.node.options().name,
+            "node": self.node_name,
             "requestURI": entry.method,
             "sourceIPs": address.as_slice(),
         });
@@ -100,14 +117,22 @@ impl Audit {
     }
 
     fn write(&self, stage: &str, line: &mut Value) {
-        let now_us = (self.node.environment().clock)();
+        let now_us = (self.environment.clock)();
         let now = jiff::Timestamp::from_microsecond(now_us.cast_signed()).unwrap_or_default();
         line["stage"] = stage.into();
         line["stageTimestamp"] = format!("{now:.6}").into();
         shorten_texts(line);
-        let sender = self.lines.get_or_init(|| start_writer(self.metrics.clone()));
-        if sender.try_send(format!("{line}\n")).is_err() {
+        let writer = self.writer.get_or_init(|| Writer::start(io::stdout(), self.metrics.clone()));
+        if writer.lines.try_send(format!("{line}\n")).is_err() {
             self.metrics.security().count_dropped_audit_line();
+        }
+    }
+}
+
+impl Drop for Audit {
+    fn drop(&mut self) {
+        if let Some(writer) = self.writer.take() {
+            writer.finish(Duration::from_secs(AUDIT_FLUSH_SECONDS_MAX));
         }
     }
 }
@@ -152,6 +177,7 @@ fn describe_outcome(failure: Option<&Status>) -> Value {
         Code::NotFound => 404,
         Code::AlreadyExists | Code::Aborted => 409,
         Code::ResourceExhausted => 429,
+        Code::Cancelled => 499,
         Code::Unavailable => 503,
         Code::DeadlineExceeded => 504,
         _ => 500,
@@ -159,19 +185,37 @@ fn describe_outcome(failure: Option<&Status>) -> Value {
     json!({"status": "Failure", "code": code, "reason": Reason::of(status).map(Reason::as_str)})
 }
 
-fn start_writer(metrics: Metrics) -> SyncSender<String> {
-    let (sender, lines) = mpsc::sync_channel::<String>(limits::AUDIT_LINES_WAITING_MAX);
-    let started = std::thread::Builder::new().name("audit".to_owned()).spawn(move || {
-        for line in lines {
-            if io::stdout().write_all(line.as_bytes()).is_err() {
-                metrics.security().count_dropped_audit_line();
+/// The thread that writes the lines.
+#[derive(Debug)]
+struct Writer {
+    lines: SyncSender<String>,
+    /// Disconnects when the thread ends. The mutex makes it `Sync`.
+    ended: Mutex<Receiver<()>>,
+}
+
+impl Writer {
+    fn start(mut output: impl Write + Send + 'static, metrics: Metrics) -> Self {
+        let (lines, waiting) = mpsc::sync_channel::<String>(limits::AUDIT_LINES_WAITING_MAX);
+        let (running, ended) = mpsc::channel::<()>();
+        let started = std::thread::Builder::new().name("audit".to_owned()).spawn(move || {
+            for line in waiting {
+                if output.write_all(line.as_bytes()).is_err() {
+                    metrics.security().count_dropped_audit_line();
+                }
             }
+            drop(running);
+        });
+        if let Err(error) = started {
+            tracing::error!(%error, "cannot start the thread of the audit log; its lines are dropped");
         }
-    });
-    if let Err(error) = started {
-        tracing::error!(%error, "cannot start the thread of the audit log; its lines are dropped");
+        Self { lines, ended: Mutex::new(ended) }
     }
-    sender
+
+    /// Waits until all lines are written. Blocked output must not keep the process alive.
+    fn finish(self, timeout: Duration) {
+        drop(self.lines);
+        let _ = self.ended.into_inner().recv_timeout(timeout);
+    }
 }
 
 /// Counts the refusals of the current second, so that callers without rights cannot fill the log.
@@ -204,6 +248,17 @@ mod tests {
                 (0..1_000_u64).filter(|offset_us| rate.admit(start_us + offset_us)).count();
             assert_eq!(admitted, limits::AUDIT_REFUSALS_PER_SECOND_MAX as usize);
         }
+    }
+
+    #[test]
+    fn waiting_lines_are_written_before_the_end() {
+        let file = tempfile::tempfile().unwrap();
+        let writer = Writer::start(file.try_clone().unwrap(), Metrics::new("orders"));
+        for _ in 0..limits::AUDIT_LINES_WAITING_MAX {
+            writer.lines.try_send("\n".to_owned()).unwrap();
+        }
+        writer.finish(Duration::from_mins(1));
+        assert_eq!(file.metadata().unwrap().len(), limits::AUDIT_LINES_WAITING_MAX as u64);
     }
 
     #[test]

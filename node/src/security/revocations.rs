@@ -8,7 +8,7 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use reckon_api::Reason;
-use reckon_security::jwt::Link;
+use reckon_security::jwt::{Link, TokenError};
 use reckon_security::revocation::{Change, Revocations as Set};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
@@ -58,6 +58,8 @@ pub enum Progress {
     Starting,
     /// The node is empty or fenced, and serves no data. It has the revocations of its volume.
     NoMember,
+    /// The member has read its volume, and waits for a leader.
+    Local,
     /// The member has not reached a leader since its start, or cannot read its files.
     Partial,
     /// The member has reached a leader and is catching up.
@@ -100,6 +102,15 @@ pub fn command(change: &Change, event_id: Uuid) -> Bytes {
 }
 
 impl Known {
+    /// Refuses a chain with a revoked link.
+    pub fn check(&self, links: &[Link]) -> Result<(), TokenError> {
+        if links.iter().any(|link| self.set.covers(link)) {
+            Err(TokenError::Revoked)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Whether a link is older than the restore of the store. The backup lacks all revocations after it.
     pub fn predates_restore(&self, link: &Link) -> bool {
         link.issued_at < self.restored_at
@@ -151,6 +162,7 @@ impl Revocations {
 
     /// Returns when the member has applied all commands that were committed before its start.
     async fn catch_up(&self, member: &Member) {
+        self.load_volume(member, Progress::Local).await;
         while self.node.ready().is_err() {
             let deadline = Instant::now() + limits::REVOCATIONS_LEADER_WAIT;
             let reading = consistency::ensure(member, None, deadline);
@@ -162,10 +174,7 @@ impl Revocations {
                 _ if self.known().progress == Progress::Partial => {
                     tokio::time::sleep(limits::REVOCATIONS_READ_PAUSE).await;
                 }
-                _ => {
-                    let loaded = self.load_without_leader(member).await;
-                    self.finish_load(loaded, Progress::Partial);
-                }
+                _ => self.load_volume(member, Progress::Partial).await,
             }
         }
     }
@@ -180,7 +189,7 @@ impl Revocations {
         self.load(reader, logged, Progress::NoMember).await
     }
 
-    async fn load_without_leader(&self, member: &Member) -> Result<(), LoadError> {
+    async fn load_volume(&self, member: &Member, progress: Progress) {
         let next_index = member.applied().borrow().next_index;
         let reading = self.read_log(member.log(), next_index.max(1));
         // The applied revocations are needed in any case.
@@ -188,7 +197,8 @@ impl Revocations {
             tracing::warn!(%error, "the revocations in the log cannot be read");
             Vec::new()
         });
-        self.load(member.reader(), logged, Progress::Partial).await
+        let loaded = self.load(member.reader(), logged, progress).await;
+        self.finish_load(loaded, progress);
     }
 
     /// The changes in the log from an index on. Without a leader they are not applied, although they may be committed.

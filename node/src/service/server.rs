@@ -3,12 +3,9 @@
 use std::io;
 
 use futures::Stream;
-use reckon_api::{CLIENT_CONNECTIONS, Reason, v1};
+use reckon_api::v1;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
-use tonic::Request;
-use tonic::service::Interceptor;
-use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic_health::pb::health_server as grpc_health;
@@ -18,7 +15,8 @@ use super::aggregates::AggregatesService;
 use super::backups::BackupsService;
 use super::causation::CausationService;
 use super::cluster::ClusterService;
-use super::forward::{self, Forwarder};
+use super::connection_limit::ConnectionLimit;
+use super::forward::Forwarder;
 use super::guard::Guard;
 use super::health::HealthService;
 use super::peer::PeerService;
@@ -31,9 +29,8 @@ use crate::health::Health;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::node::Node;
-use crate::port::AdmissionLimitReached;
 use crate::security::callers::Callers;
-use crate::security::{Connection, Peer};
+use crate::security::revocations::Revocations;
 
 /// Serves peers until `stop` is cancelled and all requests are answered.
 pub async fn peers<C>(
@@ -57,30 +54,6 @@ where
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await?;
     Ok(())
-}
-
-/// Refuses calls of the services for clients' data on connections above the limit: `Aggregates`, `Causation`,
-/// `Scavenge`, `Snapshots`, `Streams` and `Subscriptions`. Forwarded calls of other members are always accepted, and so
-/// are all calls of the other services, so that the store can be managed.
-fn admission(metrics: Metrics) -> impl Interceptor + Clone {
-    move |request: Request<()>| {
-        if let Some(connection) = request.extensions().get::<Connection>()
-            && !(matches!(connection.peer(), Peer::Member | Peer::Plain)
-                && forward::was_forwarded(request.metadata()))
-            && let Err(AdmissionLimitReached { admitted_max }) = connection.admission().admit()
-        {
-            let message = format!(
-                "{admitted_max} client connections are open to this node, which is the maximum that its limit of open files \
-                 permits"
-            );
-            let values =
-                [("limit", CLIENT_CONNECTIONS.to_owned()), ("maximum", admitted_max.to_string())];
-            let refusal = Reason::TooManyRequests.status(message, values);
-            metrics.count_refusal(&refusal);
-            return Err(refusal);
-        }
-        Ok(request)
-    }
 }
 
 /// Creates the reflection service for the services on the client port. They must be listed, because the descriptors
@@ -127,14 +100,14 @@ where
     let cluster = ClusterService::new(node.clone(), forwarder.clone(), monitors.memory.clone());
     let backups = BackupsService::new(node.clone(), forwarder.clone(), metrics.clone());
     let looking = HealthService::new(monitors, node.clone());
-    let admit = admission(metrics.clone());
-    let callers = Callers::start(&node, &metrics);
-    let guard = Guard::new(node.clone(), callers.clone(), metrics.clone());
-    let admission = Admission::new(node, forwarder, metrics, &options);
+    let revocations = Revocations::new(node.clone());
+    let callers = Callers::start(&node, &revocations, &metrics);
+    let guard = Guard::new(node.options().name.clone(), callers.clone(), metrics.clone());
+    let admission = Admission::new(node, forwarder, metrics.clone(), &options);
     let aggregates = AggregatesService::new(admission.clone());
     let causation = CausationService::new(admission.clone());
     let scavenge = ScavengeService::new(admission.clone(), options.retention_interval);
-    let security = SecurityService::new(admission.clone(), callers);
+    let security = SecurityService::new(admission.clone(), callers, revocations);
     let snapshots = SnapshotsService::new(admission.clone());
     let streams = StreamsService::new(admission.clone());
     let subscriptions = SubscriptionsService::new(admission, options.subscription_health_interval);
@@ -146,44 +119,64 @@ where
         .add_service(reflection().build_v1()?)
         // Postman and grpcui use this version.
         .add_service(reflection().build_v1alpha()?)
-        .add_service(v1::cluster_server::ClusterServer::new(guard.protect(cluster)))
-        .add_service(v1::backups_server::BackupsServer::new(guard.protect(backups)))
-        .add_service(v1::health_server::HealthServer::new(guard.protect(looking)))
-        .add_service(v1::security_server::SecurityServer::new(guard.protect(security)))
-        .add_service(InterceptedService::new(
-            v1::aggregates_server::AggregatesServer::new(guard.protect(aggregates))
-                .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-            admit.clone(),
-        ))
-        .add_service(InterceptedService::new(
-            v1::causation_server::CausationServer::new(guard.protect(causation))
-                .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-            admit.clone(),
-        ))
-        .add_service(InterceptedService::new(
-            v1::scavenge_server::ScavengeServer::new(guard.protect(scavenge))
-                .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-            admit.clone(),
-        ))
-        .add_service(InterceptedService::new(
-            v1::snapshots_server::SnapshotsServer::new(guard.protect(snapshots))
-                .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-            admit.clone(),
-        ))
-        .add_service(InterceptedService::new(
-            v1::streams_server::StreamsServer::new(guard.protect(streams))
-                .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-            admit.clone(),
-        ))
-        .add_service(InterceptedService::new(
-            v1::subscriptions_server::SubscriptionsServer::new(guard.protect(subscriptions))
-                .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-            admit,
-        ))
+        .add_service(
+            guard.authenticate(v1::cluster_server::ClusterServer::new(guard.protect(cluster))),
+        )
+        .add_service(
+            guard.authenticate(v1::backups_server::BackupsServer::new(guard.protect(backups))),
+        )
+        .add_service(
+            guard.authenticate(v1::health_server::HealthServer::new(guard.protect(looking))),
+        )
+        .add_service(
+            guard.authenticate(v1::security_server::SecurityServer::new(guard.protect(security))),
+        )
+        .add_service(
+            guard.authenticate(ConnectionLimit::new(
+                v1::aggregates_server::AggregatesServer::new(guard.protect(aggregates))
+                    .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
+                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
+                &metrics,
+            )),
+        )
+        .add_service(
+            guard.authenticate(ConnectionLimit::new(
+                v1::causation_server::CausationServer::new(guard.protect(causation))
+                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
+                &metrics,
+            )),
+        )
+        .add_service(
+            guard.authenticate(ConnectionLimit::new(
+                v1::scavenge_server::ScavengeServer::new(guard.protect(scavenge))
+                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
+                &metrics,
+            )),
+        )
+        .add_service(
+            guard.authenticate(ConnectionLimit::new(
+                v1::snapshots_server::SnapshotsServer::new(guard.protect(snapshots))
+                    .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
+                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
+                &metrics,
+            )),
+        )
+        .add_service(
+            guard.authenticate(ConnectionLimit::new(
+                v1::streams_server::StreamsServer::new(guard.protect(streams))
+                    .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
+                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
+                &metrics,
+            )),
+        )
+        .add_service(
+            guard.authenticate(ConnectionLimit::new(
+                v1::subscriptions_server::SubscriptionsServer::new(guard.protect(subscriptions))
+                    .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
+                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
+                &metrics,
+            )),
+        )
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await?;
     Ok(())

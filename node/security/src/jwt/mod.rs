@@ -11,13 +11,14 @@ use std::fmt;
 pub use error::TokenError;
 use jws::{Fields, Jws};
 pub use keys::{KeySet, KeySetError};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::limits::LEEWAY_SECONDS;
 use crate::policy::Identity;
 
 /// One signed token, without its content. A capability token is a chain of links; each other token is one link.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
     /// The SHA-256 of the signed bytes, in base64url. It is not a secret.
     pub id: String,

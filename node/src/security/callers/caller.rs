@@ -7,6 +7,7 @@ use reckon_security::jwt::{Link, TokenError};
 use reckon_security::right::Rights;
 
 use super::credential::Credential;
+use super::verifier::Origin;
 use crate::security::revocations::Known;
 
 /// A caller and its rights under one policy.
@@ -18,7 +19,6 @@ pub struct Caller {
     /// `None`: anonymous.
     name: Option<String>,
     rights: Rights,
-    /// The chain of the token, the root first. Empty without a token.
     links: Vec<Link>,
     issuers: Vec<String>,
     is_capability: bool,
@@ -49,6 +49,11 @@ impl Caller {
     /// The last link of the token. No other link expires before it.
     pub fn token(&self) -> Option<&Link> {
         self.links.last()
+    }
+
+    /// The chain of the token, the root first. Empty without a token.
+    pub fn links(&self) -> &[Link] {
+        &self.links
     }
 
     pub fn token_id(&self) -> Option<&str> {
@@ -92,13 +97,19 @@ impl Caller {
         Self { links, issuers, is_capability, ..self }
     }
 
+    /// A job continues after the expiry of its token, and a restore is not ended by its own success.
+    pub(super) fn check_for(&self, origin: Origin, known: &Known, now: u64) -> Result<(), Refusal> {
+        if matches!(origin, Origin::Job { .. }) {
+            return known.check(&self.links).map_err(Refusal::from);
+        }
+        self.check_token(known, now)
+    }
+
     /// Checks the revocations and the time, in seconds since 1970 UTC.
     pub(super) fn check_token(&self, known: &Known, now: u64) -> Result<(), Refusal> {
         let Some(last) = self.token() else { return Ok(()) };
         if self.unrevoked_in.load(Ordering::Relaxed) != known.generation {
-            if self.links.iter().any(|link| known.set.covers(link)) {
-                return Err(TokenError::Revoked.into());
-            }
+            known.check(&self.links)?;
             if self.is_capability && self.links.iter().any(|link| known.predates_restore(link)) {
                 let message = "the token or its proof was issued before the store was restored; create a new token";
                 return Err(Refusal::new(Reason::Revoked, message));

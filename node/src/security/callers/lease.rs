@@ -18,6 +18,7 @@ type NextChange = BoxFuture<'static, Result<Arc<Caller>, Refusal>>;
 /// The validity of the caller of one streaming call.
 pub struct Lease {
     callers: Callers,
+    origin: Origin,
     /// Kept between calls of `changed`, so that a busy stream cannot restart a check forever. The mutex is never
     /// locked: it makes the lease `Sync`.
     next: Mutex<NextChange>,
@@ -30,15 +31,17 @@ impl Lease {
         let next = self.next.get_mut();
         let result = next.as_mut().await;
         *next = match &result {
-            Ok(caller) => next_change(self.callers.clone(), Arc::clone(caller)).boxed(),
+            Ok(caller) => {
+                next_change(self.callers.clone(), Arc::clone(caller), self.origin).boxed()
+            }
             Err(refusal) => future::ready(Err(refusal.clone())).boxed(),
         };
         result
     }
 
-    pub(super) fn new(source: Callers, caller: Arc<Caller>) -> Self {
-        let next = Mutex::new(next_change(source.clone(), caller).boxed());
-        Self { callers: source, next }
+    pub(super) fn new(source: Callers, caller: Arc<Caller>, origin: Origin) -> Self {
+        let next = Mutex::new(next_change(source.clone(), caller, origin).boxed());
+        Self { callers: source, origin, next }
     }
 }
 
@@ -48,18 +51,23 @@ impl fmt::Debug for Lease {
     }
 }
 
-async fn next_change(source: Callers, caller: Arc<Caller>) -> Result<Arc<Caller>, Refusal> {
-    let mut files = source.shared.node.security().changes();
-    let mut revocations = source.revocations().changes();
+async fn next_change(
+    source: Callers,
+    caller: Arc<Caller>,
+    origin: Origin,
+) -> Result<Arc<Caller>, Refusal> {
+    let mut files = source.security().changes();
+    let mut revocations = source.shared.known.clone();
     loop {
         let Some(verifier) = source.verifier() else { return future::pending().await };
         if verifier.generation != caller.policy_generation {
-            return source.resolve(&verifier, &caller.credential, Origin::OpenCall).await;
+            return source.resolve(&verifier, &caller.credential, origin).await;
         }
         drop(verifier);
         let now_us = source.now_us();
-        caller.check_token(&source.revocations().known(), now_us / MICROS_PER_SECOND)?;
-        let end = caller.token().map_or(u64::MAX, reckon_security::jwt::Link::refused_from);
+        caller.check_for(origin, &source.known(), now_us / MICROS_PER_SECOND)?;
+        let expiring = caller.token().filter(|_| origin == Origin::OpenCall);
+        let end = expiring.map_or(u64::MAX, reckon_security::jwt::Link::refused_from);
         let left = Duration::from_secs(end).saturating_sub(Duration::from_micros(now_us));
         tokio::select! {
             Ok(()) = files.changed() => {}

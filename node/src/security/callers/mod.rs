@@ -1,7 +1,7 @@
 //! Turns the token or certificate of a call into a caller with rights.
 //!
-//! Tokens are refused until a member has caught up with the revocations. A member without a leader accepts the tokens of
-//! administrators, so that a lost quorum can be repaired. It checks them against the revocations on its own volume.
+//! Tokens are refused until a member has caught up with the revocations. There are two exceptions: requests for the
+//! node's status, and administrators on a member without a leader. The revocations on the own volume apply to both.
 
 mod cache;
 mod caller;
@@ -19,15 +19,18 @@ use parking_lot::RwLock;
 use reckon_api::Reason;
 use reckon_security::policy::Mode;
 use reckon_security::right::{Action, Rights};
+use tokio::sync::watch;
 use tonic::metadata::MetadataMap;
 
 pub use caller::{Caller, Refusal};
 use credential::Credential;
 pub use lease::Lease;
-use verifier::{Origin, Verifier};
+pub use verifier::Origin;
+use verifier::Verifier;
 
 use super::revocations::{Known, MICROS_PER_SECOND, Progress, Revocations};
-use super::{Connection, Loaded};
+use super::{Connection, Loaded, Security};
+use crate::environment::Environment;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::node::Node;
@@ -42,9 +45,12 @@ pub struct Callers {
 
 #[derive(Debug)]
 struct Shared {
-    node: Node,
+    security: Security,
+    environment: Environment,
     metrics: Metrics,
-    revocations: Revocations,
+    known: watch::Receiver<Arc<Known>>,
+    /// The node that loads the revocations. `None`: they never change.
+    node: Option<Node>,
     /// Every caller of a node without a security folder.
     open: Arc<Caller>,
     current: RwLock<Option<Current>>,
@@ -59,22 +65,29 @@ struct Current {
 
 impl Callers {
     /// If the node has a security folder, starts to follow the revocations on the current runtime.
-    pub fn start(node: &Node, metrics: &Metrics) -> Self {
-        let revocations = Revocations::new(node.clone());
+    pub fn start(node: &Node, revocations: &Revocations, metrics: &Metrics) -> Self {
         if node.security().current().is_some() {
             let followed = revocations.clone();
             tokio::spawn(supervise("revocations", metrics.clone(), move || {
                 followed.clone().follow()
             }));
         }
-        let shared = Shared {
-            node: node.clone(),
-            metrics: metrics.clone(),
-            revocations,
-            open: Arc::new(Caller::new(Credential::Missing, None, Rights::all(), 0)),
-            current: RwLock::default(),
-        };
-        Self { shared: Arc::new(shared) }
+        let (security, environment) = (node.security().clone(), node.environment().clone());
+        Self::new(security, environment, metrics, revocations.changes(), Some(node.clone()))
+    }
+
+    /// Callers with fixed revocations, for measurements.
+    pub fn without_node(security: Security, known: Known, metrics: &Metrics) -> Self {
+        let (_, known) = watch::channel(Arc::new(known));
+        Self::new(security, Environment::system(), metrics, known, None)
+    }
+
+    pub fn security(&self) -> &Security {
+        &self.shared.security
+    }
+
+    pub fn environment(&self) -> &Environment {
+        &self.shared.environment
     }
 
     /// Identifies the caller of a request. A token takes precedence over the certificate of the connection.
@@ -82,13 +95,14 @@ impl Callers {
         &self,
         metadata: &MetadataMap,
         connection: Option<&Connection>,
+        origin: Origin,
     ) -> Result<Arc<Caller>, Refusal> {
         let Some(verifier) = self.verifier() else { return Ok(Arc::clone(&self.shared.open)) };
         let credential = Credential::of(metadata, connection.map(Connection::peer));
-        let caller = self.resolve(&verifier, &credential, Origin::NewCall).await?;
+        let caller = self.resolve(&verifier, &credential, origin).await?;
         // The member that received a forwarded call has counted it.
         if matches!(credential, Credential::Missing) && !forward::was_forwarded(metadata) {
-            self.shared.node.security().count_anonymous_call();
+            self.security().count_anonymous_call();
         }
         Ok(caller)
     }
@@ -102,13 +116,50 @@ impl Callers {
         self.resolve_token(&verifier, token, Origin::NewCall).await
     }
 
-    /// Watches the caller of a streaming call.
-    pub fn lease(&self, caller: Arc<Caller>) -> Lease {
-        Lease::new(self.clone(), caller)
+    /// Whether an identified caller still has its rights. Otherwise its credential needs a new check.
+    pub fn is_current(&self, caller: &Caller) -> bool {
+        if self.verifier().is_some_and(|verifier| verifier.generation != caller.policy_generation) {
+            return false;
+        }
+        let known = self.shared.known.borrow();
+        caller.token().is_none()
+            || (known.progress == Progress::Complete
+                && caller.check_token(&known, self.now()).is_ok())
     }
 
-    pub fn revocations(&self) -> &Revocations {
-        &self.shared.revocations
+    /// Checks the credential of an open call again.
+    pub async fn identify_again(&self, caller: &Caller) -> Result<Arc<Caller>, Refusal> {
+        let Some(verifier) = self.verifier() else { return Ok(Arc::clone(&self.shared.open)) };
+        self.resolve(&verifier, &caller.credential, Origin::OpenCall).await
+    }
+
+    /// Watches the caller of a streaming call.
+    pub fn lease(&self, caller: Arc<Caller>) -> Lease {
+        Lease::new(self.clone(), caller, Origin::OpenCall)
+    }
+
+    /// Watches the caller of a backup or a restore, which can take longer than any token is valid.
+    pub fn lease_for_job(&self, caller: Arc<Caller>) -> Lease {
+        Lease::new(self.clone(), caller, Origin::Job { started: self.now() })
+    }
+
+    fn new(
+        security: Security,
+        environment: Environment,
+        metrics: &Metrics,
+        known: watch::Receiver<Arc<Known>>,
+        node: Option<Node>,
+    ) -> Self {
+        let shared = Shared {
+            security,
+            environment,
+            metrics: metrics.clone(),
+            known,
+            node,
+            open: Arc::new(Caller::new(Credential::Missing, None, Rights::all(), 0)),
+            current: RwLock::default(),
+        };
+        Self { shared: Arc::new(shared) }
     }
 
     async fn resolve(
@@ -143,29 +194,32 @@ impl Callers {
         token: &[u8],
         origin: Origin,
     ) -> Result<Arc<Caller>, Refusal> {
-        let now = self.now_us() / MICROS_PER_SECOND;
-        let caller = if let Some(cached) = verifier.cache.get(token, now) {
+        let now = if let Origin::Job { started } = origin { started } else { self.now() };
+        let caller = if let Some(cached) = verifier.cached(token, now, origin) {
             cached?
         } else {
-            let offload = &self.shared.node.environment().offload;
-            Box::pin(verifier.verify(token, now, origin, offload)).await?
+            Box::pin(verifier.verify(token, now, origin, &self.environment().offload)).await?
         };
-        let mut known = self.revocations().known();
+        let mut known = self.known();
         if known.progress != Progress::Complete {
-            known = Box::pin(self.wait_for_revocations(&caller)).await?;
+            known = Box::pin(self.wait_for_revocations(&caller, origin)).await?;
         }
-        caller.check_token(&known, now)?;
+        caller.check_for(origin, &known, now)?;
         Ok(caller)
     }
 
-    /// Returns revocations that suffice for this caller. Waits only if they are about to be read.
-    async fn wait_for_revocations(&self, caller: &Caller) -> Result<Arc<Known>, Refusal> {
-        let node = &self.shared.node;
-        let is_administrator = [Action::ClusterRead, Action::ClusterAdmin]
-            .into_iter()
-            .any(|action| caller.rights().allows_somewhere(action));
+    /// Returns revocations that suffice for this call. Waits only if they are about to be read.
+    async fn wait_for_revocations(
+        &self,
+        caller: &Caller,
+        origin: Origin,
+    ) -> Result<Arc<Known>, Refusal> {
+        let Some(node) = &self.shared.node else { return Ok(self.known()) };
+        let is_administrator = caller.rights().allows_somewhere(Action::ClusterAdmin);
+        let reads_status =
+            origin == Origin::Status && caller.rights().allows_somewhere(Action::ClusterRead);
         let give_up = tokio::time::Instant::now() + limits::REVOCATIONS_WAIT;
-        let mut changes = self.revocations().changes();
+        let mut changes = self.shared.known.clone();
         loop {
             let known = changes.borrow_and_update().clone();
             let waits = match known.progress {
@@ -173,19 +227,26 @@ impl Callers {
                 Progress::NoMember if node.member().is_none() => return Ok(known),
                 Progress::Partial if is_administrator => return Ok(known),
                 Progress::Starting | Progress::NoMember => true,
+                Progress::Local => !reads_status || node.ready().is_ok(),
                 Progress::Partial | Progress::Behind => node.ready().is_ok(),
             };
-            if !waits || tokio::time::timeout_at(give_up, changes.changed()).await.is_err() {
-                let message = "the node is catching up with its store, and cannot check tokens for revocations yet; use another node";
-                return Err(Refusal::new(Reason::NotReady, message));
+            if waits
+                && matches!(tokio::time::timeout_at(give_up, changes.changed()).await, Ok(Ok(())))
+            {
+                continue;
             }
+            if reads_status {
+                return Ok(known);
+            }
+            let message = "the node is catching up with its store, and cannot check tokens for revocations yet; use another node";
+            return Err(Refusal::new(Reason::NotReady, message));
         }
     }
 
     /// The verifier of the loaded policy. It is replaced here and not by a task, so that a policy is in force as soon as
     /// the node reports its digest.
     fn verifier(&self) -> Option<Arc<Verifier>> {
-        let security = self.shared.node.security();
+        let security = self.security();
         let loaded = security.current()?;
         if let Some(current) = &*self.shared.current.read()
             && Arc::ptr_eq(&current.loaded, &loaded)
@@ -207,7 +268,15 @@ impl Callers {
         Some(verifier)
     }
 
+    fn known(&self) -> Arc<Known> {
+        self.shared.known.borrow().clone()
+    }
+
     fn now_us(&self) -> u64 {
-        (self.shared.node.environment().clock)()
+        (self.environment().clock)()
+    }
+
+    fn now(&self) -> u64 {
+        self.now_us() / MICROS_PER_SECOND
     }
 }

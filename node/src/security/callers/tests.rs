@@ -1,5 +1,4 @@
 use std::borrow::Cow;
-use std::hint::black_box;
 use std::sync::Arc;
 
 use reckon_api::Reason;
@@ -7,7 +6,7 @@ use reckon_security::capability::{self, Draft, Key};
 use reckon_security::limits::{LEEWAY_SECONDS, LIFETIME_SECONDS_DEFAULT};
 use reckon_security::policy::{Grant, Policy, Subject};
 use reckon_security::revocation::{Change, Revocation, Target};
-use reckon_security::right::{Action, Actions, Resource, Scope};
+use reckon_security::right::{Actions, Scope};
 use tonic::metadata::MetadataMap;
 
 use super::credential::Credential;
@@ -106,24 +105,23 @@ async fn debug_output_omits_the_token() {
     assert!(!printed.contains(&token) && !printed.contains(&format!("{:?}", token.as_bytes())));
 }
 
-/// `cargo test --release -p reckon-node --lib print_cost -- --ignored --nocapture`
 #[tokio::test]
-#[ignore = "a measurement"]
-#[allow(clippy::print_stdout, reason = "the figure is the result")]
-async fn print_cost_of_cached_authorisation() {
-    const CALLS: u32 = 1_000_000;
+async fn job_survives_expiry_and_restore_until_revoked() {
     let (verifier, token) = verifier_and_token();
-    check(&verifier, &token, NOW).await.unwrap();
-    let metadata = authorization(&format!("Bearer {token}"));
-    let known = Known { generation: 1, ..Known::default() };
-    let start = std::time::Instant::now();
-    for _ in 0..CALLS {
-        let Credential::Token(sent) = Credential::of(black_box(&metadata), None) else {
-            panic!("the call has a token");
-        };
-        let caller = verifier.cache.get(&sent, NOW).unwrap().unwrap();
-        caller.check_token(&known, NOW).unwrap();
-        assert!(caller.rights().allows(Action::StreamAppend, Resource::Stream("orders-1")));
-    }
-    println!("{:?} per call, with a token of {} bytes", start.elapsed() / CALLS, token.len());
+    let (job, later) = (Origin::Job { started: NOW }, NOW + 10 * LIFETIME_SECONDS_DEFAULT);
+    assert_eq!(check(&verifier, &token, later).await.unwrap_err().reason, Reason::Expired);
+    let caller = verifier.verify(token.as_bytes(), NOW, job, &Offload::inline()).await.unwrap();
+    let mut known = Known { generation: 1, restored_at: later, ..Known::default() };
+    assert_eq!(caller.check_for(job, &known, later), Ok(()));
+
+    let link = caller.token().unwrap();
+    known.set.apply(Change::Revoke(Revocation {
+        target: Target::Token(link.id.clone()),
+        reason: String::new(),
+        revoked_by: String::new(),
+        revoked_at: later,
+        expires_at: Some(link.refused_from()),
+    }));
+    known.set.remove_expired(later);
+    assert_eq!(caller.check_for(job, &known, later).unwrap_err().reason, Reason::Revoked);
 }

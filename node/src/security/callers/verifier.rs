@@ -38,10 +38,16 @@ pub(super) struct Verifier {
 
 /// The cause of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
+pub enum Origin {
     NewCall,
+    /// A new call that only reads the state of the node or of its members.
+    Status,
     /// The policy has changed. All open calls are checked at once then, and none is refused for their number.
     OpenCall,
+    /// An open call whose token had to be valid only at its start, in seconds since 1970 UTC.
+    Job {
+        started: u64,
+    },
 }
 
 impl Verifier {
@@ -96,6 +102,18 @@ impl Verifier {
         caller
     }
 
+    /// The result of an earlier check. A job ignores refusals, because their cause may be a later expiry.
+    pub fn cached(
+        &self,
+        token: &[u8],
+        now: u64,
+        origin: Origin,
+    ) -> Option<Result<Arc<Caller>, Refusal>> {
+        self.cache
+            .get(token, now)
+            .filter(|result| result.is_ok() || !matches!(origin, Origin::Job { .. }))
+    }
+
     /// Checks a token, except for revocations, and caches the result. `now` is in seconds since 1970 UTC.
     pub async fn verify(
         self: &Arc<Self>,
@@ -113,13 +131,13 @@ impl Verifier {
             (Some(keys.get(peek.key_id.as_deref()).await?), keys.trusted_until(now))
         };
         let slot = self.waiting.try_acquire();
-        if slot.is_err() && origin == Origin::NewCall {
+        if slot.is_err() && matches!(origin, Origin::NewCall | Origin::Status) {
             return Err(Refusal::too_many_checks());
         }
         let turn =
             Arc::clone(&self.running).acquire_owned().await.expect("the semaphore is never closed");
         // Many calls bring the same new token at once.
-        if let Some(cached) = self.cache.get(token, now) {
+        if let Some(cached) = self.cached(token, now, origin) {
             return cached;
         }
         let (verifier, token) = (Arc::clone(self), token.to_vec());

@@ -51,7 +51,10 @@ macro_rules! demands {
 }
 
 demands! {
-    CheckExpressionRequest, WatchHealthRequest, VerifyTokenRequest, AuthorizeRequest => |_, _| Ok(());
+    CheckExpressionRequest, VerifyTokenRequest, AuthorizeRequest => |_, _| Ok(());
+    // Without `client`, the call shows the memory and takes one of the few slots of administrators.
+    WatchHealthRequest
+        => |request, holder| if request.client { Ok(()) } else { holder.require(ClusterRead, Store) };
 
     AppendRequest => |request, holder| {
         for append in &request.appends {

@@ -4,8 +4,10 @@
 //! request and never the store, so a refusal does not show what exists.
 
 mod audited;
+mod authenticated;
 mod demand;
 mod holder;
+mod job;
 mod permit;
 mod services;
 #[cfg(test)]
@@ -15,23 +17,35 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use reckon_api::Reason;
-use reckon_security::policy::{PlainText, Policy};
+use reckon_security::policy::PlainText;
+use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status};
 
 use super::forward;
 use crate::metrics::Metrics;
-use crate::node::Node;
 use crate::security::audit::{Audit, Entry};
-use crate::security::callers::{Caller, Callers};
+use crate::security::callers::{Caller, Callers, Origin, Refusal};
 use crate::security::{Connection, Peer};
-use demand::Demand;
-pub use demand::Somewhere;
+pub use authenticated::Authenticated;
+pub use demand::{Demand, Somewhere};
 pub use permit::{Permit, is_expiry};
+
+/// The methods that a node answers before it has caught up with the revocations. They change nothing and show no events.
+const STATUS_METHODS: [&str; 7] = [
+    "/reckon.v1.Cluster/Status",
+    "/reckon.v1.Cluster/Members",
+    "/reckon.v1.Cluster/MemoryStats",
+    "/reckon.v1.Cluster/Holdings",
+    "/reckon.v1.Cluster/ListSetAside",
+    "/reckon.v1.Health/Health",
+    "/reckon.v1.Health/Consistency",
+];
 
 /// Checks the calls of all services of one node.
 #[derive(Debug)]
 pub struct Guard {
-    node: Node,
+    /// Whether the node has a security folder. That never changes while it runs.
+    is_secured: bool,
     callers: Callers,
     audit: Arc<Audit>,
 }
@@ -45,8 +59,8 @@ pub struct Guarded<S> {
 
 /// The method of a call, and how it has arrived.
 #[derive(Debug, Clone, Copy)]
-struct Call {
-    method: &'static str,
+struct Call<'a> {
+    method: &'a str,
     remote: Option<SocketAddr>,
     is_plain: bool,
     /// A member has forwarded the call, and has audited it.
@@ -54,42 +68,87 @@ struct Call {
 }
 
 impl Guard {
-    pub fn new(node: Node, callers: Callers, metrics: Metrics) -> Arc<Self> {
-        let audit = Arc::new(Audit::new(node.clone(), metrics));
-        Arc::new(Self { node, callers, audit })
+    pub fn new(node_name: String, callers: Callers, metrics: Metrics) -> Arc<Self> {
+        let (security, environment) = (callers.security().clone(), callers.environment().clone());
+        let is_secured = security.current().is_some();
+        let audit = Arc::new(Audit::new(node_name, security, environment, metrics));
+        Arc::new(Self { is_secured, callers, audit })
     }
 
+    /// Adds the check of credentials to a gRPC server.
+    pub fn authenticate<S>(self: &Arc<Self>, inner: S) -> Authenticated<S> {
+        Authenticated { guard: self.is_secured.then(|| Arc::clone(self)), inner }
+    }
+
+    /// Adds the check of rights to a service.
     pub fn protect<S>(self: &Arc<Self>, inner: S) -> Guarded<S> {
         Guarded { guard: Arc::clone(self), inner }
     }
 
-    /// Checks a call, and adds its `Arc<Caller>` to the extensions. `None`: the node has no security folder.
-    async fn admit<M: Demand>(
+    /// Checks a decoded call. Afterwards its extensions hold the `Arc<Caller>`. `None`: the node has no security folder.
+    pub async fn admit<M: Demand>(
         self: &Arc<Self>,
         method: &'static str,
         request: &mut Request<M>,
     ) -> Result<Option<Permit>, Status> {
-        let Some(loaded) = self.node.security().current() else { return Ok(None) };
+        if !self.is_secured {
+            return Ok(None);
+        }
         let (metadata, connection) = (request.metadata(), request.extensions().get::<Connection>());
-        let peer = connection.map(Connection::peer);
-        let call = Call {
-            method,
-            remote: connection.and_then(Connection::remote),
-            is_plain: matches!(peer, None | Some(Peer::Plain)),
-            is_forwarded: matches!(peer, Some(Peer::Member)) && forward::was_forwarded(metadata),
+        let call = Call::new(method, metadata, connection);
+        // The message can arrive long after the headers.
+        let earlier = request.extensions().get::<Arc<Caller>>();
+        let current = earlier.filter(|caller| self.callers.is_current(caller)).cloned();
+        let caller = if let Some(caller) = current {
+            caller
+        } else {
+            let caller = Box::pin(self.identify(call, metadata, connection)).await?;
+            request.extensions_mut().insert(Arc::clone(&caller));
+            caller
         };
-        call.check_transport(&loaded.policy).map_err(|status| self.refuse(call, None, status))?;
-        let identified = self.callers.identify(metadata, connection).await;
-        let caller = identified
-            .map_err(|refusal| self.refuse(call, None, refusal.reason.plain(refusal.message)))?;
-        let permit = Permit::new(Arc::clone(self), call, Arc::clone(&caller));
+        let permit = Permit::new(Arc::clone(self), call, caller);
         permit.check(request.get_ref())?;
-        request.extensions_mut().insert(caller);
         Ok(Some(permit))
     }
 
+    async fn identify(
+        &self,
+        call: Call<'_>,
+        metadata: &MetadataMap,
+        connection: Option<&Connection>,
+    ) -> Result<Arc<Caller>, Status> {
+        self.check_transport(call)?;
+        let origin =
+            if STATUS_METHODS.contains(&call.method) { Origin::Status } else { Origin::NewCall };
+        let identified = self.callers.identify(metadata, connection, origin).await;
+        let caller = identified.map_err(|refusal| self.refuse(call, None, refusal))?;
+        self.check_any_grant(call, &caller)?;
+        Ok(caller)
+    }
+
+    fn check_transport(&self, call: Call<'_>) -> Result<(), Status> {
+        if call.is_plain
+            && let Some(loaded) = self.callers.security().current()
+            && loaded.policy.tls.plain_text == PlainText::Refused
+        {
+            let message = "the store refuses plain text; connect with TLS and trust the store's certificate authority";
+            return Err(self.refuse(call, None, Refusal::new(Reason::TlsRequired, message)));
+        }
+        Ok(())
+    }
+
+    /// Valid credentials alone permit nothing: every pod of a cluster can get a token for the store.
+    fn check_any_grant(&self, call: Call<'_>, caller: &Caller) -> Result<(), Status> {
+        if !caller.rights().is_empty() {
+            return Ok(());
+        }
+        let message = format!("{} has no right in this store; it needs a grant", caller.name());
+        Err(self.refuse(call, Some(caller), Refusal::new(Reason::InsufficientPermissions, message)))
+    }
+
     /// Audits a refusal of credentials, and returns it. A node that cannot check them yet has not refused them.
-    fn refuse(&self, call: Call, caller: Option<&Caller>, status: Status) -> Status {
+    fn refuse(&self, call: Call<'_>, caller: Option<&Caller>, refusal: Refusal) -> Status {
+        let status = refusal.reason.plain(refusal.message);
         if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied) {
             let entry = Entry { method: call.method, remote: call.remote, caller, right: None };
             self.audit.record_refusal(entry, &status);
@@ -98,13 +157,14 @@ impl Guard {
     }
 }
 
-impl Call {
-    fn check_transport(self, policy: &Policy) -> Result<(), Status> {
-        if self.is_plain && matches!(policy.tls.plain_text, PlainText::Refused) {
-            return Err(Reason::TlsRequired.plain(
-                "the store refuses plain text; connect with TLS and trust the store's certificate authority",
-            ));
+impl<'a> Call<'a> {
+    fn new(method: &'a str, metadata: &MetadataMap, connection: Option<&Connection>) -> Self {
+        let peer = connection.map(Connection::peer);
+        Self {
+            method,
+            remote: connection.and_then(Connection::remote),
+            is_plain: matches!(peer, None | Some(Peer::Plain)),
+            is_forwarded: matches!(peer, Some(Peer::Member)) && forward::was_forwarded(metadata),
         }
-        Ok(())
     }
 }

@@ -13,19 +13,19 @@ use super::demand::Demand;
 use super::holder::{Holder, Missing};
 use super::{Call, Guard};
 use crate::security::audit::{Act, Entry};
-use crate::security::callers::{Caller, Lease};
+use crate::security::callers::{Caller, Lease, Refusal};
 use crate::service::answer::Pages;
 
 /// An admitted call. A call with a stream of requests has it in its extensions, and must check each message.
 #[derive(Debug, Clone)]
 pub struct Permit {
     guard: Arc<Guard>,
-    call: Call,
+    call: Call<'static>,
     caller: Arc<Caller>,
 }
 
 impl Permit {
-    pub(super) const fn new(guard: Arc<Guard>, call: Call, caller: Arc<Caller>) -> Self {
+    pub(super) const fn new(guard: Arc<Guard>, call: Call<'static>, caller: Arc<Caller>) -> Self {
         Self { guard, call, caller }
     }
 
@@ -40,13 +40,19 @@ impl Permit {
         })
     }
 
+    /// Checks the credentials again, for a message that may have arrived long after the headers.
+    pub async fn refresh(&mut self) -> Result<(), Status> {
+        let identified = self.guard.callers.identify_again(&self.caller).await;
+        self.renew(identified)
+    }
+
     /// Returns the permit with its current rights after each change of the policy. The call must end at the first error.
     pub fn renewals(self, demand: impl Demand + Send + 'static) -> Pages<Self> {
         let lease = self.lease();
         Box::pin(stream::unfold(
             (self, lease, demand),
             |(mut permit, mut lease, demand)| async move {
-                let renewed = permit.renew(&mut lease).await;
+                let renewed = permit.renew(lease.changed().await);
                 let renewed = renewed.and_then(|()| permit.check(&demand)).map(|()| permit.clone());
                 Some((renewed, (permit, lease, demand)))
             },
@@ -54,11 +60,28 @@ impl Permit {
     }
 
     /// Waits until the call is no longer permitted, and returns why.
-    pub fn lapse(mut self, demand: impl Demand + Send + 'static) -> BoxFuture<'static, Status> {
-        let mut lease = self.lease();
+    pub fn lapse(self, demand: impl Demand + Send + 'static) -> BoxFuture<'static, Status> {
+        let lease = self.lease();
+        self.watch(lease, demand)
+    }
+
+    /// Like [`Self::lapse`], but ignores the expiry of the token.
+    pub(super) fn lapse_of_job(
+        self,
+        demand: impl Demand + Send + 'static,
+    ) -> BoxFuture<'static, Status> {
+        let lease = self.guard.callers.lease_for_job(Arc::clone(&self.caller));
+        self.watch(lease, demand)
+    }
+
+    fn watch(
+        mut self,
+        mut lease: Lease,
+        demand: impl Demand + Send + 'static,
+    ) -> BoxFuture<'static, Status> {
         Box::pin(async move {
             loop {
-                let renewed = self.renew(&mut lease).await;
+                let renewed = self.renew(lease.changed().await);
                 if let Err(status) = renewed.and_then(|()| self.check(&demand)) {
                     return status;
                 }
@@ -80,21 +103,16 @@ impl Permit {
         self.guard.callers.lease(Arc::clone(&self.caller))
     }
 
-    async fn renew(&mut self, lease: &mut Lease) -> Result<(), Status> {
-        let refusal = match lease.changed().await {
-            Ok(caller) => {
-                self.caller = caller;
-                let loaded = self.guard.node.security().current();
-                loaded.and_then(|loaded| self.call.check_transport(&loaded.policy).err())
-            }
-            Err(refusal) => Some(refusal.reason.plain(refusal.message)),
-        };
-        match refusal {
-            None => Ok(()),
+    fn renew(&mut self, identified: Result<Arc<Caller>, Refusal>) -> Result<(), Status> {
+        self.caller = identified.map_err(|refusal| {
             // Every long call reaches the expiry of its token, so that is not audited.
-            Some(status) if is_expiry(&status) => Err(status),
-            Some(status) => Err(self.guard.refuse(self.call, Some(&*self.caller), status)),
-        }
+            if refusal.reason == Reason::Expired {
+                return Reason::Expired.plain(refusal.message);
+            }
+            self.guard.refuse(self.call, Some(&*self.caller), refusal)
+        })?;
+        self.guard.check_transport(self.call)?;
+        self.guard.check_any_grant(self.call, &self.caller)
     }
 
     fn entry<'a>(&'a self, right: Option<&'a Missing>) -> Entry<'a> {
@@ -112,17 +130,6 @@ pub fn is_expiry(status: &Status) -> bool {
     Reason::of(status) == Some(Reason::Expired)
 }
 
-/// Ignores the expiry of the token. A backup or a restore can take longer than any token is valid.
-pub(super) fn ignore_expiry(lapse: BoxFuture<'static, Status>) -> BoxFuture<'static, Status> {
-    Box::pin(async move {
-        let status = lapse.await;
-        if is_expiry(&status) {
-            std::future::pending::<()>().await;
-        }
-        status
-    })
-}
-
 /// Writes the end of a call to the audit log.
 pub(super) fn finish_act(act: Option<Act>, failure: Option<&Status>) {
     if let Some(act) = act {
@@ -132,25 +139,15 @@ pub(super) fn finish_act(act: Option<Act>, failure: Option<&Status>) {
 
 /// Ends a streamed answer when its permit lapses.
 pub(super) fn limit_answer<T: Send + 'static>(
-    answer: Result<Response<Pages<T>>, Status>,
+    answer: Response<Pages<T>>,
     lapse: BoxFuture<'static, Status>,
-    act: Option<Act>,
-) -> Result<Response<Pages<T>>, Status> {
-    match answer {
-        Ok(response) => Ok(response.map(|pages| {
-            stream::unfold(Some(LimitedAnswer { pages, lapse, act }), next_page).boxed()
-        })),
-        Err(status) => {
-            finish_act(act, Some(&status));
-            Err(status)
-        }
-    }
+) -> Response<Pages<T>> {
+    answer.map(|pages| stream::unfold(Some(LimitedAnswer { pages, lapse }), next_page).boxed())
 }
 
 struct LimitedAnswer<T> {
     pages: Pages<T>,
     lapse: BoxFuture<'static, Status>,
-    act: Option<Act>,
 }
 
 async fn next_page<T>(
@@ -159,18 +156,9 @@ async fn next_page<T>(
     let mut answer = answer?;
     let page = tokio::select! {
         biased;
-        status = &mut answer.lapse => Some(Err(status)),
-        page = answer.pages.next() => page,
+        status = &mut answer.lapse => Err(status),
+        page = answer.pages.next() => page?,
     };
-    match page.transpose() {
-        Ok(Some(page)) => Some((Ok(page), Some(answer))),
-        Ok(None) => {
-            finish_act(answer.act, None);
-            None
-        }
-        Err(status) => {
-            finish_act(answer.act, Some(&status));
-            Some((Err(status), None))
-        }
-    }
+    let rest = page.is_ok().then_some(answer);
+    Some((page, rest))
 }

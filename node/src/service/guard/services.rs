@@ -5,7 +5,8 @@ use reckon_api::v1;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::Guarded;
-use super::permit::{finish_act, ignore_expiry, limit_answer};
+use super::job::limit_job;
+use super::permit::{finish_act, limit_answer};
 use crate::service::aggregates::AggregatesService;
 use crate::service::answer::Pages;
 use crate::service::backups::BackupsService;
@@ -35,13 +36,13 @@ macro_rules! execute {
     // A streamed answer, which ends when the permit lapses.
     (stream, $permit:ident, $request:ident, $answer:expr) => {{
         let lapse = $permit.lapse(Clone::clone($request.get_ref()));
-        limit_answer($answer, lapse, None)
+        Ok(limit_answer($answer?, lapse))
     }};
     // The progress of audited work, which continues after its token has expired.
     (job, $permit:ident, $request:ident, $answer:expr) => {{
         let act = $permit.begin_act($request.get_ref());
-        let lapse = ignore_expiry($permit.lapse(Clone::clone($request.get_ref())));
-        limit_answer($answer, lapse, act)
+        let lapse = $permit.lapse_of_job(Clone::clone($request.get_ref()));
+        limit_job($answer, lapse, act)
     }};
     // A stream of requests. The service checks them with the permit, and ends the call when it lapses.
     (duplex, $permit:ident, $request:ident, $answer:expr) => {{

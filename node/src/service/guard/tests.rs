@@ -105,6 +105,12 @@ fn watch_needs_a_right_for_each_feature() {
 }
 
 #[test]
+fn only_client_libraries_watch_health_without_right() {
+    check(&v1::WatchHealthRequest { client: true }, &[]);
+    check(&v1::WatchHealthRequest { client: false }, &["cluster/read store"]);
+}
+
+#[test]
 fn fold_from_snapshot_needs_the_snapshot() {
     let stream = v1::StreamSelection { stream_id: "a".into(), ..Default::default() };
     let source = Some(v1::event_selection::Source::Stream(stream));

@@ -1,13 +1,14 @@
 //! `reckon.v1.Security`: checks tokens for other programs, and changes and reads the revocations.
 
+mod author;
 mod messages;
 
 use std::sync::Arc;
 
 use reckon_api::{Reason, v1};
 use reckon_security::revocation::{Change, Revocation, Target};
+use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
-use tonic::metadata::BinaryMetadataValue;
 use tonic::{Request, Response, Status};
 use v1::security_client::SecurityClient;
 
@@ -19,21 +20,22 @@ use crate::engine::FeatureLevel;
 use crate::limits;
 use crate::raft::Member;
 use crate::security::callers::{Caller, Callers};
-use crate::security::revocations::{self, Known, LoadError, MICROS_PER_SECOND};
-
-/// The metadata key in which a member forwards the name of its caller.
-const CALLER_NAME: &str = "reckon-caller-bin";
+use crate::security::revocations::{self, Known, LoadError, MICROS_PER_SECOND, Revocations};
+use author::Author;
 
 /// The security service of one node.
 #[derive(Debug, Clone)]
 pub struct SecurityService {
     admission: Admission,
     callers: Callers,
+    revocations: Revocations,
+    /// Locked from the check of an author until its change is applied.
+    changing: Arc<Mutex<()>>,
 }
 
 impl SecurityService {
-    pub fn new(admission: Admission, callers: Callers) -> Self {
-        Self { admission, callers }
+    pub fn new(admission: Admission, callers: Callers, revocations: Revocations) -> Self {
+        Self { admission, callers, revocations, changing: Arc::default() }
     }
 
     async fn verify_token(&self, token: &[u8]) -> Result<Arc<Caller>, Status> {
@@ -58,11 +60,11 @@ impl SecurityService {
         &self,
         leading: Leading,
         request: v1::RevokeRequest,
-        revoked_by: &str,
+        author: &Author,
     ) -> Result<v1::RevokeResponse, Status> {
         let now = self.now();
-        let wanted = messages::requested_revocation(request, revoked_by, now)?;
-        let known = self.refresh(&leading.member).await?;
+        let wanted = messages::requested_revocation(request, &author.name, now)?;
+        let (_turn, known) = self.begin_change(&leading, author).await?;
         // A revocation by time stays possible, because it can replace any number of others.
         if !matches!(wanted.target, Target::IssuedBefore(_))
             && in_force(&known, &wanted.target, now).is_none()
@@ -84,14 +86,28 @@ impl SecurityService {
         &self,
         leading: Leading,
         request: v1::UndoRevocationRequest,
+        author: &Author,
     ) -> Result<v1::UndoRevocationResponse, Status> {
         let target = messages::target(request.target)?;
-        let known = self.refresh(&leading.member).await?;
+        let (_turn, known) = self.begin_change(&leading, author).await?;
         let undone = in_force(&known, &target, self.now()).is_some();
         if undone {
             self.propose(&leading, &Change::Undo(target)).await?;
         }
         Ok(v1::UndoRevocationResponse { undone })
+    }
+
+    /// Waits for earlier changes, and checks that they have not revoked the author.
+    async fn begin_change(
+        &self,
+        leading: &Leading,
+        author: &Author,
+    ) -> Result<(MutexGuard<'_, ()>, Arc<Known>), Status> {
+        let turn = tokio::time::timeout_at(leading.deadline, self.changing.lock()).await;
+        let turn = turn.map_err(|_elapsed| deadline_exceeded())?;
+        let known = self.refresh(&leading.member).await?;
+        author.check_not_revoked(&known)?;
+        Ok((turn, known))
     }
 
     async fn propose(&self, leading: &Leading, change: &Change) -> Result<Arc<Known>, Status> {
@@ -131,7 +147,7 @@ impl SecurityService {
     }
 
     async fn refresh(&self, member: &Member) -> Result<Arc<Known>, Status> {
-        self.callers.revocations().refresh(member).await.map_err(|error| match error {
+        self.revocations.refresh(member).await.map_err(|error| match error {
             LoadError::Read(error) => wire::read_failed(error),
             other => Reason::Internal.plain(other.to_string()),
         })
@@ -148,17 +164,6 @@ impl SecurityService {
 
 fn in_force<'a>(known: &'a Known, target: &Target, now: u64) -> Option<&'a Revocation> {
     known.set.get(target).filter(|entry| !entry.is_expired(now))
-}
-
-/// Only a member can name another caller.
-fn caller_name<T>(request: &Request<T>) -> String {
-    let Some(caller) = request.extensions().get::<Arc<Caller>>() else {
-        return Caller::ANONYMOUS.to_owned();
-    };
-    match request.metadata().get_bin(CALLER_NAME).and_then(|name| name.to_bytes().ok()) {
-        Some(name) if caller.is_member() => String::from_utf8_lossy(&name).into_owned(),
-        _ => caller.name().chars().take(limits::REVOCATION_TEXT_BYTES_MAX).collect(),
-    }
 }
 
 #[tonic::async_trait]
@@ -185,13 +190,14 @@ impl v1::security_server::Security for SecurityService {
         &self,
         request: Request<v1::RevokeRequest>,
     ) -> Result<Response<v1::RevokeResponse>, Status> {
-        let (name, deadline) = (caller_name(&request), self.admission.deadline(&request));
+        let (author, deadline) = (Author::of(&request)?, self.admission.deadline(&request));
+        let target = messages::target(request.get_ref().target.clone());
+        self.admission.count_refusal(target.and_then(|target| author.check_can_undo(&target)))?;
         let answer = self.admission.on_leader(
             request,
-            |leading, request| self.revoke_here(leading, request, &name),
+            |leading, request| self.revoke_here(leading, request, &author),
             |leader, mut request: Request<v1::RevokeRequest>| {
-                let value = BinaryMetadataValue::from_bytes(name.as_bytes());
-                request.metadata_mut().insert_bin(CALLER_NAME, value);
+                author.add_to(&mut request);
                 async move { SecurityClient::new(leader).revoke(request).await }
             },
         );
@@ -224,15 +230,15 @@ impl v1::security_server::Security for SecurityService {
         &self,
         request: Request<v1::UndoRevocationRequest>,
     ) -> Result<Response<v1::UndoRevocationResponse>, Status> {
-        let deadline = self.admission.deadline(&request);
-        let answer =
-            self.admission.on_leader(
-                request,
-                |leading, request| self.undo_here(leading, request),
-                |leader, request| async move {
-                    SecurityClient::new(leader).undo_revocation(request).await
-                },
-            );
+        let (author, deadline) = (Author::of(&request)?, self.admission.deadline(&request));
+        let answer = self.admission.on_leader(
+            request,
+            |leading, request| self.undo_here(leading, request, &author),
+            |leader, mut request: Request<v1::UndoRevocationRequest>| {
+                author.add_to(&mut request);
+                async move { SecurityClient::new(leader).undo_revocation(request).await }
+            },
+        );
         let answer = answer.await;
         self.finish_change(answer, deadline).await
     }

@@ -37,9 +37,10 @@ impl SubscriptionsService {
         let mut requests = request.into_inner();
         let open = receive_open(&mut requests, arrival.deadline).await?;
         let requests = Messages::new(requests);
-        let Some(permit) = permit else {
+        let Some(mut permit) = permit else {
             return self.connect_consumer(slot, open, requests, arrival).await;
         };
+        permit.refresh().await?;
         permit.check(&open)?;
         let lease = ConsumerLease::new(permit.lapse(open.clone()));
         let requests = lease.limit_requests(requests);

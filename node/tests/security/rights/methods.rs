@@ -144,6 +144,7 @@ fn message(method: &str, token: &str) -> Vec<u8> {
             let features = vec![v1::Feature::Streams.into()];
             v1::WatchRequest { features, ..Default::default() }.encode_to_vec()
         }
+        "Health/WatchHealth" => v1::WatchHealthRequest { client: true }.encode_to_vec(),
         "Subscriptions/Consume" => open_consumer("billing").encode_to_vec(),
         "Cluster/TransferLeader" => v1::TransferLeaderRequest { to_node_id: 99 }.encode_to_vec(),
         "Security/Verify" => v1::VerifyTokenRequest { token }.encode_to_vec(),
@@ -162,7 +163,16 @@ pub async fn call(
     message: Vec<u8>,
     token: Option<&str>,
 ) -> Result<(), Status> {
-    let messages = futures::stream::iter([message]);
+    send(channel, method, futures::stream::iter([message]), token).await
+}
+
+/// Like [`call`], for a request whose message may follow later than its headers.
+pub async fn send(
+    channel: &Channel,
+    method: &str,
+    messages: impl futures::Stream<Item = Vec<u8>> + Send + 'static,
+    token: Option<&str>,
+) -> Result<(), Status> {
     let request = match token {
         Some(token) => with_token(messages, token),
         None => Request::new(messages),

@@ -11,7 +11,7 @@ use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use super::{ADMIN, append, by_id, outcome, policy, revoke, token_of, wait_for_outcome};
-use crate::processes::DEADLINE;
+use crate::processes::{DEADLINE, NodeProcess};
 use crate::store::{SecureStore, account_claims, now, with_token};
 
 const CONSUMERS: usize = 50;
@@ -95,9 +95,14 @@ async fn open_calls_follow_mode_grants_and_revocations() {
 }
 
 #[tokio::test]
-async fn tokens_that_expire_together_cause_no_redelivery() {
-    let store = SecureStore::start(1, &policy(&Key::generate())).await;
-    let (admin, channel, lasting) = (store.admin(0), store.channel(0), store.token(ADMIN));
+async fn simultaneous_expiry_causes_no_redelivery_or_election() {
+    // Other tests load the processors too, which alone must not cause an election.
+    let timeouts = ["raft.election_timeout_ms_min=2000", "raft.election_timeout_ms_max=3000"];
+    let mut store = SecureStore::prepare(3, &policy(&Key::generate()), &timeouts);
+    store.processes.nodes.iter_mut().for_each(NodeProcess::start);
+    let leader = store.ready().await;
+    let (admin, channel, lasting) =
+        (store.admin(leader), store.channel(leader), store.token(ADMIN));
     append(&store, "orders-1", &lasting).await.unwrap();
 
     // A slow machine may need a longer lifetime to open all consumers.
@@ -119,7 +124,8 @@ async fn tokens_that_expire_together_cause_no_redelivery() {
         assert!(lifetime < DEADLINE.as_secs(), "the consumers cannot be opened");
     };
 
-    wait_for_outcome(&store, 0, &brief, Err(Reason::Expired)).await;
+    let term = store.status(leader).await.unwrap().term;
+    wait_for_outcome(&store, leader, &brief, Err(Reason::Expired)).await;
     for end in join_all(consumers.into_iter().map(Consumer::ack_and_wait_for_end)).await {
         assert_eq!(end, Err(Reason::Expired));
     }
@@ -127,5 +133,8 @@ async fn tokens_that_expire_together_cause_no_redelivery() {
     let reopened = names.iter().map(|name| Consumer::open(channel.clone(), name, &lasting));
     for Consumer { delivery, .. } in try_join_all(reopened).await.unwrap() {
         assert_eq!((delivery.attempt, delivery.event.unwrap().version), (1, 1));
+    }
+    for index in 0..3 {
+        assert_eq!(store.status(index).await.unwrap().term, term);
     }
 }

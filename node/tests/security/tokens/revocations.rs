@@ -8,17 +8,23 @@ use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::{Reason, v1};
 use reckon_node::security::revocations::STREAM;
 use reckon_security::capability::{self, Draft, Key};
-use reckon_security::right::{Actions, Scope};
+use reckon_security::right::{Action, Actions, Scope};
 use tempfile::TempDir;
 
 use super::{ADMIN, append, by_id, outcome, policy, probe, revoke, token_of, wait_for_outcome};
 use crate::processes::{NodeProcess, eventually};
-use crate::store::{STORE, SecureStore, account_claims, now};
+use crate::store::{ISSUER, STORE, SecureStore, account_claims, now, with_token};
+
+/// Unlike a request for the status, this call needs current revocations. It needs no leader.
+async fn check_expression(store: &SecureStore, index: usize, token: &str) -> Result<(), Reason> {
+    let request = with_token(v1::CheckExpressionRequest { expression: "true".to_owned() }, token);
+    outcome(StreamsClient::new(store.channel(index)).check_expression(request).await)
+}
 
 /// The first decision of a node that starts.
 async fn first_outcome(store: &SecureStore, index: usize, token: &str) -> Result<(), Reason> {
     eventually("the node checks tokens", || async {
-        let answer = probe(store, index, token).await;
+        let answer = check_expression(store, index, token).await;
         (answer != Err(Reason::NotReady)).then_some(answer)
     })
     .await
@@ -79,9 +85,15 @@ async fn revocation_survives_absence_lost_quorum_and_fence() {
     // A member without a quorum accepts only administrators, and finds the last revocation in its log.
     store.processes.nodes.iter_mut().for_each(NodeProcess::kill);
     store.processes.nodes[follower].start();
-    assert_eq!(first_outcome(&store, follower, &lost).await, Err(Reason::Revoked));
+    eventually("the node answers", || async { store.status(follower).await.ok() }).await;
     assert_eq!(probe(&store, follower, &valid).await, Ok(()));
+    assert_eq!(first_outcome(&store, follower, &lost).await, Err(Reason::Revoked));
+    assert_eq!(first_outcome(&store, follower, &valid).await, Ok(()));
     assert_eq!(probe(&store, follower, &store.token("shop/app")).await, Err(Reason::NotReady));
+    let draft = Draft::new(STORE, &[Action::ClusterRead.into()], &[Scope::All], now());
+    let observer = capability::create(&root, &draft).unwrap();
+    assert_eq!(probe(&store, follower, &observer).await, Ok(()));
+    assert_eq!(check_expression(&store, follower, &observer).await, Err(Reason::NotReady));
 
     let request = v1::FenceRequest {
         volume_id: store.status(follower).await.unwrap().volume_id,
@@ -94,6 +106,66 @@ async fn revocation_survives_absence_lost_quorum_and_fence() {
     store.processes.nodes[follower].start();
     assert_eq!(first_outcome(&store, follower, &lost).await, Err(Reason::Revoked));
     assert_eq!(probe(&store, follower, &valid).await, Ok(()));
+}
+
+#[tokio::test]
+async fn revocation_that_locks_out_caller_is_refused() {
+    let root = Key::generate();
+    let store = SecureStore::start(1, &policy(&root)).await;
+    let mut claims = account_claims(ADMIN);
+    claims.as_object_mut().unwrap().remove("iat");
+    for (kind, token) in [
+        (Kind::Issuer(ISSUER.to_owned()), store.token(ADMIN)),
+        (Kind::Issuer(root.did().to_owned()), token_of(&root)),
+        (Kind::IssuedBeforeUs(1_000_000), store.signer.sign(&claims)),
+    ] {
+        let target = Some(v1::RevocationTarget { kind: Some(kind) });
+        let request = with_token(v1::RevokeRequest { target, ..Default::default() }, &token);
+        let answer = SecurityClient::new(store.channel(0)).revoke(request).await;
+        assert_eq!(outcome(answer), Err(Reason::InvalidArgument));
+        assert_eq!(probe(&store, 0, &token).await, Ok(()));
+    }
+}
+
+#[tokio::test]
+async fn revocation_reaches_a_paused_member() {
+    let root = Key::generate();
+    let store = SecureStore::start(3, &policy(&root)).await;
+    let (leader, lost) = (store.ready().await, token_of(&root));
+    let paused = (leader + 1) % 3;
+    assert_eq!(first_outcome(&store, paused, &lost).await, Ok(()));
+    let mut client = SecurityClient::new(store.channel(paused));
+    let undo = || with_token(v1::UndoRevocationRequest { target: Some(by_id(&lost)) }, &lost);
+    client.undo_revocation(undo()).await.unwrap();
+
+    store.node(paused).pause();
+    revoke(&store, leader, by_id(&lost)).await;
+    store.node(paused).resume();
+    // The member may still accept the token, but the leader does not.
+    client.undo_revocation(undo()).await.unwrap_err();
+    for index in 0..3 {
+        wait_for_outcome(&store, index, &lost, Err(Reason::Revoked)).await;
+    }
+}
+
+#[tokio::test]
+async fn checkpoint_carries_revocation_at_held_feature_level() {
+    let root = Key::generate();
+    let settings = ["updates.hold_feature_level=true", "log.retain_bytes=0"];
+    let mut store = SecureStore::prepare(3, &policy(&root), &settings);
+    store.processes.nodes.iter_mut().for_each(NodeProcess::start);
+    let (leader, lost) = (store.ready().await, token_of(&root));
+    let absent = (leader + 1) % 3;
+    store.processes.nodes[absent].kill();
+    revoke(&store, leader, by_id(&lost)).await;
+    // The leader purges its log up to a checkpoint.
+    for _ in 0..2 {
+        let request = v1::CheckpointRequest { wait: true };
+        ClusterClient::new(store.admin(leader)).checkpoint(request).await.unwrap();
+    }
+    store.processes.nodes[absent].start();
+    store.ready().await;
+    wait_for_outcome(&store, absent, &lost, Err(Reason::Revoked)).await;
 }
 
 #[tokio::test]
@@ -127,8 +199,11 @@ async fn restored_store_refuses_older_capability_tokens() {
         activate: true,
         ..Default::default()
     };
-    let mut progress =
-        BackupsClient::new(store.admin(0)).restore(request).await.unwrap().into_inner();
+    let mut progress = BackupsClient::new(store.channel(0))
+        .restore(with_token(request, &older))
+        .await
+        .unwrap()
+        .into_inner();
     while progress.message().await.unwrap().is_some() {}
 
     assert_eq!(first_outcome(&store, 0, &older).await, Err(Reason::Revoked));
