@@ -165,11 +165,8 @@ fn name(number: usize) -> String {
 /// Returns `count` different free ports. They are below the ephemeral ports, which any connection may take, and below
 /// the ports of the node's tests.
 pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let listeners =
-        (0..count).map(|_| TcpListener::bind((HOST, 0))).collect::<Result<Vec<_>, _>>()?;
-    listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
     let first = 10_300 + u16::try_from(std::process::id() % 100)? * 16;
-    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
+    let is_free = |port: &u16| TcpListener::bind((HOST, *port)).is_ok();
     let ports: Vec<u16> = (first..12_000).filter(is_free).take(count).collect();
     anyhow::ensure!(ports.len() == count, "fewer than {count} ports are free from {first} on");
     Ok(ports)
