@@ -278,7 +278,13 @@ async fn client_connects_only_through_the_tunnel() {
     let server = ApiServer::default().with(PODS, pods(&[("orders-0", "10.0.0.7")]));
     let tunnel = PodTunnel::new(&server.store("orders"));
     let endpoints = tunnel.endpoints().await.unwrap();
-    let client = connect_through(&endpoints, &tunnel, Duration::from_secs(10)).unwrap();
+    let client = connect_through(
+        &endpoints,
+        &tunnel,
+        reckon_api::client::Credentials::default(),
+        Duration::from_secs(10),
+    )
+    .unwrap();
     client.status("orders-3.orders-peers.shop.svc:7430").await.unwrap_err();
     let asked = server.asked().join("\n");
     assert!(asked.contains("/pods/orders-3/portforward"), "{asked}");
