@@ -4,14 +4,14 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use reckon_e2e::{
-    cluster::roles,
     demo::{self, Arguments},
     logging,
     progress::Progress,
 };
 
 fn main() -> ExitCode {
-    if let Some(code) = roles::run_role() {
+    #[cfg(feature = "kubernetes")]
+    if let Some(code) = reckon_e2e::cluster::roles::run_role() {
         return code;
     }
     let arguments = Arguments::parse();
