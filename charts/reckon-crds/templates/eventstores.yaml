@@ -56,6 +56,145 @@ spec:
           spec:
             description: The store that the operator creates and maintains.
             properties:
+              access:
+                description: Which callers may do what. Changes need no restart.
+                properties:
+                  grants:
+                    description: >-
+                      The rights of callers. The `ServiceAccount` `<store>-admin` and the store's
+                      sinks need no grant.
+                    items:
+                      description: Allows a caller some actions on some streams or subscriptions.
+                      maxProperties: 3
+                      properties:
+                        can:
+                          description: The actions, such as `stream/append`, `stream/*` or `*`.
+                          items:
+                            type: string
+                          maxItems: 32
+                          minItems: 1
+                          type: array
+                        scopes:
+                          description: |-
+                            What the actions apply to: `stream/<name>`, `subscription/<name>`, `store` or `*`. A name that ends with `*` is
+                            a prefix. In the `access.yaml` of a node, this field is called `on`.
+                          items:
+                            type: string
+                          maxItems: 32
+                          minItems: 1
+                          type: array
+                        to:
+                          description: The caller.
+                          properties:
+                            certificate:
+                              description: A DNS name or a URI in a client certificate.
+                              maxLength: 1024
+                              minLength: 1
+                              nullable: true
+                              type: string
+                            did:
+                              description: The `did:key` of a key that signs capability tokens.
+                              maxLength: 128
+                              minLength: 1
+                              nullable: true
+                              type: string
+                            oidc:
+                              description: A subject or a group of an OIDC provider.
+                              nullable: true
+                              properties:
+                                group:
+                                  description: One of the groups in the token.
+                                  maxLength: 1024
+                                  minLength: 1
+                                  nullable: true
+                                  type: string
+                                issuer:
+                                  description: The issuer of a provider in `access.oidc`.
+                                  maxLength: 1024
+                                  minLength: 1
+                                  type: string
+                                subject:
+                                  description: The claim `sub` of the token.
+                                  maxLength: 1024
+                                  minLength: 1
+                                  nullable: true
+                                  type: string
+                              required:
+                              - issuer
+                              type: object
+                              x-kubernetes-validations:
+                              - message: access.grants[].to.oidc must have exactly one of subject and group
+                                rule: has(self.subject) != has(self.group)
+                            serviceAccount:
+                              description: "A `ServiceAccount`: `<name>` in the namespace of the store, or `<namespace>/<name>`."
+                              maxLength: 317
+                              minLength: 1
+                              nullable: true
+                              type: string
+                          type: object
+                          x-kubernetes-validations:
+                          - message: >-
+                              access.grants[].to must have exactly one of serviceAccount, did, oidc and
+                              certificate
+                            rule: "(has(self.serviceAccount) ? 1 : 0) + (has(self.did) ? 1 : 0) + (has(self.oidc) ? 1 : 0) + (has(self.certificate) ? 1 : 0) == 1"
+                      required:
+                      - can
+                      - scopes
+                      - to
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 256
+                    type: array
+                  mode:
+                    description: Whether calls need credentials.
+                    enum:
+                    - Disabled
+                    - Optional
+                    - Required
+                    nullable: true
+                    type: string
+                  oidc:
+                    description: The OIDC providers whose tokens the store accepts.
+                    items:
+                      description: An OIDC provider. The nodes fetch its keys; the operator never connects to it.
+                      properties:
+                        audience:
+                          description: "The audience that tokens must have. Absent: `reckon://<namespace>/<store>`."
+                          maxLength: 1024
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        groupsClaim:
+                          description: "The claim with the groups of the caller. Absent: `groups`."
+                          maxLength: 253
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        issuer:
+                          description: The HTTPS URL in the claim `iss` of its tokens.
+                          maxLength: 1024
+                          minLength: 1
+                          type: string
+                        jwks:
+                          description: The keys of the provider as JSON text, for nodes that cannot reach it.
+                          maxLength: 32768
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        trustedCertificates:
+                          description: >-
+                            PEM text with the certificates of the private authorities of the provider's
+                            server.
+                          maxLength: 32768
+                          minLength: 1
+                          nullable: true
+                          type: string
+                      required:
+                      - issuer
+                      type: object
+                    maxItems: 8
+                    type: array
+                type: object
               backup:
                 description: "Scheduled backups of the store. Absent: no backups are made."
                 nullable: true
@@ -243,7 +382,9 @@ spec:
                 type: object
               paused:
                 default: false
-                description: If true, the operator reports the status but changes nothing.
+                description: >-
+                  If true, the operator reports the status but changes nothing. It does not renew
+                  certificates either.
                 type: boolean
               podMetadata:
                 description: Additional labels and annotations for the pods.
@@ -701,6 +842,121 @@ spec:
                   rule: >-
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
+              tls:
+                description: TLS for clients and between members. Changes need no restart.
+                properties:
+                  clientCertificates:
+                    description: |-
+                      Names of client certificates that the operator issues and renews. Each is in the Secret `<store>-client-<name>`,
+                      and has the rights of the grants to `certificate: <name>`.
+                    items:
+                      maxLength: 63
+                      pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: set
+                  issuerRef:
+                    description: |-
+                      An issuer of cert-manager, from which the operator requests the certificate that the nodes show to clients. The
+                      certificate is for `names`; without `names`, for the store's Services.
+                    nullable: true
+                    properties:
+                      group:
+                        description: "Its API group. Absent: `cert-manager.io`."
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      kind:
+                        description: "Its kind, such as `ClusterIssuer`. Absent: `Issuer`."
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      name:
+                        description: The name of the issuer.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  names:
+                    description: >-
+                      DNS names and IP addresses by which clients reach the store, in addition to
+                      those of its Services.
+                    items:
+                      maxLength: 253
+                      pattern: ^(\*\.)?[a-z0-9:]([-a-z0-9.:]*[a-z0-9:])?$
+                      type: string
+                    maxItems: 32
+                    type: array
+                  plainText:
+                    description: Whether clients may connect without TLS.
+                    enum:
+                    - Allowed
+                    - Refused
+                    nullable: true
+                    type: string
+                  rolloverDelay:
+                    description: |-
+                      The time that applications get to load the new authority before the nodes use it, and again to load new client
+                      certificates before the old authority is dropped. Absent: `10m` after `rotateCA`, and `30d` for an authority that
+                      is replaced because of its age.
+                    maxLength: 28
+                    type: string
+                    x-kubernetes-validations:
+                    - message: tls.rolloverDelay must be at least 1s, such as 10m or 7d
+                      rule: >-
+                        self.matches('^[1-9][0-9]{0,3}d$') ||
+                        (self.matches('^([0-9]{1,5}(h|m)|[0-9]{1,9}([.][0-9]{1,9})?(s|ms)){1,4}$') && duration(self) >= duration('1s'))
+                  rotateCA:
+                    description: >-
+                      Replaces the store's certificate authority whenever this text changes, for
+                      example to the current time.
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  secretName:
+                    description: |-
+                      A Secret with `tls.crt` and `tls.key`. The nodes show this certificate to clients instead of the operator's.
+                      Members always use the operator's certificates with each other.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  trustedClientCertificates:
+                    description: Other authorities whose client certificates the store accepts.
+                    nullable: true
+                    properties:
+                      configMap:
+                        description: The name of a `ConfigMap` in the same namespace.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      key:
+                        default: ca.crt
+                        description: The key of the `ConfigMap` or Secret that holds the certificates.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      secret:
+                        description: The name of a Secret in the same namespace.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: trustedCertificates must have exactly one of configMap and secret
+                      rule: has(self.configMap) != has(self.secret)
+                type: object
+                x-kubernetes-validations:
+                - message: tls must not have both secretName and issuerRef
+                  rule: "!(has(self.secretName) && has(self.issuerRef))"
               trustedCertificates:
                 description: |-
                   Certificates of private authorities that the pods trust in addition to the public ones, for example for an
@@ -1324,6 +1580,81 @@ spec:
                     format: int64
                     minimum: 0.0
                     type: integer
+                type: object
+              security:
+                description: >-
+                  TLS and access control. Absent until the operator has created the store's
+                  certificates.
+                nullable: true
+                properties:
+                  anonymousCalls:
+                    default: 0
+                    description: >-
+                      The number of calls without credentials that the nodes have accepted since they
+                      started.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  clientCertificates:
+                    description: The names of the client certificates that the operator has issued.
+                    items:
+                      type: string
+                    type: array
+                  countedAt:
+                    description: When these two numbers last changed. They are updated at most every ten seconds.
+                    format: date-time
+                    type: string
+                  digest:
+                    default: ""
+                    description: >-
+                      The digest of the security files. Each node reports the digest of the files
+                      that it has loaded.
+                    type: string
+                  members:
+                    description: |-
+                      TLS between members: `Accept` (they accept it, but connect without), `Dial` (they connect with it) or `Required`
+                      (they also refuse connections without it).
+                    enum:
+                    - Accept
+                    - Dial
+                    - Required
+                    type: string
+                  mode:
+                    description: "Whether calls need credentials: `Disabled`, `Optional` or `Required`."
+                    enum:
+                    - Disabled
+                    - Optional
+                    - Required
+                    type: string
+                  plainConnections:
+                    default: 0
+                    description: The number of open client connections without TLS.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  plainText:
+                    description: "Whether clients may connect without TLS: `Allowed` or `Refused`."
+                    enum:
+                    - Allowed
+                    - Refused
+                    type: string
+                  rotatedCA:
+                    description: The value of `spec.tls.rotateCA` whose rollover is complete.
+                    nullable: true
+                    type: string
+                  sinks:
+                    description: The subscriptions whose sinks have their grant on the nodes.
+                    items:
+                      type: string
+                    type: array
+                  tls:
+                    description: Whether all members accept TLS and tokens.
+                    type: boolean
+                required:
+                - members
+                - mode
+                - plainText
+                - tls
                 type: object
               selector:
                 description: The label selector of the pods, for the scale subresource.
