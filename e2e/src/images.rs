@@ -255,7 +255,10 @@ impl Programs {
         if programs == NODE_PROGRAMS {
             files.push((Path::new("/").join(CERTIFICATES), CERTIFICATES.to_owned()));
             folders.push("data".to_owned());
-            environment.extend(DEV_ENVIRONMENT.map(str::to_owned));
+            // The earlier release refuses these variables as unknown.
+            if !reference.ends_with(&format!(":{EARLIER_VERSION}")) {
+                environment.extend(DEV_ENVIRONMENT.map(str::to_owned));
+            }
         }
         let image = Image {
             reference: reference.clone(),
