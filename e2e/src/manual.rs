@@ -20,7 +20,7 @@ pub struct Page {
 /// The API server refuses to delete claims until its policies know the resource types, which it reads every 30 seconds.
 const START_OVER: &str = "\
 kubectl delete subscriptions.reckon.dev,eventstores --all
-timeout 180 sh -c 'until kubectl delete pvc --all; do sleep 1; done'
+timeout 300 sh -c 'until kubectl delete pvc --all; do sleep 1; done'
 helm uninstall reckon --namespace reckon-system --ignore-not-found --wait
 helm uninstall reckon-crds --ignore-not-found
 ";
