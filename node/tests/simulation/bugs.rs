@@ -15,7 +15,7 @@
 //! | `wake-forgotten` | some new events cause no notification | `all-is-delivered` |
 //! | `retry-overtaken` | a retried event is delivered after later events of its key | `keys-are-in-order` |
 //! | `refresh-lost` | a subscription change is not passed to delivery when its caller has disconnected | `all-is-delivered` |
-//! | `page-cache-trusted` | a restarted log counts what a failed sync had lost | TODO |
+//! | `page-cache-trusted` | a restarted log counts what a failed sync had lost | `nodes-live`, `all-is-delivered` |
 //! | `seal-refused` | followers at their memory limit also refuse the log entry that seals and frees memory | `serves-again` |
 //! | `node-id-reused` | a node with an emptied volume keeps its old node id | `serves-again`, `linearizable`, `real-time-order`; in a debug build also `no-panic`, `nodes-live` |
 
