@@ -626,3 +626,10 @@ fn member_without_acknowledged_entries_has_stale_volume() {
     let deposed = acknowledged(91).with(1, |status| status.role = Role::Follower.into());
     assert_eq!(found(&deposed).1, Vec::<u64>::new());
 }
+
+#[test]
+fn leader_with_unwritten_entry_has_no_stale_volume() {
+    let mut store = Store::healthy();
+    store.answers[0].member.matched_index = Some(91);
+    assert_eq!(store.judge().result(), Healthy);
+}

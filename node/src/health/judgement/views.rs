@@ -116,7 +116,9 @@ impl<'a> Views<'a> {
         let own = self.answered.iter().find(|status| status.node_id == observer.node_id);
         let Some(leader) = own.filter(|own| own.role() == v1::Role::Leader) else { return };
         let term = leader.term;
-        for MemberAnswer { member, answer } in answers {
+        // The leader's own index is not an acknowledgement: it includes entries that are not in its log yet.
+        let others = answers.iter().filter(|it| it.member.node_id != observer.node_id);
+        for MemberAnswer { member, answer } in others {
             let (Some(acknowledged), Ok(status)) = (member.matched_index, answer) else { continue };
             // Another member may answer at its address: the one that replaced it.
             let follows = status.node_id == member.node_id
