@@ -24,6 +24,13 @@ pub enum Action {
     BackupCreate,
     BackupDelete,
     SecurityRevoke,
+    SchemaRead,
+    SchemaWrite,
+    LinkRead,
+    LinkWrite,
+    KeyRead,
+    KeyWrite,
+    KeyErase,
 }
 
 /// One entry of `can`: an action, a group such as `stream/*`, or `*`.
@@ -50,7 +57,7 @@ fn action_names() -> String {
 }
 
 impl Action {
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 23] = [
         Self::StreamAppend,
         Self::StreamRead,
         Self::StreamDelete,
@@ -67,6 +74,13 @@ impl Action {
         Self::BackupCreate,
         Self::BackupDelete,
         Self::SecurityRevoke,
+        Self::SchemaRead,
+        Self::SchemaWrite,
+        Self::LinkRead,
+        Self::LinkWrite,
+        Self::KeyRead,
+        Self::KeyWrite,
+        Self::KeyErase,
     ];
 
     pub const fn as_str(self) -> &'static str {
@@ -87,6 +101,13 @@ impl Action {
             Self::BackupCreate => "backup/create",
             Self::BackupDelete => "backup/delete",
             Self::SecurityRevoke => "security/revoke",
+            Self::SchemaRead => "schema/read",
+            Self::SchemaWrite => "schema/write",
+            Self::LinkRead => "link/read",
+            Self::LinkWrite => "link/write",
+            Self::KeyRead => "key/read",
+            Self::KeyWrite => "key/write",
+            Self::KeyErase => "key/erase",
         }
     }
 
