@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::arguments::Arguments;
 use crate::run::{self, Report};
@@ -13,9 +14,15 @@ use crate::{trace, world};
 /// The prefix of the line with the report, which is the last line of the output.
 pub const REPORT: &str = "report: ";
 
+/// The processor time of a seed, in seconds: about a hundred times the usual time in a debug build.
+const PROCESSOR_SECONDS_MAX: u64 = 600;
+/// Further processor time for each simulated second of `--seconds`.
+const PROCESSOR_SECONDS_PER_SECOND: u64 = 10;
+
 /// Runs the seed and writes its report.
 pub fn run(arguments: &Arguments) -> ExitCode {
     let seed = arguments.seed.unwrap_or_default();
+    limit_processor_time(arguments);
     // Another thread sets up the log, so that the random numbers of this thread do not depend on the log's settings.
     let log_setup = std::thread::spawn(|| {
         if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_default_env() {
@@ -51,6 +58,15 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     print_line(format!("{REPORT}{report}"));
     // Exits without the destructors of the simulation: they have no effect that matters.
     std::process::exit(0)
+}
+
+/// Lets the kernel end the process with `SIGXCPU` if a task is in a busy loop, in which simulated time stands still.
+fn limit_processor_time(arguments: &Arguments) {
+    let seconds =
+        PROCESSOR_SECONDS_MAX + PROCESSOR_SECONDS_PER_SECOND * arguments.seconds.unwrap_or(0);
+    let limit = getrlimit(Resource::Cpu);
+    let current = Some(seconds.min(limit.current.unwrap_or(u64::MAX)));
+    setrlimit(Resource::Cpu, Rlimit { current, ..limit }).expect("a limit can be lowered");
 }
 
 /// Prints a line of the test's output.

@@ -8,6 +8,7 @@
 //! discarded.
 
 mod handle_orders;
+mod idle;
 mod order;
 mod report;
 
@@ -18,6 +19,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use idle::IdleTimeout;
 pub use order::{Attached, EmitterHandle, Ended, Interrupted, NewConsumer, Order, Running, Sent};
 use report::Reporting;
 
@@ -91,7 +93,7 @@ pub struct Emitter {
     orders: mpsc::Receiver<Order>,
     reporting: Reporting,
     started: Instant,
-    idle_since: Option<Instant>,
+    idle: IdleTimeout,
     /// The counters as of the last update of the metrics.
     counted: Counters,
 }
@@ -132,7 +134,7 @@ impl Emitter {
             orders,
             reporting,
             started: Instant::now(),
-            idle_since: None,
+            idle: IdleTimeout::default(),
             counted: Counters::default(),
             context,
         };
@@ -396,19 +398,18 @@ impl Emitter {
             .dispatch
             .next_tick_ms()
             .map(|at| self.started + std::time::Duration::from_millis(at));
-        let idle = self.idle_since.map(|since| since + limits::SUBSCRIPTION_IDLE);
+        let idle = self.idle.ends_at(self.has_unreported());
         let soonest = tick.into_iter().chain(idle).chain(self.next_report_at()).min();
         soonest.unwrap_or_else(|| Instant::now() + limits::SUBSCRIPTION_IDLE)
     }
 
     /// Whether there has been no consumer for [`limits::SUBSCRIPTION_IDLE`], and all progress is written.
     fn is_idle(&mut self) -> bool {
-        if !self.channels.is_empty() || !self.leaving.is_empty() || !self.acked.is_empty() {
-            self.idle_since = None;
-            return false;
-        }
-        let since = *self.idle_since.get_or_insert_with(Instant::now);
-        since.elapsed() >= limits::SUBSCRIPTION_IDLE && !self.has_unreported()
+        let is_used =
+            !self.channels.is_empty() || !self.leaving.is_empty() || !self.acked.is_empty();
+        let now = Instant::now();
+        self.idle.set_used(is_used, now);
+        self.idle.ends_at(self.has_unreported()).is_some_and(|at| at <= now)
     }
 }
 
