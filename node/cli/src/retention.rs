@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::append::{STDIN, content};
 use crate::failure::Failure;
 use crate::output::{self, Output};
-use crate::scavenge::count;
+use crate::scavenge::{count, describe_holder};
 use crate::time::parse_duration;
 
 /// Show or change the retention rules, by which the leader removes old events in the background.
@@ -77,6 +77,8 @@ struct Rule {
     max_events: Option<u64>,
     #[serde(default = "yes")]
     require_snapshot: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    archive: bool,
 }
 
 const fn yes() -> bool {
@@ -129,6 +131,12 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
         ]
     });
     output.table(&["PATTERN", "MAX AGE", "MAX EVENTS", "SNAPSHOT"], &["MAX EVENTS"], rows)?;
+    for rule in rules.rules.iter().filter(|rule| rule.archive) {
+        output.line(&format!(
+            "`{}` is archived before removal",
+            output::escape_control(&rule.pattern)
+        ))?;
+    }
     if let (false, Some(window)) = (rules.schedule.is_empty(), &rules.window) {
         output.line(&format!("applied for {window} from each `{}` (UTC)", rules.schedule))?;
     }
@@ -139,9 +147,9 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
         output.line(&format!("last pass at {finished}: {events} of {streams} removed"))?;
     }
     if !status.holding_subscription.is_empty() {
-        let subscription = output::escape_control(&status.holding_subscription);
+        let holder = describe_holder(&status.holding_subscription);
         let since = output::time(status.held_since_us);
-        output.line(&format!("subscription {subscription} holds back events since {since}"))?;
+        output.line(&format!("{holder} holds back events since {since}"))?;
     }
     if !status.error.is_empty() {
         output.line(&format!("the last pass failed: {}", output::escape_control(&status.error)))?;
@@ -170,6 +178,7 @@ fn parse(text: &str) -> Result<v1::Retention, String> {
             age_ms_max: milliseconds("max_age", rule.max_age.as_deref())?,
             events_max: rule.max_events.unwrap_or_default(),
             require_snapshot: Some(rule.require_snapshot),
+            archive: rule.archive,
             pattern: rule.pattern,
         });
     }
@@ -177,7 +186,7 @@ fn parse(text: &str) -> Result<v1::Retention, String> {
 }
 
 /// Converts a duration; 0 if it is absent.
-fn milliseconds(field: &str, text: Option<&str>) -> Result<u64, String> {
+pub fn milliseconds(field: &str, text: Option<&str>) -> Result<u64, String> {
     let Some(text) = text else { return Ok(0) };
     let duration = parse_duration(text).and_then(|it| u64::try_from(it.as_millis()).ok());
     duration.filter(|milliseconds| *milliseconds > 0).ok_or_else(|| {
@@ -191,6 +200,7 @@ impl From<v1::Retention> for RetentionFile {
             max_age: duration(rule.age_ms_max),
             max_events: Some(rule.events_max).filter(|events| *events > 0),
             require_snapshot: rule.require_snapshot.unwrap_or(true),
+            archive: rule.archive,
             pattern: rule.pattern,
         });
         Self {
@@ -203,7 +213,7 @@ impl From<v1::Retention> for RetentionFile {
 }
 
 /// Formats a duration in its largest exact unit; `None` for 0.
-fn duration(milliseconds: u64) -> Option<String> {
+pub fn duration(milliseconds: u64) -> Option<String> {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
     let exact = units.into_iter().find(|(_, unit)| milliseconds.is_multiple_of(*unit));
     exact.filter(|_| milliseconds > 0).map(|(name, unit)| format!("{}{name}", milliseconds / unit))
@@ -218,7 +228,7 @@ mod tests {
         let yaml = "
 rules:
   - {pattern: 'orders-*', max_age: 30d, max_events: 1000, require_snapshot: false}
-  - {pattern: '*', max_age: 90m}
+  - {pattern: '*', max_age: 90m, archive: true}
 schedule: 0 2 * * *
 window: 4h
 max_hold: 1500ms

@@ -18,6 +18,7 @@ Examples:
   reckon scavenge --pattern 'orders-*' --before-time -30d --dry-run
   reckon scavenge --pattern 'orders-*' --before-time -30d
   reckon scavenge orders-1 --before 100 --keep 10 --output json | jq .events")]
+#[allow(clippy::struct_excessive_bools, reason = "each one is a flag of the command line")]
 pub struct Scavenge {
     /// The name of the stream.
     #[arg(required_unless_present = "pattern")]
@@ -27,13 +28,16 @@ pub struct Scavenge {
     pattern: Option<String>,
     #[command(flatten)]
     bounds: Bounds,
+    /// Write the events to the archive URL of the store before they are removed.
+    #[arg(long)]
+    archive: bool,
     /// Show what would be removed, and remove nothing.
     #[arg(long)]
     dry_run: bool,
     /// Also remove events that no snapshot of their stream includes.
     #[arg(long)]
     without_snapshot: bool,
-    /// Also remove events that subscriptions have still to deliver.
+    /// Also remove events that subscriptions have still to deliver, or links have still to process.
     #[arg(long)]
     ignore_subscriptions: bool,
 }
@@ -64,6 +68,8 @@ struct Printed<'a> {
     last_version: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     kept: Option<PrintedKept<'a>>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    archive_key: &'a str,
     dry_run: bool,
 }
 
@@ -81,10 +87,13 @@ impl Scavenge {
         let dry_run = self.dry_run;
         let mut scavenged = client.scavenge(self.into_request());
         let (mut streams, mut events) = (0_u64, 0_u64);
+        // A stream with several archives has consecutive entries.
+        let mut previous = String::new();
         while let Some(stream) = scavenged.try_next().await? {
-            streams += u64::from(stream.events > 0);
+            streams += u64::from(stream.events > 0 && stream.stream_id != previous);
             events += stream.events;
             print(&stream, dry_run, output)?;
+            previous = stream.stream_id;
         }
         if output.is_json() {
             return Ok(());
@@ -107,12 +116,14 @@ impl Scavenge {
             dry_run: self.dry_run,
             ignore_subscriptions: self.ignore_subscriptions,
             page_token: String::new(),
+            archive: self.archive,
         }
     }
 }
 
 fn print(stream: &v1::ScavengedStream, dry_run: bool, output: &mut Output) -> Result<(), Failure> {
-    let v1::ScavengedStream { stream_id, events, first_version, last_version, kept } = stream;
+    let v1::ScavengedStream { stream_id, events, first_version, last_version, kept, archive_key } =
+        stream;
     if output.is_json() {
         let removed = |version: &u64| Some(*version).filter(|_| *events > 0);
         return output.json(&Printed {
@@ -125,6 +136,7 @@ fn print(stream: &v1::ScavengedStream, dry_run: bool, output: &mut Output) -> Re
                 first_version: kept.first_version,
                 subscription: &kept.subscription,
             }),
+            archive_key,
             dry_run,
         });
     }
@@ -135,7 +147,8 @@ fn print(stream: &v1::ScavengedStream, dry_run: bool, output: &mut Output) -> Re
     };
     let kept = kept.as_ref().map_or_else(String::new, describe_kept);
     let (stream, events) = (output::escape_control(stream_id), count(*events, "event"));
-    output.line(&format!("{stream}: {events}{versions}{kept}"))
+    let archived = if archive_key.is_empty() { "" } else { ", archived as " };
+    output.line(&format!("{stream}: {events}{versions}{archived}{archive_key}{kept}"))
 }
 
 /// A number with its noun, which has a plural with `s`.
@@ -143,12 +156,18 @@ pub fn count(number: u64, noun: &str) -> String {
     if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
 }
 
+/// Names the subscription or the link that holds events back.
+pub fn describe_holder(name: &str) -> String {
+    let (kind, name) =
+        name.strip_prefix("$link:").map_or(("subscription", name), |link| ("link", link));
+    format!("{kind} {}", output::escape_control(name))
+}
+
 fn describe_kept(kept: &v1::KeptEvents) -> String {
     let why = match kept.reason() {
         v1::KeptReason::NoSnapshot => "no snapshot includes the later ones".to_owned(),
         v1::KeptReason::Subscription => {
-            let subscription = output::escape_control(&kept.subscription);
-            format!("subscription {subscription} has still to deliver later ones")
+            format!("{} has still to deliver later ones", describe_holder(&kept.subscription))
         }
         v1::KeptReason::Changed => {
             "the stream was changed at the same time: repeat the command".to_owned()
@@ -165,7 +184,14 @@ mod tests {
 
     fn stream(kept: Option<v1::KeptEvents>) -> v1::ScavengedStream {
         let stream_id = "orders-1".to_owned();
-        v1::ScavengedStream { stream_id, events: 5, first_version: 3, last_version: 7, kept }
+        v1::ScavengedStream {
+            stream_id,
+            events: 5,
+            first_version: 3,
+            last_version: 7,
+            kept,
+            archive_key: String::new(),
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! {prefix}/{cluster id}/lock.json                the lock of the job that changes these backups
 //! {prefix}/{cluster id}/manifests/{id}.json      one manifest for each backup; the backup exists once it does
 //! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
+//! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
 //! ```
 //!
 //! This module does not depend on the sealed state of a store.
@@ -36,6 +37,7 @@ const OWNER: &str = "owner.json";
 const LOCK: &str = "lock.json";
 const MANIFESTS: &str = "manifests";
 const FILES: &str = "files";
+const ARCHIVES: &str = "archives";
 const JSON: &str = ".json";
 
 /// A repository with the backups of any number of stores.
@@ -96,7 +98,6 @@ impl Repository {
     }
 
     /// A repository in any object store.
-    #[cfg(test)]
     pub fn of(objects: Arc<dyn ObjectStore>) -> Self {
         Self { objects, prefix: Path::from("backups") }
     }
@@ -222,6 +223,11 @@ impl Folder {
         self.path.clone().join(FILES).join(digest)
     }
 
+    /// The path of an object with archived events.
+    pub fn archive_path(&self, epoch: u64, id: &str) -> Path {
+        self.path.clone().join(ARCHIVES).join(epoch.to_string()).join(id)
+    }
+
     pub fn lock_path(&self) -> Path {
         self.path.clone().join(LOCK)
     }
@@ -233,6 +239,11 @@ impl Folder {
     /// Reads a whole object, which must be small. Returns `None` if it does not exist.
     pub async fn get(&self, path: &Path) -> Result<Option<Bytes>, BackupError> {
         get(&*self.objects, path).await
+    }
+
+    /// The size of an object in bytes; `None` if it does not exist or the call fails.
+    pub async fn size(&self, path: &Path) -> Option<u64> {
+        self.objects.head(path).await.ok().map(|object| object.size)
     }
 
     /// Reads a part of an object.

@@ -1,6 +1,7 @@
 //! What a scavenge removes from which streams, and the choice for one stream.
 
 use bytes::Bytes;
+use uuid::Uuid;
 
 use super::cut::{Cut, Kept, Removal, Versions};
 use super::needs::Needs;
@@ -29,6 +30,8 @@ pub struct Job {
 pub enum Streams {
     /// Only this stream, which may be a system stream.
     One(String),
+    /// The stream of a link, unless the link was deleted or created again.
+    Link { name: String, creation: Uuid },
     /// All streams that a rule matches, without system streams.
     Matching,
 }
@@ -40,6 +43,8 @@ pub struct Rule {
     pub removal: Removal,
     /// Whether events remain that no snapshot of their stream includes.
     pub needs_snapshot: bool,
+    /// Whether the events are archived before they are removed.
+    pub archive: bool,
 }
 
 /// Whether the events remain that subscriptions have still to deliver.
@@ -58,6 +63,7 @@ pub(super) struct Choice {
     pub versions: Versions,
     pub cut: Cut,
     needs_snapshot: bool,
+    archive: bool,
     /// Time of the first event that remains, in microseconds since 1970 UTC; `None`: there is none yet.
     pub first_epoch_us: Option<u64>,
 }
@@ -65,6 +71,11 @@ pub(super) struct Choice {
 impl Job {
     /// Whether the job applies retention rules that are not in force any more.
     pub(super) fn is_outdated(&self, reader: &StateReader) -> bool {
+        if let Streams::Link { name, creation } = &self.streams
+            && reader.link(name).is_none_or(|link| link.run.creation != *creation)
+        {
+            return true;
+        }
         self.retention.as_ref().is_some_and(|applied| *applied != reader.retention())
     }
 
@@ -117,11 +128,22 @@ impl Job {
         }
         let first_epoch_us = time_of_version(reader, &stream.stream_id, cut.before)?;
         let (stream_id, needs_snapshot) = (stream.stream_id, rule.needs_snapshot);
-        Ok(Some(Choice { stream_id, versions, cut, needs_snapshot, first_epoch_us }))
+        Ok(Some(Choice {
+            stream_id,
+            versions,
+            cut,
+            needs_snapshot,
+            archive: rule.archive,
+            first_epoch_us,
+        }))
     }
 }
 
 impl Choice {
+    pub const fn events_to_archive(&self) -> u64 {
+        if self.archive { self.cut.events(self.versions) } else { 0 }
+    }
+
     /// The part of the command for this stream; `None` if nothing is removed from it.
     pub fn to_cut(&self) -> Option<StreamCut> {
         (self.cut.before > self.versions.first).then(|| StreamCut {

@@ -1,5 +1,5 @@
 //! The keeper applies the retention rules in the background while this node is the leader. It also removes old notices
-//! about streams.
+//! about streams, and old events of link streams.
 //!
 //! Each pass looks at the heads of all streams. So it needs no memory of earlier passes: a new leader, changed rules
 //! and events that a subscription no longer holds back are covered by the next pass.
@@ -15,7 +15,9 @@ use tokio::time::{Instant, timeout};
 use super::cut::Kept;
 use super::job::{Holding, Job};
 use super::page::{Page, ScavengeError, Scavenger, Tally};
-use super::retention::{Retention, RetentionError, notices_job_at};
+use super::retention::{Retention, RetentionError, link_job_at, notices_job_at};
+use crate::archive::Archiver;
+use crate::engine::links::LINK_STREAM_PREFIX;
 use crate::engine::{FeatureLevel, NOTICES_STREAM};
 use crate::environment::Clock;
 use crate::limits;
@@ -26,6 +28,7 @@ use crate::raft::Member;
 #[derive(Clone)]
 pub struct Keeper {
     pub member: Arc<Member>,
+    pub archiver: Archiver,
     pub clock: Clock,
     pub metrics: ScavengeMetrics,
     /// The time between two passes.
@@ -48,7 +51,7 @@ pub struct Report {
     pub tally: Tally,
     /// The oldest event that remains only because a subscription has still to deliver it.
     pub held: Option<Held>,
-    /// Why the last pass failed; the other values are those of the pass before.
+    /// Why the last pass failed; the other values are those of the pass before, unless only archiving failed.
     pub error: Option<String>,
 }
 
@@ -159,13 +162,32 @@ impl Keeper {
         let job = Arc::new(retention.job_at(now_us, retries));
         self.remove_old_notices(now_us, job.holding).await?;
         let mut scavenger = self.scavenger();
+        if progress.after.is_none() {
+            for link_job in self.link_jobs(now_us, &job) {
+                if let Some(postponed) = self.postponed(&retention) {
+                    return Ok(postponed);
+                }
+                let page = self.next_page(&mut scavenger, &Arc::new(link_job), None).await?;
+                self.add(&mut progress.report, &page);
+            }
+        }
         let mut has_more = !retention.is_empty();
         while has_more {
-            let (begun, begun_us) = (Instant::now(), (self.clock)());
-            if !self.member.leads() || self.pauses_for_memory() || !retention.is_open_at(begun_us) {
-                return Ok(PassEnd::Postponed(retention.time_until_open(begun_us)));
+            let begun = Instant::now();
+            if let Some(postponed) = self.postponed(&retention) {
+                return Ok(postponed);
             }
-            let page = self.next_page(&mut scavenger, &job, progress.after.as_deref()).await?;
+            let page = match self.next_page(&mut scavenger, &job, progress.after.as_deref()).await {
+                // A failed object store must not stop the rules without archives.
+                Err(PassError::Scavenge(ScavengeError::Archive(error))) => {
+                    tracing::warn!(%error, "the retention rules with archives are not applied");
+                    self.metrics.count_failed_pass();
+                    progress.report.error = Some(error.to_string());
+                    scavenger.skip_archives();
+                    continue;
+                }
+                page => page?,
+            };
             self.add(&mut progress.report, &page);
             progress.after = page.next_after;
             has_more = progress.after.is_some();
@@ -175,6 +197,27 @@ impl Keeper {
         }
         let report = std::mem::take(progress).report;
         Ok(PassEnd::Complete(Report { finished_at_us: (self.clock)(), ..report }))
+    }
+
+    /// The end of a pass that must not continue now.
+    fn postponed(&self, retention: &Retention) -> Option<PassEnd> {
+        let now_us = (self.clock)();
+        (!self.member.leads() || self.pauses_for_memory() || !retention.is_open_at(now_us))
+            .then(|| PassEnd::Postponed(retention.time_until_open(now_us)))
+    }
+
+    fn link_jobs(&self, now_us: u64, of_rules: &Job) -> Vec<Job> {
+        let links = self.member.reader().links();
+        links.iter().filter_map(|(name, link)| link_job_at(now_us, name, link, of_rules)).collect()
+    }
+
+    /// When a subscription or a link last made progress; `None`: it does not exist.
+    fn progress_at_us(&self, holder: &str) -> Option<u64> {
+        let reader = self.member.reader();
+        let Some(state) = reader.subscription(holder) else {
+            return Some(reader.link(holder.strip_prefix(LINK_STREAM_PREFIX)?)?.progress_at_us);
+        };
+        Some(state.progress.as_ref().map_or(0, |progress| progress.at_us).max(state.created_at_us))
     }
 
     fn pauses_for_memory(&self) -> bool {
@@ -193,7 +236,7 @@ impl Keeper {
     }
 
     fn scavenger(&self) -> Scavenger {
-        Scavenger::new(Arc::clone(&self.member), None)
+        Scavenger::new(Arc::clone(&self.member), self.archiver.clone(), None)
     }
 
     async fn next_page(
@@ -203,7 +246,7 @@ impl Keeper {
         after: Option<&str>,
     ) -> Result<Page, PassError> {
         let longest = limits::RETENTION_PAGE_TIMEOUT;
-        let page = scavenger.next_page(job, after, Instant::now() + longest / 2);
+        let page = scavenger.next_page(job, after, Instant::now() + longest);
         let page = timeout(longest, page).await.map_err(|_elapsed| PassError::Timeout)??;
         let mut tally = Tally::default();
         tally.add(&page);
@@ -221,9 +264,7 @@ impl Keeper {
                 continue;
             }
             // A subscription that was deleted meanwhile holds nothing back.
-            let Some(state) = self.member.reader().subscription(subscription) else { continue };
-            let progress_at_us = state.progress.as_ref().map_or(0, |progress| progress.at_us);
-            let progress_at_us = progress_at_us.max(state.created_at_us);
+            let Some(progress_at_us) = self.progress_at_us(subscription) else { continue };
             let subscription = Arc::clone(subscription);
             report.held = Some(Held { since_us, subscription, progress_at_us });
         }

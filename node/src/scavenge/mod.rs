@@ -8,6 +8,7 @@ pub mod cut;
 pub mod job;
 pub mod keeper;
 pub mod needs;
+mod packing;
 mod page;
 pub mod retention;
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Finds the events that subscriptions have still to deliver: those after their progress, and those that are pending,
-//! parked or being replayed.
+//! parked or being replayed. A link counts as a subscription with the name of its stream.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,11 +7,13 @@ use std::sync::Arc;
 
 use crate::delivery::definition::{Definition, DefinitionError};
 use crate::delivery::source::{Source, Start};
+use crate::engine::links::{LinkState, link_stream};
 use crate::engine::{
     ReadError, RecordedEvent, Select as _, SelectError, StateReader, StreamRead, SubscriptionState,
 };
 use crate::filter::selector::Selector;
 use crate::limits;
+use crate::links::definition::source_of;
 
 /// Why the needs of subscriptions are unknown.
 #[derive(Debug, thiserror::Error)]
@@ -32,7 +34,8 @@ pub struct Needs {
     unread: Vec<Unread>,
     /// Single events, by stream and version, each with a subscription.
     events: BTreeMap<(Arc<str>, u64), Arc<str>>,
-    /// Every event from this position on counts as needed, because there are too many single events.
+    /// Every event from this position on counts as needed, because there are too many single events, or the
+    /// source of a link is unknown.
     rest: Option<(u64, Arc<str>)>,
 }
 
@@ -60,6 +63,10 @@ impl Needs {
         let mut needs = Self { changes: subscriptions.changes(), ..Self::default() };
         for (name, state) in subscriptions.iter() {
             needs.add(reader, name, state)?;
+        }
+        // Must follow the counter: apply refuses the removal if a link is created after the counter was read.
+        for (name, state) in reader.links().iter() {
+            needs.add_link(reader, name, state)?;
         }
         needs.unread.sort_by_key(|unread| unread.from);
         Ok(needs)
@@ -146,10 +153,33 @@ impl Needs {
         Ok(())
     }
 
+    fn add_link(
+        &mut self,
+        reader: &StateReader,
+        name: &str,
+        state: &LinkState,
+    ) -> Result<(), ReadError> {
+        let Some(position) = state.next_position else { return Ok(()) };
+        let subscription: Arc<str> = link_stream(name).into();
+        if let Ok(selector) = source_of(state) {
+            let from = first_unread(reader, &selector, Start::Position(position))?;
+            self.unread.push(Unread { subscription, selector, from });
+        } else {
+            self.add_rest(position, &subscription);
+        }
+        Ok(())
+    }
+
     fn add_event(&mut self, stream_id: &str, version: u64, position: u64, by: &Arc<str>) {
         if self.events.len() < limits::SCAVENGE_NEEDED_EVENTS_MAX {
             self.events.insert((stream_id.into(), version), Arc::clone(by));
-        } else if self.rest.as_ref().is_none_or(|(from, _)| position < *from) {
+        } else {
+            self.add_rest(position, by);
+        }
+    }
+
+    fn add_rest(&mut self, position: u64, by: &Arc<str>) {
+        if self.rest.as_ref().is_none_or(|(from, _)| position < *from) {
             self.rest = Some((position, Arc::clone(by)));
         }
     }

@@ -9,6 +9,10 @@ use tokio::time::Instant;
 use super::cut::{Cut, Kept, Versions};
 use super::job::{Choice, Holding, Job, Streams};
 use super::needs::{Needs, NeedsError};
+use super::packing::Chosen;
+use crate::archive::{ArchiveError, Archiver};
+use crate::engine::archives::{Archive, ArchiveCommand, ArchiveOutcome};
+use crate::engine::links::link_stream;
 use crate::engine::{
     Command, CutOutcome, Listing, Outcome, ReadError, Refusal, Scavenge, StateReader, StreamPage,
     StreamState,
@@ -24,6 +28,8 @@ pub struct Page {
     pub streams: Vec<Scavenged>,
     /// The next page begins after this name; `None`: this is the last page.
     pub next_after: Option<String>,
+    /// Whether the next page begins with the rest of the last stream, because its archive was full.
+    pub is_partial: bool,
 }
 
 /// A stream of a page.
@@ -36,6 +42,8 @@ pub struct Scavenged {
     pub cut: Cut,
     /// Time of the first event that remains, in microseconds since 1970 UTC; `None`: none remains.
     pub remains_since_us: Option<u64>,
+    /// The archive of the removed events.
+    pub archive: Option<Archive>,
 }
 
 /// What pages have removed.
@@ -54,10 +62,11 @@ pub struct Tally {
 impl Tally {
     /// Adds the streams of a page.
     pub fn add(&mut self, page: &Page) {
-        for stream in &page.streams {
+        for (number, stream) in (1..).zip(&page.streams) {
             let events = stream.cut.events(stream.versions);
             self.events += events;
-            self.streams += u64::from(events > 0);
+            let continues = page.is_partial && number == page.streams.len();
+            self.streams += u64::from(events > 0 && !continues);
             match stream.cut.kept {
                 Some(Kept::NoSnapshot) => self.streams_without_snapshot += 1,
                 Some(Kept::Subscription(_)) => self.streams_held += 1,
@@ -76,6 +85,8 @@ pub enum ScavengeError {
     Read(#[from] ReadError),
     #[error(transparent)]
     Propose(#[from] ProposeError),
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
     /// Subscriptions were created, changed, reset or replayed during each attempt.
     #[error("subscriptions changed during every scavenge attempt; retry")]
     SubscriptionsChanged,
@@ -91,13 +102,20 @@ pub enum ScavengeError {
 #[derive(Debug)]
 pub struct Scavenger {
     member: Arc<Member>,
+    archiver: Archiver,
+    skips_archives: bool,
     needs: Option<Arc<Needs>>,
 }
 
 impl Scavenger {
     /// `needs`: what subscriptions needed when an earlier page was chosen.
-    pub const fn new(member: Arc<Member>, needs: Option<Arc<Needs>>) -> Self {
-        Self { member, needs }
+    pub const fn new(member: Arc<Member>, archiver: Archiver, needs: Option<Arc<Needs>>) -> Self {
+        Self { member, archiver, skips_archives: false, needs }
+    }
+
+    /// Leaves out the streams whose events are to be archived, in all further pages.
+    pub const fn skip_archives(&mut self) {
+        self.skips_archives = true;
     }
 
     /// What subscriptions needed when the last page was chosen.
@@ -105,14 +123,18 @@ impl Scavenger {
         self.needs
     }
 
-    /// Removes the events of the next streams, after a name. A page may end early at `give_up`, but covers at least
-    /// some streams.
+    /// Removes the events of the next streams, after a name. A page may end early to meet the deadline, but covers at
+    /// least some streams. It writes at most one archive object.
     pub async fn next_page(
         &mut self,
         job: &Arc<Job>,
         after: Option<&str>,
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<Page, ScavengeError> {
+        let now = Instant::now();
+        let time = deadline.saturating_duration_since(now);
+        // An upload ends before the deadline, so that the error names the object store.
+        let (give_up, upload_end) = (now + time / 2, now + time * 9 / 10);
         for _ in 0..limits::SCAVENGE_ATTEMPTS_MAX {
             let needs = self.current_needs(job).await?;
             // Must follow the needs: apply refuses the removal if the rules change after the needs were read.
@@ -120,10 +142,16 @@ impl Scavenger {
                 return Err(ScavengeError::RulesChanged);
             }
             let (choices, next_after) = self.choose(job, needs.as_ref(), after, give_up).await?;
-            let removed =
-                if job.dry_run { Some(Vec::new()) } else { self.remove(&choices, needs).await? };
-            if let Some(outcomes) = removed {
-                return Ok(Page { streams: scavenged(choices, outcomes), next_after });
+            let chosen = Chosen { choices, next_after, is_partial: false };
+            let page = if job.dry_run {
+                Some(page_of(chosen, Vec::new()))
+            } else if chosen.choices.iter().any(|choice| choice.events_to_archive() > 0) {
+                Box::pin(self.archive(chosen, needs, after, upload_end)).await?
+            } else {
+                self.remove(chosen, needs, Command::Scavenge).await?
+            };
+            if let Some(page) = page {
+                return Ok(page);
             }
         }
         Err(ScavengeError::SubscriptionsChanged)
@@ -155,7 +183,7 @@ impl Scavenger {
             (self.member.reader(), Arc::clone(job), after.map(str::to_owned));
         let listing = move || list(&reader, &listed, after.as_deref());
         let StreamPage { streams, next_after } = self.member.offload().run(listing).await?;
-        let mut choices = Vec::new();
+        let mut choices: Vec<Choice> = Vec::new();
         let mut names_bytes = 0;
         let mut streams = streams.into_iter().peekable();
         while streams.peek().is_some() {
@@ -168,8 +196,12 @@ impl Scavenger {
             };
             let chosen = self.member.offload().run(choosing).await?;
             names_bytes += chosen.iter().map(|choice| choice.stream_id.len()).sum::<usize>();
-            choices.extend(chosen);
-            let is_full = names_bytes + NAMES_BYTES_OF_STEP > limits::SCAVENGE_NAMES_BYTES_MAX;
+            choices.extend(
+                chosen.into_iter().filter(|it| !self.skips_archives || it.events_to_archive() == 0),
+            );
+            let archived: u64 = choices.iter().map(Choice::events_to_archive).sum();
+            let is_full = names_bytes + NAMES_BYTES_OF_STEP > limits::SCAVENGE_NAMES_BYTES_MAX
+                || archived >= limits::ARCHIVE_BATCH_EVENTS;
             if streams.peek().is_some() && (is_full || Instant::now() >= give_up) {
                 return Ok((choices, last));
             }
@@ -177,21 +209,63 @@ impl Scavenger {
         Ok((choices, next_after))
     }
 
-    /// Proposes the removal and returns the outcome of each cut. `None`: subscriptions have changed, so the cuts must
-    /// be chosen again.
+    /// Writes as many events as fit into one object, and then removes them like [`Self::remove`].
+    async fn archive(
+        &self,
+        mut chosen: Chosen,
+        needs: Option<Arc<Needs>>,
+        after: Option<&str>,
+        deadline: Instant,
+    ) -> Result<Option<Page>, ScavengeError> {
+        let _lock = self.archiver.lock(deadline).await?;
+        let (reader, identity) = (self.member.reader(), self.member.identity().clone());
+        let (after, id) = (after.unwrap_or_default().to_owned(), self.archiver.new_object_id());
+        let packing = move || {
+            let batch = chosen.pack(&reader, after)?;
+            batch.finish(identity.cluster_id, identity.epoch, id).map(|packed| (chosen, packed))
+        };
+        let (chosen, packed) = self.member.offload().run(packing).await?;
+        let Some(packed) = packed else {
+            return self.remove(chosen, needs, Command::Scavenge).await;
+        };
+        let (upload, archives) = self.archiver.upload(&self.member, packed, deadline).await?;
+        let commit = |scavenge| {
+            Command::Archive(ArchiveCommand::Commit {
+                upload,
+                scavenge,
+                archives: archives.clone(),
+            })
+        };
+        let Some(mut page) = self.remove(chosen, needs, commit).await? else { return Ok(None) };
+        // Both lists have the order of the choices.
+        let mut streams = page.streams.iter_mut();
+        for archive in archives {
+            if let Some(stream) = streams.find(|stream| stream.stream_id == archive.stream_id)
+                && stream.cut.events(stream.versions) > 0
+            {
+                self.archiver.metrics().count_archive(&archive);
+                stream.archive = Some(archive);
+            }
+        }
+        Ok(Some(page))
+    }
+
+    /// Proposes the removal. `None`: subscriptions have changed, so the cuts must be chosen again.
     async fn remove(
         &self,
-        choices: &[Choice],
+        chosen: Chosen,
         needs: Option<Arc<Needs>>,
-    ) -> Result<Option<Vec<CutOutcome>>, ScavengeError> {
-        let cuts: Vec<_> = choices.iter().filter_map(Choice::to_cut).collect();
+        command: impl FnOnce(Scavenge) -> Command,
+    ) -> Result<Option<Page>, ScavengeError> {
+        let cuts: Vec<_> = chosen.choices.iter().filter_map(Choice::to_cut).collect();
         if cuts.is_empty() {
-            return Ok(Some(Vec::new()));
+            return Ok(Some(page_of(chosen, Vec::new())));
         }
         let subscription_changes = needs.map(|needs| needs.changes());
-        let command = Command::Scavenge(Scavenge { subscription_changes, cuts }).encode();
+        let command = command(Scavenge { subscription_changes, cuts }).encode();
         match self.member.proposer().propose_removal(command).await? {
-            Outcome::Scavenged(outcomes) => Ok(Some(outcomes)),
+            Outcome::Scavenged(outcomes) => Ok(Some(page_of(chosen, outcomes))),
+            Outcome::Archive(ArchiveOutcome::Superseded) => Err(ArchiveError::Superseded.into()),
             Outcome::Refused(Refusal::SubscriptionsChanged) => Ok(None),
             other => {
                 tracing::error!(?other, "a scavenge has an unexpected outcome");
@@ -206,11 +280,15 @@ const NAMES_BYTES_OF_STEP: usize = limits::SCAVENGE_STEP_STREAMS * limits::STREA
 
 /// Lists the next streams of a job.
 fn list(reader: &StateReader, job: &Job, after: Option<&str>) -> Result<StreamPage, ReadError> {
-    match &job.streams {
-        Streams::One(stream_id) => Ok(match reader.stream(stream_id)? {
+    let only = |stream_id: &str| {
+        reader.stream(stream_id).map(|state| match state {
             StreamState::Live(stream) => StreamPage { streams: vec![stream], next_after: None },
             _ => StreamPage::default(),
-        }),
+        })
+    };
+    match &job.streams {
+        Streams::One(stream_id) => only(stream_id),
+        Streams::Link { name, .. } => only(&link_stream(name)),
         Streams::Matching => reader.list_streams(&Listing {
             after,
             prefix: job.literal_prefix(),
@@ -222,7 +300,8 @@ fn list(reader: &StateReader, job: &Job, after: Option<&str>) -> Result<StreamPa
 }
 
 /// Combines the choices with the outcomes of their cuts. Without outcomes, the choices are reported as they are.
-fn scavenged(choices: Vec<Choice>, outcomes: Vec<CutOutcome>) -> Vec<Scavenged> {
+fn page_of(chosen: Chosen, outcomes: Vec<CutOutcome>) -> Page {
+    let Chosen { choices, next_after, is_partial } = chosen;
     let mut outcomes = outcomes.into_iter();
     let streams = choices.into_iter().map(|choice| {
         let outcome = choice.to_cut().and_then(|_removed| outcomes.next());
@@ -232,7 +311,7 @@ fn scavenged(choices: Vec<Choice>, outcomes: Vec<CutOutcome>) -> Vec<Scavenged> 
             Some(CutOutcome::Changed) => cut.keep_from(versions, 0, Kept::Changed),
             Some(CutOutcome::NoSnapshot) => cut.keep_without_snapshot(versions, None),
         }
-        Scavenged { stream_id, versions, cut, remains_since_us }
+        Scavenged { stream_id, versions, cut, remains_since_us, archive: None }
     });
-    streams.collect()
+    Page { streams: streams.collect(), next_after, is_partial }
 }

@@ -9,6 +9,7 @@ use reckon_api::v1;
 
 use super::cut::Removal;
 use super::job::{Holding, Job, Rule, Streams};
+use crate::engine::links::LinkState;
 use crate::engine::{NOTICES_STREAM, StreamSummary};
 use crate::filter::{FilterError, StreamNameFilter};
 use crate::limits;
@@ -32,6 +33,7 @@ struct CompiledRule {
     age_us_max: Option<u64>,
     events_max: Option<u64>,
     needs_snapshot: bool,
+    archive: bool,
 }
 
 /// A repeated time in which the rules are applied.
@@ -70,6 +72,7 @@ impl Retention {
                 age_us_max: microseconds(rule.age_ms_max),
                 events_max: Some(rule.events_max).filter(|events_max| *events_max > 0),
                 needs_snapshot: rule.require_snapshot.unwrap_or(true),
+                archive: rule.archive,
             });
         }
         let window = match message.schedule.as_str() {
@@ -113,6 +116,7 @@ impl Retention {
                 events_max: rule.events_max,
             },
             needs_snapshot: rule.needs_snapshot,
+            archive: rule.archive,
         });
         let held_since = self.hold_us_max.map_or(0, |longest| now_us.saturating_sub(longest));
         let retries_us = u64::try_from(retries.as_micros()).unwrap_or(u64::MAX);
@@ -125,6 +129,28 @@ impl Retention {
             retention: self.definition.clone(),
         }
     }
+}
+
+/// The removal of the events of a link's stream that are too old or too many; `None`: the link has no such limit.
+/// `of_rules` is the job of the store's rules in the same pass.
+pub fn link_job_at(now_us: u64, name: &str, link: &LinkState, of_rules: &Job) -> Option<Job> {
+    let definition = crate::links::definition::decode(link).ok()?;
+    let time_us = microseconds(definition.age_ms_max).map(|age| now_us.saturating_sub(age));
+    let events_max = Some(definition.events_max).filter(|events_max| *events_max > 0);
+    let removal = Removal::Expired { time_us, events_max };
+    (time_us.is_some() || events_max.is_some()).then(|| Job {
+        streams: Streams::Link { name: name.to_owned(), creation: link.run.creation },
+        rules: vec![Rule {
+            names: StreamNameFilter::default(),
+            removal,
+            needs_snapshot: false,
+            archive: false,
+        }],
+        holding: of_rules.holding,
+        retried_since_us: None,
+        dry_run: false,
+        retention: of_rules.retention.clone(),
+    })
 }
 
 /// The removal of old notices about streams from the stream of notices. Without it, every truncation and scavenge would
@@ -144,7 +170,12 @@ pub fn notices_job_at(now_us: u64, notices: &StreamSummary, holding: Holding) ->
     };
     Some(Job {
         streams: Streams::One(NOTICES_STREAM.to_owned()),
-        rules: vec![Rule { names: StreamNameFilter::default(), removal, needs_snapshot: false }],
+        rules: vec![Rule {
+            names: StreamNameFilter::default(),
+            removal,
+            needs_snapshot: false,
+            archive: false,
+        }],
         holding,
         retried_since_us: None,
         dry_run: false,

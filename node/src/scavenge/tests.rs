@@ -57,7 +57,12 @@ fn all_but_newest() -> Job {
     let removal = Removal::Expired { time_us: None, events_max: Some(1) };
     Job {
         streams: Streams::One("a".to_owned()),
-        rules: vec![Rule { names: StreamNameFilter::default(), removal, needs_snapshot: false }],
+        rules: vec![Rule {
+            names: StreamNameFilter::default(),
+            removal,
+            needs_snapshot: false,
+            archive: false,
+        }],
         holding: Holding::Ignored,
         retried_since_us: None,
         dry_run: true,

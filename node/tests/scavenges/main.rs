@@ -1,6 +1,7 @@
 //! Tests every call of `reckon.v1.Scavenge` against real nodes: its success and each of its refusals.
 
 mod calls;
+mod links;
 mod members;
 #[path = "../processes/mod.rs"]
 mod processes;
@@ -95,6 +96,7 @@ fn removed(stream: &str, versions: std::ops::RangeInclusive<u64>) -> v1::Scaveng
         first_version: *versions.start(),
         last_version: *versions.end(),
         kept: None,
+        archive_key: String::new(),
     }
 }
 

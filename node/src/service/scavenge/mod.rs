@@ -18,6 +18,7 @@ use super::forward::deadline_exceeded;
 use super::in_flight::InFlight;
 use super::leading::Leading;
 use super::{level_too_low, of_older_leader, wire};
+use crate::archive::Archiver;
 use crate::engine::FeatureLevel;
 use crate::limits;
 use crate::metrics::ScavengeCause;
@@ -31,6 +32,7 @@ use crate::supervise::supervise;
 #[derive(Debug, Clone)]
 pub struct ScavengeService {
     admission: Admission,
+    archiver: Archiver,
     running: InFlight,
     /// What subscriptions needed when the last page was chosen, so that not every page reads it again.
     needs: Arc<Mutex<Option<Arc<Needs>>>>,
@@ -42,9 +44,25 @@ impl ScavengeService {
     /// interval.
     pub fn new(admission: Admission, retention_interval: Duration) -> Self {
         let running = InFlight::new("scavenges_max", limits::SCAVENGES_MAX);
-        let service = Self { admission, running, needs: Arc::default(), keeper: Arc::default() };
+        let archiver = Archiver::new(
+            admission.node.environment().clone(),
+            admission.metrics.archives().clone(),
+        );
+        let service =
+            Self { admission, archiver, running, needs: Arc::default(), keeper: Arc::default() };
         tokio::spawn(service.clone().keep(retention_interval));
         service
+    }
+
+    /// The archiver of this node.
+    pub fn archiver(&self) -> Archiver {
+        self.archiver.clone()
+    }
+
+    /// Refuses a request with `archive` before it is forwarded or executed, unless the store can archive.
+    async fn check_archiving(&self, deadline: Instant) -> Result<(), Status> {
+        self.admission.admit_archive_call(deadline).await?;
+        self.archiver.check_configured().map_err(Status::from)
     }
 
     /// Applies the retention rules from the moment at which this node is a member.
@@ -57,6 +75,7 @@ impl ScavengeService {
         let metrics = self.admission.metrics;
         let keeper = Keeper {
             member,
+            archiver: self.archiver,
             clock: Arc::clone(&self.admission.node.environment().clock),
             metrics: metrics.scavenges().clone(),
             interval,
@@ -72,7 +91,7 @@ impl ScavengeService {
     ) -> Result<v1::ScavengeResponse, Status> {
         check_level(&leading)?;
         let _running = self.running.enter()?;
-        let after = wire::page_token(&request.page_token)?;
+        let after = wire::scavenge_page_token(&request)?;
         let offload = leading.member.offload();
         let job = offload.run(move || wire::scavenge_job(&request)).await?;
         if let Streams::One(stream_id) = &job.streams {
@@ -89,7 +108,7 @@ impl ScavengeService {
             tally.add(&page);
             self.admission.metrics.scavenges().count(ScavengeCause::Request, &tally);
         }
-        Ok(wire::scavenge_response(page))
+        Ok(wire::scavenge_response(page, leading.member.reader().next_position()))
     }
 
     async fn next_page(
@@ -101,10 +120,8 @@ impl ScavengeService {
         // The first page reads the current progress of subscriptions. The next ones may use that of an earlier page,
         // because subscriptions need fewer events since.
         let needs = after.and_then(|_continued| self.needs.lock().clone());
-        let mut scavenger = Scavenger::new(Arc::clone(&leading.member), needs);
-        let now = Instant::now();
-        let give_up = now + leading.deadline.saturating_duration_since(now) / 2;
-        let page = scavenger.next_page(job, after, give_up);
+        let mut scavenger = Scavenger::new(Arc::clone(&leading.member), self.archiver(), needs);
+        let page = scavenger.next_page(job, after, leading.deadline);
         let page = tokio::time::timeout_at(leading.deadline, page).await;
         let page = page.map_err(|_elapsed| deadline_exceeded())??;
         *self.needs.lock() = scavenger.into_needs();
@@ -137,6 +154,9 @@ impl v1::scavenge_server::Scavenge for ScavengeService {
         request: Request<v1::ScavengeRequest>,
     ) -> Result<Response<v1::ScavengeResponse>, Status> {
         let since = Instant::now();
+        if request.get_ref().archive {
+            self.check_archiving(self.admission.deadline(&request)).await?;
+        }
         let answer = self.admission.on_leader(
             request,
             |leading, request| self.run_here(leading, request),
@@ -151,6 +171,10 @@ impl v1::scavenge_server::Scavenge for ScavengeService {
         &self,
         request: Request<v1::SetRetentionRequest>,
     ) -> Result<Response<v1::SetRetentionResponse>, Status> {
+        let retention = request.get_ref().retention.as_ref();
+        if retention.is_some_and(|it| it.rules.iter().any(|rule| rule.archive)) {
+            self.check_archiving(self.admission.deadline(&request)).await?;
+        }
         let answer = self.admission.on_leader(
             request,
             |leading, request| self.set_retention_here(leading, request),

@@ -48,7 +48,7 @@ pub fn checked_retention(retention: &v1::Retention) -> Result<Bytes, Status> {
 }
 
 /// Checks a time in milliseconds; 0 means that it is not set.
-fn check_time(field: &str, value: u64) -> Result<(), Status> {
+pub(super) fn check_time(field: &str, value: u64) -> Result<(), Status> {
     let (minimum, maximum) = (limits::RETENTION_MS_MIN, limits::RETENTION_MS_MAX);
     if value == 0 || (minimum..=maximum).contains(&value) {
         return Ok(());

@@ -5,13 +5,26 @@ use reckon_api::v1::scavenge_request::Streams;
 use tonic::Status;
 
 use super::append::check_not_system;
-use super::check_stream_id;
 use super::filter::filter_status;
 use super::refusal::empty_field;
+use super::{check_stream_id, page_token};
 use crate::filter::StreamNameFilter;
 use crate::scavenge::cut::{Kept, Removal};
 use crate::scavenge::job::{self, Holding, Job, Rule};
 use crate::scavenge::{Page, Scavenged};
+
+/// Ends the name in the token of a page that continues a stream. Names have no control characters.
+const NAME_END: char = '\t';
+
+/// Returns the name after which a scavenge continues. `None`: it begins with the first stream.
+pub fn scavenge_page_token(request: &v1::ScavengeRequest) -> Result<Option<String>, Status> {
+    match request.page_token.split_once(NAME_END) {
+        Some((name, _position)) if request.archive => {
+            Ok(Some(page_token(name)?.unwrap_or_default()))
+        }
+        _ => page_token(&request.page_token),
+    }
+}
 
 /// Checks a scavenge and converts it to a job. Compiling the pattern can take long, so this must not run on a thread of
 /// the async runtime.
@@ -35,7 +48,7 @@ pub fn scavenge_job(request: &v1::ScavengeRequest) -> Result<Job, Status> {
     let needs_snapshot = request.require_snapshot.unwrap_or(true);
     Ok(Job {
         streams,
-        rules: vec![Rule { names, removal, needs_snapshot }],
+        rules: vec![Rule { names, removal, needs_snapshot, archive: request.archive }],
         holding: if request.ignore_subscriptions { Holding::Ignored } else { Holding::Since(0) },
         retried_since_us: None,
         dry_run: request.dry_run,
@@ -51,16 +64,18 @@ pub(super) fn stream_pattern(pattern: &str) -> Result<StreamNameFilter, Status> 
     StreamNameFilter::new("", pattern, "", "").map_err(filter_status)
 }
 
-/// Converts a page of a scavenge.
-pub fn scavenge_response(page: Page) -> v1::ScavengeResponse {
+/// Converts a page of a scavenge. `position` is the end of the store: it gives each page of one stream its own token.
+pub fn scavenge_response(page: Page, position: u64) -> v1::ScavengeResponse {
+    let name = page.next_after.unwrap_or_default();
     v1::ScavengeResponse {
         streams: page.streams.into_iter().map(scavenged_stream).collect(),
-        next_page_token: page.next_after.unwrap_or_default(),
+        next_page_token: if page.is_partial { format!("{name}{NAME_END}{position}") } else { name },
     }
 }
 
 fn scavenged_stream(stream: Scavenged) -> v1::ScavengedStream {
-    let Scavenged { stream_id, versions, cut, .. } = stream;
+    let Scavenged { stream_id, versions, cut, archive, .. } = stream;
+    let archive_key = archive.map_or_else(String::new, |archive| archive.key());
     let events = cut.events(versions);
     let kept = cut.kept.map(|why| {
         let (reason, subscription) = match why {
@@ -72,5 +87,5 @@ fn scavenged_stream(stream: Scavenged) -> v1::ScavengedStream {
     });
     let (first_version, last_version) =
         if events > 0 { (versions.first, cut.before - 1) } else { (0, 0) };
-    v1::ScavengedStream { stream_id, events, first_version, last_version, kept }
+    v1::ScavengedStream { stream_id, events, first_version, last_version, kept, archive_key }
 }

@@ -1,0 +1,123 @@
+//! The calls of the service `Archives`. All of them are safe to send twice.
+
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use tonic::{Code, Request};
+
+use super::call::{calls, within};
+use super::channel::NodeChannel;
+use super::error::Error;
+use super::{Client, MESSAGE_BYTES_MAX, pages, streams};
+use crate::v1::archives_client::ArchivesClient;
+use crate::{Reason, v1};
+
+calls! { archives;
+    /// Tests whether a stream has an archive.
+    call archive_exists = exists(ExistsArchiveRequest) -> ExistsArchiveResponse;
+    /// Deletes the oldest archives of a stream. Repeat it while the answer has `has_more`. If an answer is lost, its
+    /// archives are missing in that of the retry.
+    call_long delete_archives = delete(DeleteArchivesRequest) -> DeleteArchivesResponse;
+}
+
+calls! { streams;
+    /// Like [`Client::get_stream`], with the archived versions of the stream.
+    call get_stream_with_archives = get_stream(GetStreamRequest) -> GetStreamResponse;
+}
+
+/// Defines methods of the client that return the archives of all pages.
+macro_rules! paged {
+    ($($(#[doc = $doc:literal])+ $via:ident $method:ident = $rpc:ident($request:ident);)+) => {
+        impl Client {$(
+            $(#[doc = $doc])+
+            pub fn $method(&self, request: v1::$request) -> BoxStream<'static, Result<v1::Archive, Error>> {
+                let client = self.clone();
+                pages::items("archives", request.page_token.clone(), move |page_token| {
+                    let (client, request) = (client.clone(), request.clone());
+                    async move {
+                        let request = v1::$request { page_token, ..request };
+                        let page = client
+                            .$via(request, |channel, request| async move {
+                                archives(channel).$rpc(request).await
+                            })
+                            .await?;
+                        Ok((page.archives, page.next_page_token))
+                    }
+                })
+            }
+        )+}
+    };
+}
+
+paged! {
+    /// Lists the archives of a stream, oldest first. An error ends the list.
+    call list_archives = list(ListArchivesRequest);
+    /// Downloads and checks archives, and returns the intact ones. A damaged one ends the list with an error.
+    call_long verify_archives = verify(VerifyArchivesRequest);
+}
+
+impl Client {
+    /// Reads archived events in order. An error ends the read; `from_version` continues it.
+    pub fn read_archive(
+        &self,
+        request: v1::ReadArchiveRequest,
+    ) -> BoxStream<'static, Result<v1::Event, Error>> {
+        let client = self.clone();
+        let opening = async move {
+            let opened = client.until_answered(|target, timeout| {
+                let request = Request::new(request.clone());
+                async move {
+                    let mut calls = archives(target.channel);
+                    let answer = within(&target.address, timeout, calls.read(request)).await?;
+                    Ok((target.address, answer.into_inner()))
+                }
+            });
+            let (address, pages) = opened.await?;
+            let pages = pages.map_err(move |status| Error::of_status(&address, &status));
+            let events =
+                pages.map_ok(|page| stream::iter(page.events.into_iter().map(Ok::<_, Error>)));
+            Ok::<_, Error>(events.try_flatten().boxed())
+        };
+        stream::once(opening).try_flatten().boxed()
+    }
+
+    /// Appends archived events to another stream, and returns the totals of all pages. The deadline applies to each
+    /// page. After an error, the request can be repeated.
+    pub async fn restore_archive(
+        &self,
+        mut request: v1::RestoreArchiveRequest,
+    ) -> Result<v1::RestoreArchiveResponse, Error> {
+        let mut total = v1::RestoreArchiveResponse::default();
+        loop {
+            let page = self
+                .call_long(request.clone(), |channel, request| async move {
+                    archives(channel).restore(request).await
+                })
+                .await?;
+            total.restored += page.restored;
+            total.skipped += page.skipped;
+            if page.next_page_token.is_empty() {
+                return Ok(total);
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+
+    /// Fails unless all members know the field `archive`. Older ones would remove events without an archive.
+    pub(super) async fn check_archive_support(&self) -> Result<(), Error> {
+        let answer = self.call(v1::CheckArchiveSupportRequest {}, |channel, request| async move {
+            archives(channel).check_support(request).await.map_err(|status| {
+                if status.code() == Code::Unimplemented {
+                    Reason::FeatureLevel
+                        .plain("archives need version 0.2.1 on all members; upgrade the store")
+                } else {
+                    status
+                }
+            })
+        });
+        answer.await.map(drop)
+    }
+}
+
+fn archives(channel: NodeChannel) -> ArchivesClient<NodeChannel> {
+    ArchivesClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}

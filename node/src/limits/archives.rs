@@ -1,0 +1,20 @@
+//! Limits of archives.
+
+use std::time::Duration;
+
+/// An object is complete once its events have this size before compression. Its last event may exceed it.
+pub const ARCHIVE_BATCH_BYTES: usize = 4 << 20;
+/// A page of a scavenge chooses no further streams once it has this many events to archive.
+pub const ARCHIVE_BATCH_EVENTS: u64 = 20_000;
+/// The largest frame that a node decompresses.
+pub const ARCHIVE_FRAME_BYTES_MAX: u64 = 2 * ARCHIVE_BATCH_BYTES as u64;
+/// Concurrent reads, verifications and restores of archives on a node. Each has one archive in memory.
+pub const ARCHIVE_READS_MAX: usize = 4;
+/// Entries of the index or of the journal that are listed, deleted or swept at once.
+pub const ARCHIVES_PAGE_MAX: usize = 500;
+/// Archived ranges in the description of a stream.
+pub const ARCHIVED_RANGES_MAX: usize = 100;
+/// The longest time for one step of a sweep, and for one download of a streamed read.
+pub const ARCHIVE_CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+const _: () = assert!(2 * super::EVENT_BYTES_MAX <= ARCHIVE_BATCH_BYTES);
