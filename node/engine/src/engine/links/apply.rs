@@ -1,0 +1,151 @@
+//! Applies the commands of links.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{
+    LINKS_MAX, LinkAdvance, LinkCommand, LinkOutcome, LinkRefusal, LinkRun, LinkState, LinkTally,
+    link_stream,
+};
+use crate::engine::append::event_ids;
+use crate::engine::{Engine, Expectation, Outcome, ReadError, Refusal, StreamStatus};
+use crate::event::{EventDraft, RecordView, encode_record};
+
+/// Apply stores this text, so another one needs a feature level.
+const ID_IN_USE: &str = "an event is skipped because the id of its derived event is already in use";
+
+impl Engine {
+    pub(in crate::engine) fn apply_link(
+        &mut self,
+        command: LinkCommand,
+    ) -> Result<Outcome, ReadError> {
+        match command {
+            LinkCommand::Create { name, definition, creation, backfill, start } => {
+                let head = start.then_some(self.state.next_position);
+                let link = LinkState {
+                    definition,
+                    run: LinkRun { creation, generation: 0 },
+                    running: start,
+                    next_position: if backfill { Some(0) } else { head },
+                    created_at_us: self.state.epoch_us,
+                    progress_at_us: self.state.epoch_us,
+                    ..LinkState::default()
+                };
+                Ok(self.create_link(name, link))
+            }
+            LinkCommand::SetRunning { name, running } => Ok(self.set_link_running(name, running)),
+            LinkCommand::Delete { name, with_stream } => self.delete_link(name, with_stream),
+            LinkCommand::Advance(advance) => self.advance_link(advance),
+        }
+    }
+
+    fn create_link(&mut self, name: String, link: LinkState) -> Outcome {
+        match self.state.links.get(&name) {
+            Some(known) if known.definition == link.definition => unchanged(known),
+            Some(_) => refused(LinkRefusal::Exists { name }),
+            None if self.state.links.by_name.len() >= LINKS_MAX => refused(LinkRefusal::TooMany),
+            None => {
+                self.state.subscriptions.invalidate_scavenges();
+                let state = self.state.links.set(name, link);
+                Outcome::Link(LinkOutcome::State { state, changed: true })
+            }
+        }
+    }
+
+    fn set_link_running(&mut self, name: String, running: bool) -> Outcome {
+        let mut link = match self.state.links.get(&name) {
+            None => return refused(LinkRefusal::NotFound { name }),
+            Some(known) if known.running == running => return unchanged(known),
+            Some(known) => LinkState::clone(known),
+        };
+        link.running = running;
+        link.run.generation += 1;
+        if link.next_position.is_none() {
+            link.next_position = Some(self.state.next_position);
+            link.progress_at_us = self.state.epoch_us;
+            self.state.subscriptions.invalidate_scavenges();
+        }
+        let state = self.state.links.set(name, link);
+        Outcome::Link(LinkOutcome::State { state, changed: true })
+    }
+
+    fn delete_link(&mut self, name: String, with_stream: bool) -> Result<Outcome, ReadError> {
+        let stream_id = link_stream(&name);
+        let stream_deleted = with_stream
+            && self.head(&stream_id)?.is_some_and(|head| head.status == StreamStatus::Live);
+        if stream_deleted {
+            self.delete(&stream_id, Expectation::Any)?;
+        }
+        let existed = Arc::make_mut(&mut self.state.links.by_name).remove(&name).is_some();
+        if !existed && !stream_deleted {
+            return Ok(refused(LinkRefusal::NotFound { name }));
+        }
+        // The retention of the link ends with it.
+        self.state.subscriptions.invalidate_scavenges();
+        Ok(Outcome::Link(LinkOutcome::Deleted { stream_deleted }))
+    }
+
+    fn advance_link(&mut self, advance: LinkAdvance) -> Result<Outcome, ReadError> {
+        let LinkAdvance { name, run, from, next, mut tally, records } = advance;
+        let current = self.state.links.get(&name).filter(|link| {
+            link.checkpoint_of(run) == Some(from)
+                && (from < next && next <= self.state.next_position)
+                && records.iter().all(|record| self.state.keys.accepts(record))
+        });
+        let Some(current) = current else { return Ok(Outcome::Link(LinkOutcome::Stale)) };
+        let mut link = LinkState::clone(current);
+        let stream_id = link_stream(&name);
+        let mut head = if records.is_empty() { None } else { self.head(&stream_id)? };
+        if head.is_some_and(|head| head.status == StreamStatus::Tombstoned) {
+            return Ok(Outcome::Refused(Refusal::StreamTombstoned { stream_id }));
+        }
+        let mut derived = 0;
+        for record in self.drop_used_link_ids(records, &mut tally)? {
+            derived += u64::from(record.events_len());
+            self.push(record, head);
+            head = self.active.head_here(&stream_id).copied();
+        }
+        let (skipped, failed) = (tally.processed.saturating_sub(derived), tally.failed);
+        link.next_position = Some(next);
+        link.progress_at_us = self.state.epoch_us;
+        link.derived += derived;
+        link.tally.extend(tally);
+        self.state.links.set(name, link);
+        Ok(Outcome::Link(LinkOutcome::Advanced { derived, skipped, failed }))
+    }
+
+    /// Leaves out the events whose ids are in use, and counts them as failed. A refusal would stop the link for ever.
+    fn drop_used_link_ids(
+        &self,
+        records: Vec<RecordView>,
+        tally: &mut LinkTally,
+    ) -> Result<Vec<RecordView>, ReadError> {
+        let mut seen = BTreeSet::new();
+        let mut kept = Vec::with_capacity(records.len());
+        for record in records {
+            let mut is_new = Vec::new();
+            for event_id in event_ids(&record) {
+                is_new.push(seen.insert(event_id) && self.find_event(&event_id)?.is_none());
+            }
+            if !is_new.contains(&false) {
+                kept.push(record);
+                continue;
+            }
+            let events = record.events().zip(&is_new).filter(|(_, is_new)| **is_new);
+            let drafts: Vec<_> = events.map(|(event, _)| EventDraft::from(&event)).collect();
+            tally.failed = tally.failed.saturating_add((is_new.len() - drafts.len()) as u64);
+            ID_IN_USE.clone_into(&mut tally.last_error);
+            // The encoding fails only if no event is left.
+            kept.extend(encode_record(record.stream_id(), &drafts).ok());
+        }
+        Ok(kept)
+    }
+}
+
+fn unchanged(state: &Arc<LinkState>) -> Outcome {
+    Outcome::Link(LinkOutcome::State { state: Arc::clone(state), changed: false })
+}
+
+fn refused(refusal: LinkRefusal) -> Outcome {
+    Outcome::Refused(refusal.into())
+}
