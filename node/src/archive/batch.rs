@@ -56,7 +56,7 @@ impl Batch {
         while next < versions.end && added == Added::All {
             let read =
                 StreamRead { from: next, last: versions.end - 1, ..StreamRead::of(stream_id) };
-            let page = reader.read_stream(&read)?;
+            let page = reader.without_decryption().read_stream(&read)?;
             if page.events.is_empty() {
                 return Ok(Added::Changed);
             }

@@ -101,7 +101,7 @@ impl Events {
         let version = self.version;
         self.version += 1;
         (record.events_len() == 1)
-            .then(|| RecordedEvent::of_record(record, version, position, epoch_us))
+            .then(|| RecordedEvent::from_record(record, version, position, epoch_us))
     }
 }
 

@@ -175,7 +175,7 @@ fn time_of_version(
     version: u64,
 ) -> Result<Option<u64>, ReadError> {
     let read = StreamRead { from: version, events_max: 1, ..StreamRead::of(stream_id) };
-    let page = reader.read_stream(&read)?;
+    let page = reader.without_decryption().read_stream(&read)?;
     let first = page.events.first().filter(|event| event.version == version);
     Ok(first.map(|event| event.epoch_us))
 }
