@@ -12,7 +12,7 @@ variable "REGISTRY" {
 }
 
 variable "VERSION" {
-  default = "0.2.0"
+  default = "0.2.1"
 }
 
 group "default" {

@@ -15,11 +15,11 @@ pub const BACKUPS_FOLDER: &str = "/backups";
 pub const RESTORE_FOLDER: &str = "/restore";
 
 /// The URL names a bucket or a folder, without credentials or query.
-const URL_IS_LOCATION: &str =
+pub(crate) const URL_IS_LOCATION: &str =
     "self.url.matches('^((s3|gs|az)://[^/?#@: ]+(/[^?#]*)?|file:///[^?#]+)$')";
 
 /// `volume` is set if and only if the URL is a `file:` URL.
-const VOLUME_MATCHES_URL: &str = "self.url.startsWith('file:') == has(self.volume)";
+pub(crate) const VOLUME_MATCHES_URL: &str = "self.url.startsWith('file:') == has(self.volume)";
 
 /// Five cron fields, a name such as `@daily`, or an interval such as `@every 6h`. This is a rough check; the operator
 /// parses the schedule exactly. The numbers of an interval are too short for an overflow.

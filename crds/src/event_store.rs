@@ -10,7 +10,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::access::{ImagePullSecret, ServiceAccountMetadata, TrustedCertificates};
+use crate::archive::ArchiveSpec;
 use crate::backup::{BackupSpec, RestoreFrom};
+use crate::definitions::{EncryptionSpec, LinkSpec, SchemaSpec};
 use crate::remediation::RemediationSpec;
 use crate::retention::RetentionSpec;
 use crate::schema;
@@ -89,7 +91,11 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message("metadata.name must start with a letter and consist of lower-case letters, digits and '-': Services are named after it"),
     validation = Rule::new("has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) && (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)")
-        .message("spec.restoreFrom is immutable: only a new store can be restored")
+        .message("spec.restoreFrom is immutable: only a new store can be restored"),
+    validation = Rule::new("!has(oldSelf.spec.encryption) || has(self.spec.encryption)")
+        .message("spec.encryption cannot be removed: encrypted events need their master key"),
+    validation = Rule::new("has(self.spec.archive) || !has(self.spec.retention) || self.spec.retention.rules.all(rule, !has(rule.archive) || !rule.archive)")
+        .message("retention.rules[].archive needs spec.archive")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EventStoreSpec {
@@ -174,6 +180,26 @@ pub struct EventStoreSpec {
     /// retention`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionSpec>,
+
+    /// Where the store archives events before it removes them. Absent: it cannot write or read archives.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveSpec>,
+
+    /// The encryption of streams, which makes their data erasable. It cannot be removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<EncryptionSpec>,
+
+    /// The schemas of event types. A schema that is removed here stays in the store, with its enforcement.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["eventType".into()]))]
+    #[schemars(length(max = 256))]
+    pub schemas: Vec<SchemaSpec>,
+
+    /// Links, which derive streams from other streams. A link that is removed here is deleted; its stream stays.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    #[schemars(length(max = 256))]
+    pub links: Vec<LinkSpec>,
 
     /// If true, the operator reports the status but changes nothing. It does not renew certificates either.
     #[serde(default)]

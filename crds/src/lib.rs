@@ -4,7 +4,9 @@
 //! The operator and the command line use these types. This crate depends on neither of them, nor on the node.
 
 mod access;
+mod archive;
 mod backup;
+mod definitions;
 mod duration;
 mod event_store;
 pub mod pods;
@@ -16,9 +18,13 @@ mod status;
 mod subscription;
 
 pub use access::{ImagePullSecret, ServiceAccountMetadata, TrustedCertificates};
+pub use archive::{ARCHIVES_FOLDER, ArchiveSpec};
 pub use backup::{
     BACKUPS_FOLDER, BackupFailure, BackupMade, BackupRunning, BackupSpec, BackupStatus, Keep,
     RESTORE_FOLDER, RestoreFrom, credentials,
+};
+pub use definitions::{
+    EncryptionRule, EncryptionSpec, Enforcement, LinkSpec, SchemaSpec, SchemaVersion, UpcastStep,
 };
 pub use duration::parse as parse_duration;
 pub use event_store::{

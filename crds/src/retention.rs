@@ -71,6 +71,10 @@ pub struct RetentionRule {
     /// the stream again.
     #[serde(default = "require_snapshot_default")]
     pub require_snapshot: bool,
+
+    /// If true, the events are written to `spec.archive` and verified before they are removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<bool>,
 }
 
 const fn require_snapshot_default() -> bool {
@@ -134,7 +138,7 @@ pub struct RetentionStatus {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct HeldEvent {
-    /// The subscription.
+    /// The subscription, or a link as `$link:<name>`.
     pub subscription: String,
     /// When the event was stored.
     #[schemars(schema_with = "schema::time")]

@@ -3,7 +3,7 @@
 //! The operator can rebuild most of it by observing the store. It cannot rebuild the latches, which are recorded for
 //! good: `clusterID`, `epoch`, `featureLevel`, `initialisation`, `operation`, an approved `remediation`, `remediated`,
 //! `storage.grownTo` and `storage.grownAt`. If the status is lost, `awaySince` of members and the number of failed
-//! backup attempts start again, and the store keeps retention rules that the specification no longer has.
+//! backup attempts start again, and the store keeps retention rules and links that the specification no longer has.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -40,6 +40,10 @@ pub mod condition {
     /// The store applies the retention rules in `spec.retention`. Absent without them. `Ready` does not depend on this
     /// condition.
     pub const RETENTION_APPLIED: &str = "RetentionApplied";
+    /// The pods have the URL in `spec.archive`. Absent without it. `Ready` does not depend on this condition.
+    pub const ARCHIVE_CONFIGURED: &str = "ArchiveConfigured";
+    /// The store has the specified encryption rules, schemas and links. Absent without any.
+    pub const DEFINITIONS_APPLIED: &str = "DefinitionsApplied";
     /// All members require TLS and credentials, and have loaded the specified grants.
     pub const SECURED: &str = "Secured";
     /// The store has the subscription as it is specified.
@@ -132,6 +136,10 @@ pub struct EventStoreStatus {
     /// What the retention rules have removed. Absent without `spec.retention`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionStatus>,
+
+    /// The links that the operator has created or adopted. It deletes them when they leave `spec.links`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<String>,
 
     /// TLS and access control. Absent until the operator has created the store's certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]

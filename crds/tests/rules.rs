@@ -317,3 +317,55 @@ fn misnamed_grant_field_is_reported_as_missing() {
     assert_eq!(grant["maxProperties"], grant["required"].as_array().unwrap().len());
     assert_eq!(grant["maxProperties"], grant["properties"].as_object().unwrap().len());
 }
+
+fn spec(mut fields: serde_json::Value) -> impl FnOnce(&mut EventStore) {
+    fields["storage"] = json!({ "size": "1Gi" });
+    move |store| store.spec = serde_json::from_value(fields).expect("a specification")
+}
+
+#[test]
+fn archiving_rule_needs_a_valid_location() {
+    let rules = json!([{ "pattern": "a" }, { "pattern": "*", "maxEvents": 1, "archive": true }]);
+    for (archive, expect) in [
+        (json!({ "url": "s3://old/orders" }), None),
+        (json!({ "url": "file:///archives/a", "volume": "old" }), None),
+        (json!(null), Some("needs spec.archive")),
+        (json!({ "url": "s3://user@old" }), Some("archive.url must be")),
+        (json!({ "url": "file:///archives/a" }), Some("archive.volume names the claim")),
+        (json!({ "url": "file:///data", "volume": "old" }), Some("must be within")),
+    ] {
+        check(spec(json!({ "archive": archive, "retention": { "rules": rules } })), expect);
+    }
+}
+
+#[test]
+fn encryption_cannot_be_removed() {
+    let keys = |name: &str| spec(json!({ "encryption": { "masterKeySecret": name } }));
+    check_update(|_| {}, keys("a"), None);
+    check_update(keys("a"), keys("b"), None);
+    check_update(keys("a"), |_| {}, Some("cannot be removed"));
+}
+
+#[test]
+fn encryption_rule_names_stream_or_prefix() {
+    for (rule, expect) in [
+        (json!({ "stream": "a" }), None),
+        (json!({ "prefix": "", "key": "all" }), None),
+        (json!({ "key": "a" }), Some("exactly one of stream")),
+        (json!({ "stream": "a", "prefix": "a" }), Some("exactly one of stream")),
+    ] {
+        check(spec(json!({ "encryption": { "masterKeySecret": "a", "streams": [rule] } })), expect);
+    }
+}
+
+#[test]
+fn link_has_one_source_and_valid_age() {
+    for (link, expect) in [
+        (json!({ "name": "a" }), None),
+        (json!({ "name": "a", "pattern": "b*", "maxAge": "30d" }), None),
+        (json!({ "name": "a", "pattern": "b*", "stream": "b" }), Some("at most one of stream")),
+        (json!({ "name": "a", "maxAge": "59s" }), Some("at least 1m")),
+    ] {
+        check(spec(json!({ "links": [link] })), expect);
+    }
+}

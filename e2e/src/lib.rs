@@ -16,6 +16,7 @@ pub mod logging;
 pub mod login;
 pub mod loopback;
 pub mod manual;
+mod master_key;
 pub mod monitoring;
 pub mod oci;
 pub mod processes;

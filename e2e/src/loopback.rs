@@ -4,6 +4,7 @@
 use std::{
     fs,
     net::TcpListener,
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -16,7 +17,8 @@ use reckon_api::{
 };
 
 use crate::{
-    cache::Cache, command::run, images::Programs, processes::Processes, progress::Progress,
+    cache::Cache, command::run, images::Programs, master_key, processes::Processes,
+    progress::Progress,
 };
 
 const NODES: usize = 3;
@@ -56,6 +58,8 @@ impl Loopback {
         let init =
             ["security", "init", &secrets, "--audience=reckon://demo/orders", "--node", HOST];
         run(loopback.programs.path("reckon")?, &init)?;
+        fs::DirBuilder::new().mode(0o700).create(loopback.master_keys())?;
+        fs::write(loopback.master_keys().join("key-1"), master_key::generate()?)?;
         for number in 0..NODES {
             loopback.start_node(number)?;
         }
@@ -120,6 +124,7 @@ impl Loopback {
         let peers: Vec<String> = (0..NODES).map(|other| self.address(other, 1)).collect();
         let name = name(number);
         let security = self.secrets().join("nodes").join(HOST);
+        let keys = self.master_keys();
         let mut command = Command::new(self.programs.path("reckon-node")?);
         command
             .arg("run")
@@ -130,6 +135,7 @@ impl Loopback {
             .args(["--listen-peer", &self.address(number, 1)])
             .args(["--listen-http", &self.address(number, 2)])
             .args(["--set", &format!("security.dir={}", security.display())])
+            .args(["--set", &format!("encryption.master_keys_dir={}", keys.display())])
             .args(["--set", "formation.mode=expect"])
             .args(["--set", &format!("formation.expect={NODES}")])
             .args(["--set", "discovery.mode=static"])
@@ -140,6 +146,10 @@ impl Loopback {
     /// The folder that `reckon security init` creates.
     fn secrets(&self) -> PathBuf {
         self.folder.join("secrets")
+    }
+
+    fn master_keys(&self) -> PathBuf {
+        self.secrets().join("master-keys")
     }
 
     fn address(&self, node: usize, port: usize) -> String {

@@ -123,6 +123,13 @@ pub const STORE: [Page; 10] = [
     },
 ];
 
+/// The page that creates its own store `orders`, with one node.
+pub const DATA: Page = Page {
+    path: "operator/docs/data.md",
+    before: "ln -s reckon ~/.cargo/bin/kubectl-reckon\n",
+    changes: &[],
+};
+
 /// The page that assumes a lost quorum, which the test has to cause.
 pub const LOST_QUORUM: &str = "operator/docs/lost-quorum.md";
 
@@ -178,7 +185,7 @@ mod tests {
 
     #[test]
     fn every_change_applies_to_its_page() {
-        for page in INSTALLATION.iter().chain(&STORE) {
+        for page in INSTALLATION.iter().chain(&STORE).chain([&DATA]) {
             let script = page.documented_script().unwrap();
             assert!(!script.is_empty(), "{} has no commands", page.path);
             for (documented, _) in page.changes {

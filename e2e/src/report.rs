@@ -12,7 +12,7 @@ use crate::workload::{Delivered, Selection};
 pub struct Executed {
     /// The command with its arguments.
     pub command: String,
-    /// What it printed to standard output.
+    /// What it printed to standard output, or its expected refusal.
     pub output: String,
 }
 

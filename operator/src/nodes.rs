@@ -2,6 +2,7 @@
 //!
 //! The operator never connects by DNS name: a name may resolve to a different pod than the expected one.
 
+mod definitions;
 mod dial;
 mod retention;
 
@@ -32,7 +33,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The timeout of a change. The node answers after a majority has committed it.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(8);
+pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Connections are closed after this idle time.
 const IDLE_MAX: Duration = Duration::from_mins(1);

@@ -129,6 +129,46 @@ groups:
         annotations:
           summary: 'The backups of {{ $value }} EventStores fail or are overdue'
           runbook: 'The condition `BackedUp` of the store gives the reason, and `status.backup` the time of the last backup. The usual cause is a wrong backup URL or wrong credentials. Pods use a changed Secret only after a restart.'
+      - alert: ReckonSchemaViolations
+        expr: 'sum by (namespace, store) (rate(reckon_schema_violations_total[5m])) > 0'
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: 'Events for store {{ $labels.store }} in {{ $labels.namespace }} violate their schemas'
+          runbook: 'With the enforcement `warn` the events are stored, and the log of the leader names their type. With `reject` the writers get the refusal. Correct the writer, or register its version.'
+      - alert: ReckonLinkFails
+        expr: 'max by (namespace, store) (reckon_links{status="error"}) > 0'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Links of store {{ $labels.store }} in {{ $labels.namespace }} make no progress'
+          runbook: '`reckon link list` names the links, and `reckon link info` the cause. A link continues when the cause is removed. Until then it holds old events back.'
+      - alert: ReckonArchivesFail
+        expr: 'sum by (namespace, store) (increase(reckon_archive_failures_total[20m])) > 0'
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Archives of store {{ $labels.store }} in {{ $labels.namespace }} fail'
+          runbook: 'Events that are not archived stay in the store, so the disk fills up. The log of the leader gives the reason. Check the URL and the credentials in `spec.archive`.'
+      - alert: ReckonMasterKeyMissing
+        expr: 'max by (namespace, store) (reckon_master_keys_missing) > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A node of store {{ $labels.store }} in {{ $labels.namespace }} lacks a master key'
+          runbook: 'The node cannot read encrypted streams. `reckon key status` names the master key. Add it to the Secret in `spec.encryption.masterKeySecret` again.'
+      - alert: ReckonErasureIncomplete
+        expr: 'max by (namespace, store) (reckon_key_locations_failed) > 0'
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Backups of store {{ $labels.store }} in {{ $labels.namespace }} may still have erased keys'
+          runbook: 'A restore could make erased data readable again. `reckon key status` names the backup location and the problem. The store retries until it can write there.'
       - alert: ReckonCertificateExpires
         expr: 'min by (namespace, store) (reckon_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400'
         for: 10m

@@ -40,24 +40,29 @@ pub async fn run_all(
     let (version, state) = (newest.version.to_string(), aggregated.output.trim_end());
     let save = ["snapshot", "save", STREAM, "--version", &version, "--data", state];
     // The store accepts snapshots after all members, also the killed one, have reported that they support them.
-    let saved = wait_until("a snapshot is saved", READY_LIMIT, || async {
-        reckon.run(&save).await.map(Some)
-    })
-    .await?;
+    let saved = reckon.run_until_accepted(&save).await?;
     let loaded = reckon.run(&["snapshot", "load", STREAM]).await?;
     check_state(&loaded, newest.version)?;
-    Ok(vec![aggregated, chain, saved, loaded])
+    let mut executed = vec![aggregated, chain, saved, loaded];
+    executed.extend(Box::pin(super::data::run_all(&reckon)).await?);
+    Ok(executed)
 }
 
 /// The command line, with the addresses of a store and the credentials for it.
-struct Reckon<'a> {
+pub(super) struct Reckon<'a> {
     program: PathBuf,
     endpoints: String,
     credentials: &'a [(&'a str, String)],
 }
 
 impl Reckon<'_> {
-    async fn run(&self, arguments: &[&str]) -> Result<Executed> {
+    /// Repeats a command until it succeeds, for example because the feature level was raised.
+    pub(super) async fn run_until_accepted(&self, arguments: &[&str]) -> Result<Executed> {
+        let goal = format!("`{}` succeeds", command_line(arguments));
+        wait_until(&goal, READY_LIMIT, || async { self.run(arguments).await.map(Some) }).await
+    }
+
+    pub(super) async fn run(&self, arguments: &[&str]) -> Result<Executed> {
         let mut command = Command::new(&self.program);
         // The user's variables are meant for another store.
         for (name, _) in env::vars_os() {
@@ -76,7 +81,7 @@ impl Reckon<'_> {
 }
 
 /// The command as a user would type it in a shell.
-fn command_line(arguments: &[&str]) -> String {
+pub(super) fn command_line(arguments: &[&str]) -> String {
     let is_plain = |argument: &str| argument.chars().all(|c| c.is_alphanumeric() || c == '-');
     let mut line = "reckon".to_owned();
     for &argument in arguments {

@@ -15,6 +15,7 @@ use crate::{
     kubernetes::{Endpoint, Found, Kubernetes, OPERATOR_NAMESPACE, pod_is_ready},
     login::{Login, login_commands},
     loopback::Loopback,
+    master_key,
     progress::Progress,
     report::Report,
     wait::wait_until,
@@ -29,7 +30,7 @@ const NAMESPACE: &str = "demo";
 const NAMESPACE_LABEL: &str = "reckon.dev/demo";
 
 /// The manifests that are applied, relative to the root of the repository.
-const STORE_EXAMPLE: &str = "charts/reckon/examples/three-nodes.yaml";
+const STORE_EXAMPLE: &str = "charts/reckon/examples/encrypted.yaml";
 const SUBSCRIPTION_EXAMPLE: &str = "charts/reckon/examples/consumers.yaml";
 
 /// Runs the demonstration and leaves the cluster running. Without a cluster it runs on loopback.
@@ -80,6 +81,7 @@ async fn in_cluster(kubernetes: &Kubernetes, kills: u32, progress: Progress) -> 
     };
     let namespace = namespace.as_str();
     create_namespace(kubernetes, namespace)?;
+    create_master_key(kubernetes, namespace)?;
     let store = apply_example(kubernetes, namespace, STORE_EXAMPLE, "eventstore", progress)?;
     let subscription =
         apply_example(kubernetes, namespace, SUBSCRIPTION_EXAMPLE, "subscription", progress)?;
@@ -169,6 +171,18 @@ fn create_namespace(kubernetes: &Kubernetes, namespace: &str) -> Result<()> {
         "metadata": { "name": namespace, "labels": { NAMESPACE_LABEL: "true" } },
     });
     kubernetes.apply(namespace, &made.to_string()).map(drop)
+}
+
+/// Creates the Secret that [`STORE_EXAMPLE`] names.
+fn create_master_key(kubernetes: &Kubernetes, namespace: &str) -> Result<()> {
+    let key = master_key::generate()?;
+    let secret = json!({
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": { "name": "orders-master-keys" },
+        "data": { "key-1": key },
+    });
+    kubernetes.apply(namespace, &secret.to_string()).map(drop)
 }
 
 /// Applies an example without changes. Returns the name of the object of this kind in it.

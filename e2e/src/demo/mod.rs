@@ -2,6 +2,7 @@
 //! delivery was lost.
 
 mod commands;
+mod data;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod loopback;
@@ -239,6 +240,7 @@ async fn verify_events(
     ));
     let executed = commands::run_all(client, credentials, &events).await?;
     progress.print("aggregated a stream, found the causes of an event, and saved a snapshot");
+    progress.print("rejected an invalid event, upcast events, derived a stream, and erased a key");
     Ok(Report {
         seconds_total: progress.elapsed().as_secs_f64(),
         written: counts.written,

@@ -9,6 +9,7 @@
 
 mod backups;
 mod charts;
+mod data;
 mod failpoints;
 mod failures;
 mod lifecycle;
@@ -67,6 +68,7 @@ fn main() -> ExitCode {
         subscriptions::subscription_in_store_follows_its_resource,
         subscriptions::subscription_without_store_reports_it_and_is_deletable,
         backups::destroyed_store_is_restored_from_its_backup,
+        data::definitions_follow_the_specification,
         charts::api_server_accepts_charts_with_every_value,
         charts::chart_sets_no_user_on_openshift,
         lifecycle::invalid_specifications_are_refused_with_a_reason,

@@ -54,13 +54,13 @@ pub async fn documented_installation_commands_succeed(fixture: Arc<Fixture>) -> 
 }
 
 /// A reader with an own home folder, a kubeconfig for the namespace of the test, and the installed command line.
-struct Reader<'a> {
+pub struct Reader<'a> {
     fixture: &'a Fixture,
     home: TempDir,
 }
 
 impl<'a> Reader<'a> {
-    async fn new(fixture: &'a Fixture) -> Result<Self> {
+    pub async fn new(fixture: &'a Fixture) -> Result<Self> {
         let home = tempfile::tempdir()?;
         let installed = home.path().join(".cargo/bin");
         fs::create_dir_all(&installed)?;
@@ -78,7 +78,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Runs a script until its first error, in the root folder of the repository. Returns its output.
-    async fn run(&self, script: &str) -> Result<String> {
+    pub async fn run(&self, script: &str) -> Result<String> {
         run_async(&mut self.shell(script)?).await
     }
 

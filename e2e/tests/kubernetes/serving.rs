@@ -23,20 +23,25 @@ use tonic_reflection::pb::v1::{
 use crate::suite::{Fixture, SOON, Unsupported};
 
 /// The services that gRPC reflection must list.
-const SERVICES: [&str; 13] = [
+const SERVICES: [&str; 18] = [
     "grpc.health.v1.Health",
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
     "reckon.v1.Aggregates",
+    "reckon.v1.Archives",
     "reckon.v1.Backups",
     "reckon.v1.Causation",
     "reckon.v1.Cluster",
     "reckon.v1.Health",
+    "reckon.v1.Keys",
+    "reckon.v1.Links",
     "reckon.v1.Scavenge",
+    "reckon.v1.Schemas",
     "reckon.v1.Security",
     "reckon.v1.Snapshots",
     "reckon.v1.Streams",
     "reckon.v1.Subscriptions",
+    "reckon.v1.Transfer",
 ];
 
 pub async fn every_pod_of_a_ready_store_serves_requests(fixture: Arc<Fixture>) -> Result<()> {

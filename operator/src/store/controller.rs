@@ -19,7 +19,7 @@ use super::plan::{Outcome, Plan, plan};
 use super::resources::{FIELD_MANAGER, LABEL_STORE, Objects, PodDefaults};
 use super::security::IssuerCache;
 use super::turns::{self, Turns};
-use super::{act, observe, report};
+use super::{act, definitions, observe, report};
 use crate::lease::Leadership;
 use crate::metrics::Metrics;
 use crate::nodes::Nodes;
@@ -32,7 +32,7 @@ use crate::reconcile::{
 pub const KIND: &str = "EventStore";
 
 /// The conditions by which metrics count stores.
-const COUNTED_CONDITIONS: [&str; 11] = [
+const COUNTED_CONDITIONS: [&str; 13] = [
     condition::READY,
     condition::RECONCILING,
     condition::STALLED,
@@ -43,6 +43,8 @@ const COUNTED_CONDITIONS: [&str; 11] = [
     condition::FEATURE_LEVEL_RAISED,
     condition::BACKED_UP,
     condition::RETENTION_APPLIED,
+    condition::ARCHIVE_CONFIGURED,
+    condition::DEFINITIONS_APPLIED,
     condition::SECURED,
 ];
 
@@ -72,6 +74,8 @@ pub struct Context {
     pub applied: act::Applied<Objects>,
     /// The running backup and restore jobs, by store.
     pub(crate) jobs: Jobs,
+    /// The answers to changes of definitions, by store.
+    pub(crate) attempts: definitions::Attempts,
     turns: Turns,
     reconciles: Reconciles,
 }
@@ -105,6 +109,7 @@ impl Context {
             issuer: IssuerCache::default(),
             applied: act::Applied::default(),
             jobs: Jobs::default(),
+            attempts: definitions::Attempts::default(),
             turns: Turns::default(),
         }
     }
@@ -114,6 +119,7 @@ impl Context {
         let uid = store.uid().unwrap_or_default();
         self.applied.forget(&uid);
         self.jobs.forget(&uid);
+        self.attempts.forget(&uid);
         self.turns.end(&uid);
     }
 }
@@ -132,6 +138,11 @@ async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Erro
         return Ok(Action::await_change());
     };
     let mut plan = plan_one_upgrade_at_a_time(context, &mut seen);
+    let found = Box::pin(definitions::observe(context, &seen)).await.map_err(Error::Observe)?;
+    seen.definitions = found.map(|it| definitions::plan(&seen.store, &it));
+    if let Some(next) = &seen.definitions {
+        next.restrict(&mut plan.verdict);
+    }
     if seen.store.status.is_none() && !seen.observed.desired.deleting {
         // Users see conditions before the first action, which may take long.
         report::report(context, &mut seen, &plan, None).await.map_err(Error::Report)?;
@@ -146,6 +157,7 @@ async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Erro
     }
     let failure = acted.as_ref().err().filter(|error| !error.conflict());
     report::report(context, &mut seen, &plan, failure).await.map_err(Error::Report)?;
+    Box::pin(definitions::apply(context, &seen)).await;
     let done = acted.map_err(Error::Act)?;
     let delay = requeue_delay(&plan, done.count > 0 || done.reshaped);
     let is_loading = seen.security.report.as_ref().is_some_and(|report| report.is_loading);

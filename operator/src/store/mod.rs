@@ -4,6 +4,7 @@
 pub mod act;
 mod backups;
 pub mod controller;
+mod definitions;
 pub mod observe;
 pub mod plan;
 pub mod report;

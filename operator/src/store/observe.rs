@@ -4,6 +4,7 @@
 //! reports its epoch (the generation of the store's history, which a recovery from a lost quorum increments), and
 //! whether it is fenced (excluded from Raft).
 
+mod archive;
 mod retention;
 mod views;
 mod volumes;
@@ -37,7 +38,9 @@ use crate::store::plan::{
     Answers, Checked, Membership, NodeView, Observed, PodView, may_have_lost_quorum,
 };
 use crate::store::resources::{LABEL_STORE, revision, selector_text};
-use crate::store::security;
+use crate::store::{definitions, security};
+
+pub(super) use retention::milliseconds;
 
 /// The timeout of a request to the API server.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -87,6 +90,8 @@ pub struct Observation {
     /// The UID of the Secret with the backup credentials; if the Secret was deleted, its last UID.
     pub credentials: Option<String>,
     pub(crate) security: security::Seen,
+    /// The plan for encryption rules, schemas and links, once it is made.
+    pub(crate) definitions: Option<definitions::Plan>,
 }
 
 impl Observation {
@@ -132,6 +137,7 @@ pub async fn observe(
         pods.items.clear();
     }
     let set = set.filter(is_own);
+    let archive = Box::pin(archive::observe(client, &store, &pods.items)).await?;
     let access = security::credentials(&store, authority.as_ref());
     let addresses: Vec<Address> =
         pods.iter().filter_map(|pod| address(pod, namespace, access.clone())).collect();
@@ -180,8 +186,6 @@ pub async fn observe(
     let claims = volumes::claims(client, &store, &pods, &claims.items).await;
     let (credentials, secret) = credentials(client, &store, set.as_ref()).await?;
     let missing = MissingForBackups { secret, claim: missing_backup_claim(client, &store).await? };
-    let template_size = set.as_ref().and_then(template_size);
-    let set_generation = set.as_ref().and_then(|set| set.metadata.generation);
     let observed = Observed {
         now: Timestamp::now(),
         desired: desired(&store, &context.pods.node_image, missing),
@@ -192,6 +196,7 @@ pub async fn observe(
         membership,
         checked,
         retention,
+        archive,
         job: context.jobs.of(&store.uid().unwrap_or_default()),
         upgraded_first: None,
     };
@@ -199,10 +204,11 @@ pub async fn observe(
         store,
         observed,
         addresses,
-        template_size,
-        set_generation,
+        template_size: set.as_ref().and_then(template_size),
+        set_generation: set.as_ref().and_then(|set| set.metadata.generation),
         credentials,
         security,
+        definitions: None,
     }))
 }
 

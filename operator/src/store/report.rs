@@ -66,6 +66,15 @@ pub async fn report(
     }
     let old = seen.store.status.clone().unwrap_or_default();
     let mut status = status(&seen.observed, &seen.store, plan, failure);
+    if let Some(definitions) = &seen.definitions {
+        let (found, type_) = (&definitions.finding, condition::DEFINITIONS_APPLIED);
+        let flag = found.status.map_or("Unknown", |it| if it { "True" } else { "False" });
+        let (before, now) = (&old.conditions, seen.observed.now);
+        let shown = condition_since(before, now, type_, flag, found.reason, &found.message);
+        let observed_generation = status.observed_generation;
+        status.conditions.push(Condition { observed_generation, ..shown });
+        status.links.clone_from(&definitions.links);
+    }
     security::complete_status(&mut status, &old, seen.security.report.as_ref(), seen.observed.now);
     if seen.store.status.as_ref() == Some(&status) {
         return Ok(());
@@ -116,6 +125,7 @@ pub fn status(
             ..latches.backup.unwrap_or_default()
         }),
         retention: plan.retention.as_ref().map(|retention| retention.status.clone()),
+        links: latches.links,
         security: latches.security,
         cluster_id: latches.cluster_id,
         initialisation: latches.initialisation,
@@ -305,7 +315,8 @@ fn conditions(
     ];
     let backups = plan.backup.as_ref().map(|backups| (condition::BACKED_UP, &backups.finding));
     let retention = plan.retention.as_ref().map(|it| (condition::RETENTION_APPLIED, &it.finding));
-    let optional = backups.into_iter().chain(retention).map(|(type_, finding)| {
+    let archive = plan.archive.as_ref().map(|it| (condition::ARCHIVE_CONFIGURED, it));
+    let optional = backups.into_iter().chain(retention).chain(archive).map(|(type_, finding)| {
         let status = finding.status.map_or("Unknown", text);
         (type_, status, finding.reason, finding.message.as_str())
     });

@@ -80,6 +80,11 @@ fn build_objects(context: &Context, seen: &Observation, shape: Shape) -> Result<
         volume_size: &wanted_size(&seen.store),
         credentials: seen.credentials.as_deref(),
         lacks_backup_claim: lacks_backup_claim(seen),
+        lacks_archive_objects: seen
+            .observed
+            .archive
+            .as_ref()
+            .is_some_and(|it| it.missing.is_some()),
         lacks_security_files: seen.security.lacks_files(),
     })?;
     Ok(objects)

@@ -58,6 +58,7 @@ pub(super) fn rules(spec: &RetentionSpec) -> v1::Retention {
         age_ms_max: rule.max_age.map_or(0, milliseconds),
         events_max: rule.max_events.map_or(0, i64::unsigned_abs),
         require_snapshot: Some(rule.require_snapshot),
+        archive: rule.archive == Some(true),
     });
     v1::Retention {
         rules: rules.collect(),
@@ -67,7 +68,7 @@ pub(super) fn rules(spec: &RetentionSpec) -> v1::Retention {
     }
 }
 
-fn milliseconds(duration: Duration) -> u64 {
+pub(crate) fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(std::time::Duration::from(duration).as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -89,6 +90,7 @@ mod tests {
             age_ms_max,
             events_max,
             require_snapshot: Some(true),
+            archive: false,
         };
         let expected = v1::Retention {
             rules: vec![rule("audit-*", 0, 0), rule("*", 3_600_000, 7)],

@@ -8,6 +8,7 @@
 //! generation of the store's history. The nonce of a remediation plan identifies it in its approval.
 
 mod answers;
+mod archive;
 mod backup;
 mod deletion;
 mod formation;
@@ -33,6 +34,7 @@ use reckon_api::v1;
 use reckon_crds::{BackupStatus, InitialisationIntent, Keep, Operation, Remediation, RestoreFrom};
 
 pub use answers::Answers;
+pub use archive::ArchiveView;
 pub use backup::Backups;
 pub use observed::{
     AutoGrow, BackupWanted, Checked, ClaimView, Desired, DiskView, Ended, Failure, FenceView,
@@ -43,7 +45,9 @@ pub use remediation::may_have_lost_quorum;
 pub use retention::Retention;
 pub use roles::Role;
 pub use verdict::{Finding, Outcome, Verdict, reason};
-pub use version::{follows_operator, is_same_image};
+pub use version::{
+    FEATURE_LEVEL_OF_DATA, follows_operator, has_old_nodes, image_lacks_data_level, is_same_image,
+};
 pub use volumes::recent_growths;
 
 /// The next actions, and the state to report.
@@ -67,6 +71,8 @@ pub struct Plan {
     pub backup: Option<Backups>,
     /// The state of the retention rules; `None` if the store has none from its specification.
     pub retention: Option<Retention>,
+    /// Whether the store can write archives; `None` if the specification has no location for them.
+    pub archive: Option<Finding>,
 }
 
 impl Plan {
@@ -82,6 +88,7 @@ impl Plan {
             level: level::unchecked(),
             backup: None,
             retention: None,
+            archive: None,
         }
     }
 }
@@ -248,6 +255,7 @@ pub fn plan(observed: &Observed) -> Plan {
 /// Adds the actions that other actions do not depend on. A node can refuse retention rules each time, so they are last.
 fn plan_background_work(observed: &Observed, plan: &mut Plan) {
     backup::plan(observed, plan);
+    plan.archive = archive::assess(observed);
     retention::plan(observed, plan);
 }
 

@@ -14,6 +14,7 @@ use reckon_crds::{
     BackupMade, Consistency, EventStoreStatus, Keep, ReclaimPolicy, RestoreFrom, RetentionStatus,
 };
 
+use super::ArchiveView;
 use super::membership::ACK_AGE_MS_MAX;
 use crate::store::resources::bytes;
 
@@ -40,6 +41,8 @@ pub struct Observed {
     /// The retention rules of the store; absent if the leader did not report them, or if the operator does not manage
     /// them.
     pub retention: Option<RetentionView>,
+    /// The objects that archives need; absent without `spec.archive`.
+    pub archive: Option<ArchiveView>,
     /// The backup or restore job that this operator process has started for the store.
     pub job: Option<Job>,
     /// The store that gets the operator's new image before this one.

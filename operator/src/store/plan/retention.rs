@@ -30,7 +30,17 @@ pub fn plan(observed: &Observed, plan: &mut Plan) {
         return;
     }
     let current = observed.retention.as_ref();
-    let rules = wanted.clone().unwrap_or_default();
+    let mut rules = wanted.clone().unwrap_or_default();
+    let can_archive = plan.archive.as_ref().is_some_and(|it| it.status == Some(true));
+    let is_delayed = !can_archive
+        && rules.rules.iter().any(|rule| rule.archive)
+        && current.is_some_and(|it| it.rules != rules);
+    if is_delayed {
+        // An older node would ignore `archive`, and the previous rules may remove the same events without an archive.
+        for rule in rules.rules.iter_mut().filter(|rule| rule.archive) {
+            (rule.archive, rule.age_ms_max, rule.events_max) = (false, 0, 0);
+        }
+    }
     // A new leader reports nothing until it has completed a pass.
     let reported = current.map(|it| &it.status).filter(|status| status.last_pass.is_some());
     let status = reported.or(before.as_ref()).cloned().unwrap_or_default();
@@ -43,6 +53,10 @@ pub fn plan(observed: &Observed, plan: &mut Plan) {
             finding(Some(false), reason::RETENTION_CHANGING, message)
         }
         Some(_) if wanted.is_none() => return,
+        Some(_) if is_delayed => {
+            let message = "Rules with `archive` keep all events until ArchiveConfigured is true.";
+            finding(Some(false), reason::RETENTION_DELAYED, message)
+        }
         Some(current) if !current.error.is_empty() => {
             let message = format!("The rules could not be applied: {}.", current.error);
             finding(Some(false), reason::RETENTION_FAILED, message)
@@ -70,10 +84,14 @@ fn assess(status: &RetentionStatus) -> Finding {
     };
     let is_forgotten = |progress| last_pass.0.duration_since(progress) >= IDLE_MAX;
     if let Some(held) = status.held.as_ref().filter(|held| is_forgotten(held.progress_at.0)) {
+        let (kind, name, stopped) = match held.subscription.strip_prefix("$link:") {
+            Some(link) => ("Link", link, "it"),
+            None => ("Subscription", held.subscription.as_str(), "its consumers"),
+        };
         let message = format!(
-            "Subscription {} has made no progress since {} and holds back events since {}, so the \
-             disk fills up. Start its consumers, delete it, or set spec.retention.maxHold.",
-            held.subscription, held.progress_at.0, held.stored_at.0
+            "{kind} {name} has made no progress since {} and holds back events since {}, so the \
+             disk fills up. Start {stopped}, delete it, or set spec.retention.maxHold.",
+            held.progress_at.0, held.stored_at.0
         );
         return finding(Some(false), reason::RETENTION_HELD_BACK, message);
     }

@@ -58,6 +58,7 @@ fn wanted(replicas: i32) -> Observed {
         checked: None,
         retention: None,
         job: None,
+        archive: None,
         upgraded_first: None,
     }
 }

@@ -101,6 +101,24 @@ pub mod reason {
     pub const RETENTION_FAILED: &str = "RetentionRulesFailed";
     /// A subscription without progress holds back events that the retention rules would remove.
     pub const RETENTION_HELD_BACK: &str = "EventsHeldBack";
+    /// All pods have the archive URL. This reason and the next two belong to `ArchiveConfigured`.
+    pub const ARCHIVE_CONFIGURED: &str = "ArchiveURLSet";
+    /// The feature level is too low for archives, or a pod lacks their URL.
+    pub const ARCHIVE_DELAYED: &str = "ArchiveDelayed";
+    /// The Secret or the claim for archives does not exist.
+    pub const ARCHIVE_OBJECT_MISSING: &str = "ArchiveObjectMissing";
+    /// The store has the specified definitions. This reason and the next five belong to `DefinitionsApplied`.
+    pub const DEFINITIONS_APPLIED: &str = "DefinitionsAsSpecified";
+    /// Encryption rules, schemas or links are being changed.
+    pub const DEFINITIONS_CHANGING: &str = "DefinitionsChanging";
+    /// The feature level is too low for definitions.
+    pub const DEFINITIONS_DELAYED: &str = "DefinitionsDelayed";
+    /// The leader did not report its definitions.
+    pub const DEFINITIONS_UNKNOWN: &str = "DefinitionsUnknown";
+    /// A definition is invalid, or exists with other contents.
+    pub const DEFINITIONS_REFUSED: &str = "DefinitionsRefused";
+    /// The Secret with the master keys does not exist.
+    pub const MASTER_KEY_MISSING: &str = "MasterKeyMissing";
     /// The store is hibernated: it has no pods.
     pub const HIBERNATED: &str = "Hibernated";
     /// The pods of a store that hibernates are stopping.

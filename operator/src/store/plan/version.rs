@@ -13,6 +13,9 @@ use super::verdict::{Outcome, Verdict, reason};
 use super::{Action, ManagementMode, Observed, Plan};
 use crate::store::security::FEATURE_LEVEL_OF_TLS;
 
+/// The feature level of schemas, links, archives and encryption.
+pub const FEATURE_LEVEL_OF_DATA: u32 = 5;
+
 /// What nodes support from a version on, until the next entry.
 #[derive(Debug)]
 struct Release {
@@ -24,9 +27,10 @@ struct Release {
 }
 
 /// The versions with a new storage format or feature level, oldest first.
-static RELEASES: [Release; 2] = [
+static RELEASES: [Release; 3] = [
     Release { since: Version::new(0, 1, 0), format: 2, level: 1 },
     Release { since: Version::new(0, 2, 0), format: 2, level: 4 },
+    Release { since: Version::new(0, 2, 1), format: 2, level: 5 },
 ];
 
 /// A running version and its storage format; the format is 0 if the node does not report it or does not answer.
@@ -73,6 +77,24 @@ pub fn follows_operator(observed: &Observed) -> bool {
 /// Whether two images are equal. The registry is ignored: an admission webhook may set a mirror.
 pub fn is_same_image(image: &str, other: &str) -> bool {
     image.rsplit('/').next() == other.rsplit('/').next()
+}
+
+/// Whether a version is older than [`FEATURE_LEVEL_OF_DATA`]. It refuses the settings and actions of this level.
+fn lacks_data_level(version: &str) -> bool {
+    parse(version).is_some_and(|it| level_of(&it) < FEATURE_LEVEL_OF_DATA)
+}
+
+/// The same for the version in the tag of an image.
+pub fn image_lacks_data_level(image: &str) -> bool {
+    image_tag(image).is_some_and(lacks_data_level)
+}
+
+/// Whether such a version runs, or is about to start.
+pub fn has_old_nodes(observed: &Observed) -> bool {
+    let is_old = |it: &Running| level_of(&it.version) < FEATURE_LEVEL_OF_DATA;
+    observed.feature_level() < Some(FEATURE_LEVEL_OF_DATA)
+        && (image_lacks_data_level(&observed.desired.image)
+            || running_versions(observed).iter().any(is_old))
 }
 
 /// A warning for a version that may meet data of a newer feature level; `None` if it supports the newest level.

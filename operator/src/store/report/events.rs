@@ -173,7 +173,12 @@ pub(super) async fn announce_changes(
     let find = |status: &EventStoreStatus, name: &str| {
         status.conditions.iter().find(|one| one.type_ == name).cloned()
     };
-    for type_ in [condition::STORAGE_READY, condition::RETENTION_APPLIED, condition::SECURED] {
+    for type_ in [
+        condition::STORAGE_READY,
+        condition::RETENTION_APPLIED,
+        condition::ARCHIVE_CONFIGURED,
+        condition::SECURED,
+    ] {
         announce_reason(context, store, find(old, type_), find(new, type_)).await;
     }
     let (before, now) = (find(old, condition::READY), find(new, condition::READY));
@@ -209,6 +214,7 @@ async fn announce_reason(
         reason::GROWTH_LIMIT_REACHED,
         reason::RETENTION_FAILED,
         reason::RETENTION_HELD_BACK,
+        reason::ARCHIVE_OBJECT_MISSING,
         security::INVALID_SETTINGS,
         security::LOAD_FAILED,
         security::RENEWAL_PAUSED,

@@ -4,6 +4,7 @@
 //! passed in as a [`Shape`](crate::store::plan::Shape).
 
 mod configuration;
+mod data;
 mod network_policy;
 pub(crate) mod pod;
 mod quantity;
@@ -27,6 +28,7 @@ use reckon_crds::{EventStore, pods};
 use crate::store::plan::Shape;
 
 pub use configuration::{Error, digest, node_yaml};
+pub use data::ARCHIVE_URL_VARIABLE;
 pub use pod::PodDefaults;
 pub use quantity::{bytes, quantity};
 pub use reckon_crds::pods::{LABEL_ROLE, LABEL_STORE, selector_labels, selector_text};
@@ -91,6 +93,8 @@ pub struct Inputs<'a> {
     pub credentials: Option<&'a str>,
     /// The claim in `spec.backup.volume` does not exist, so pods must start without it.
     pub lacks_backup_claim: bool,
+    /// The Secret or the claim in `spec.archive` does not exist, so pods must start without archives.
+    pub lacks_archive_objects: bool,
     /// The store is plain and cannot get its security files, so pods must start without them.
     pub lacks_security_files: bool,
 }

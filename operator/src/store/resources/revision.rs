@@ -19,6 +19,9 @@ pub const ANNOTATION_CREDENTIALS: &str = "reckon.dev/credentials";
 /// The annotation of a pod that was created without the claim for its backups, because the claim did not exist.
 const ANNOTATION_LACKS_CLAIM: &str = "reckon.dev/lacks-backup-claim";
 
+/// The annotation of a pod that was created without archives, because their Secret or claim did not exist.
+const ANNOTATION_LACKS_ARCHIVE: &str = "reckon.dev/lacks-archive";
+
 /// The annotation that `kubectl rollout restart` adds to a template.
 const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
@@ -51,10 +54,19 @@ pub(super) fn annotate(
     if !spec.service_account.is_empty() {
         relevant["serviceAccount"] = json!(spec.service_account);
     }
+    if let Some(archive) = &spec.archive {
+        relevant["archive"] = json!(archive);
+    }
+    if let Some(encryption) = &spec.encryption {
+        relevant["masterKeySecret"] = json!(encryption.master_key_secret);
+    }
     let specification = digest(relevant.to_string().as_bytes());
     annotations.insert(ANNOTATION_SPECIFICATION.to_owned(), specification);
     if let Some(uid) = inputs.credentials {
         annotations.insert(ANNOTATION_CREDENTIALS.to_owned(), uid.to_owned());
+    }
+    if inputs.lacks_archive_objects {
+        annotations.insert(ANNOTATION_LACKS_ARCHIVE.to_owned(), "true".to_owned());
     }
     if inputs.lacks_backup_claim {
         annotations.insert(ANNOTATION_LACKS_CLAIM.to_owned(), "true".to_owned());
@@ -74,13 +86,15 @@ pub fn newest(set: &StatefulSet) -> Option<String> {
 /// annotations that existed then are unchanged.
 ///
 /// A pod without the claim for its backups is outdated when new pods have this claim. A pod with the claim stays current
-/// when the claim is deleted: its replacement would gain nothing.
+/// when the claim is deleted: its replacement would gain nothing. The same applies to the objects for archives.
 pub fn of_pod(pod: &Pod, set: Option<&StatefulSet>) -> Option<String> {
     let template = set.and_then(|set| Some((set, template_annotations(set)?)));
     if let Some(revision) = pod_revision(pod.annotations()) {
-        let lacks_claim = |it: &Annotations| it.contains_key(ANNOTATION_LACKS_CLAIM);
-        let new_pods_lack_it = template.is_some_and(|(_, annotations)| lacks_claim(annotations));
-        let is_outdated = lacks_claim(pod.annotations()) && !new_pods_lack_it;
+        let is_outdated =
+            [ANNOTATION_LACKS_CLAIM, ANNOTATION_LACKS_ARCHIVE].into_iter().any(|lack| {
+                let new_pods_lack_it = template.is_some_and(|(_, it)| it.contains_key(lack));
+                pod.annotations().contains_key(lack) && !new_pods_lack_it
+            });
         return Some(if is_outdated { format!("{revision} without claim") } else { revision });
     }
     if let Some((set, annotations)) = template
@@ -156,6 +170,8 @@ mod tests {
             ANNOTATION_SPECIFICATION: "a", ANNOTATION_CONFIGURATION: "c",
             ANNOTATION_LACKS_CLAIM: "true",
         });
+        let lacks_archive =
+            json!({ ANNOTATION_SPECIFICATION: "a", ANNOTATION_LACKS_ARCHIVE: "true" });
         for (pods, sets, is_current) in [
             ((&new, "node:1"), (&new, "node:1"), true),
             // An admission webhook changed the image. The digest contains the specified image.
@@ -169,6 +185,8 @@ mod tests {
             ((&lacks_claim, "node:1"), (&new, "node:1"), false),
             ((&lacks_claim, "node:1"), (&lacks_claim, "node:1"), true),
             ((&new, "node:1"), (&lacks_claim, "node:1"), true),
+            ((&lacks_archive, "node:1"), (&new, "node:1"), false),
+            ((&new, "node:1"), (&lacks_archive, "node:1"), true),
         ] {
             let (pod, set) = (pod(pods.0, pods.1), set(sets.0, sets.1));
             assert_eq!(of_pod(&pod, Some(&set)) == newest(&set), is_current, "{pods:?} {sets:?}");

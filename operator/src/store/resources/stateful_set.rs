@@ -113,28 +113,31 @@ fn pod_template(inputs: Inputs<'_>, configuration_digest: &str) -> PodTemplateSp
             annotations: Some(annotations),
             ..ObjectMeta::default()
         }),
-        spec: Some(PodSpec {
-            containers: vec![container(inputs)],
-            service_account_name: Some(name.clone()),
-            automount_service_account_token: Some(false),
-            enable_service_links: Some(false),
-            termination_grace_period_seconds: Some(TERMINATION_GRACE_S),
-            image_pull_secrets: pod::pull_secrets(&store.spec.image_pull_secrets),
-            security_context: Some(PodSecurityContext {
-                fs_group: inputs.pods.user,
-                // This avoids a change of every file's owner at each start.
-                fs_group_change_policy: Some("OnRootMismatch".to_owned()),
-                ..pod::security(inputs.pods.user)
-            }),
-            affinity: Some(affinity(store)),
-            topology_spread_constraints: Some(spread_constraints(store))
-                .filter(|list| !list.is_empty()),
-            priority_class_name: scheduling.priority_class_name.clone(),
-            node_selector: Some(scheduling.node_selector.clone()).filter(|map| !map.is_empty()),
-            tolerations: Some(scheduling.tolerations.clone()).filter(|list| !list.is_empty()),
-            volumes: Some(volumes(inputs)),
-            ..PodSpec::default()
-        }),
+        spec: Some(super::data::complete_pod(
+            inputs,
+            PodSpec {
+                containers: vec![container(inputs)],
+                service_account_name: Some(name.clone()),
+                automount_service_account_token: Some(false),
+                enable_service_links: Some(false),
+                termination_grace_period_seconds: Some(TERMINATION_GRACE_S),
+                image_pull_secrets: pod::pull_secrets(&store.spec.image_pull_secrets),
+                security_context: Some(PodSecurityContext {
+                    fs_group: inputs.pods.user,
+                    // This avoids a change of every file's owner at each start.
+                    fs_group_change_policy: Some("OnRootMismatch".to_owned()),
+                    ..pod::security(inputs.pods.user)
+                }),
+                affinity: Some(affinity(store)),
+                topology_spread_constraints: Some(spread_constraints(store))
+                    .filter(|list| !list.is_empty()),
+                priority_class_name: scheduling.priority_class_name.clone(),
+                node_selector: Some(scheduling.node_selector.clone()).filter(|map| !map.is_empty()),
+                tolerations: Some(scheduling.tolerations.clone()).filter(|list| !list.is_empty()),
+                volumes: Some(volumes(inputs)),
+                ..PodSpec::default()
+            },
+        )),
     }
 }
 
@@ -238,7 +241,7 @@ fn volume_mounts(inputs: Inputs<'_>) -> Vec<VolumeMount> {
 }
 
 /// `spec.restoreFrom` until the store exists. Pods that start later need neither its claim nor its Secret.
-fn pending_restore(store: &EventStore) -> Option<&RestoreFrom> {
+pub(super) fn pending_restore(store: &EventStore) -> Option<&RestoreFrom> {
     let has_begun = store.status.as_ref().is_some_and(|status| status.cluster_id.is_some());
     store.spec.restore_from.as_ref().filter(|_| !has_begun)
 }
@@ -259,7 +262,7 @@ fn variables_from_secrets(store: &EventStore) -> Vec<EnvFromSource> {
     names.into_iter().map(secret).collect()
 }
 
-fn image(inputs: Inputs<'_>) -> &str {
+pub(super) fn image(inputs: Inputs<'_>) -> &str {
     inputs.store.spec.image.as_deref().unwrap_or(&inputs.pods.node_image)
 }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn store(spec: Value) -> EventStore {
+pub(super) fn store(spec: Value) -> EventStore {
     let mut whole = json!({ "storage": { "size": "1Gi" } });
     if let (Value::Object(whole), Value::Object(spec)) = (&mut whole, spec) {
         whole.extend(spec);
@@ -29,13 +29,14 @@ fn build(store: &EventStore) -> Objects {
         volume_size: &wanted_size(store),
         credentials: None,
         lacks_backup_claim: false,
+        lacks_archive_objects: false,
         lacks_security_files: false,
     })
     .expect("objects of a valid store")
 }
 
 /// The `StatefulSet` and its pod specification, as JSON.
-fn set(store: &EventStore) -> (Value, Value) {
+pub(super) fn set(store: &EventStore) -> (Value, Value) {
     let set = serde_json::to_value(build(store).set).expect("objects are JSON");
     let pod = set["spec"]["template"]["spec"].clone();
     (set, pod)
@@ -68,6 +69,7 @@ fn existing_claim_template_is_not_changed() {
         volume_size: &wanted_size(&store),
         credentials: None,
         lacks_backup_claim: false,
+        lacks_archive_objects: false,
         lacks_security_files: false,
     })
     .unwrap();
@@ -431,6 +433,7 @@ fn cluster_can_assign_the_user() {
             volume_size: &wanted_size(&store),
             credentials: None,
             lacks_backup_claim: false,
+            lacks_archive_objects: false,
             lacks_security_files: false,
         });
         let set = serde_json::to_value(objects.unwrap().set).unwrap();

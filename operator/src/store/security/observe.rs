@@ -22,6 +22,7 @@ use crate::ownership;
 use crate::requests::{Namespaced, api};
 use crate::store::controller::Context;
 use crate::store::observe::{Error, Observation, bounded};
+use crate::store::plan::has_old_nodes;
 use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY, Names};
 use crate::subscription::{definition, sink};
 
@@ -166,7 +167,7 @@ pub async fn observe(
         on_claims: on_claims.filter(|_| stage != Stage::New),
         pods: answers.into_iter().collect(),
         supplied,
-        callers: Callers { issuer, has_admin, sinks },
+        callers: Callers { issuer, has_admin, has_old_nodes: has_old_nodes(observed), sinks },
     })
 }
 

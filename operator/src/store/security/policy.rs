@@ -18,6 +18,9 @@ use crate::subscription::sink;
 /// A sink reads its definition and consumes.
 const SINK_ACTIONS: [Action; 2] = [Action::SubscriptionList, Action::SubscriptionConsume];
 
+/// The groups of actions that versions before 0.2.1 refuse.
+const NEWER_ACTIONS: [&str; 3] = ["schema/", "link/", "key/"];
+
 const NO_ISSUER: &str = "Tokens of ServiceAccounts are refused, because the operator gets no keys \
                          from /.well-known/openid-configuration and /openid/v1/jwks. It needs the \
                          ClusterRole system:service-account-issuer-discovery.";
@@ -29,6 +32,8 @@ pub struct Callers {
     pub issuer: Option<ServiceAccounts>,
     /// The name of the admin account belongs to the store.
     pub has_admin: bool,
+    /// A node runs, or will run, a version before 0.2.1.
+    pub has_old_nodes: bool,
     /// The subscriptions with a sink: their names in the store, by the names of their resources.
     pub sinks: BTreeMap<String, String>,
 }
@@ -90,7 +95,18 @@ pub fn write(
         policy.grants.push(Grant { to, can: vec![Actions::ALL], on: vec![Scope::All] });
     }
     for (index, grant) in store.spec.access.grants.iter().enumerate() {
-        match convert_grant(grant, &namespace) {
+        let mut grant = grant.clone();
+        let is_newer = |action: &String| NEWER_ACTIONS.iter().any(|it| action.starts_with(it));
+        if callers.has_old_nodes && grant.can.iter().any(is_newer) {
+            problems.push(format!(
+                "spec.access.grants[{index}]: actions on schemas, links and keys need version 0.2.1."
+            ));
+            grant.can.retain(|action| !is_newer(action));
+            if grant.can.is_empty() {
+                continue;
+            }
+        }
+        match convert_grant(&grant, &namespace) {
             Ok(grant) => policy.grants.push(grant),
             Err(error) => problems.push(format!("spec.access.grants[{index}]: {error}.")),
         }

@@ -54,7 +54,12 @@ impl World {
             on_claims: None,
             pods: Vec::new(),
             supplied: Vec::new(),
-            callers: Callers { issuer, has_admin: true, sinks: BTreeMap::new() },
+            callers: Callers {
+                issuer,
+                has_admin: true,
+                has_old_nodes: false,
+                sinks: BTreeMap::new(),
+            },
         };
         let mut world = Self { store: create_store(spec), observed, nodes: Vec::new() };
         world.reconcile(false);
@@ -309,4 +314,16 @@ fn growing_counters_change_the_status_rarely() {
         world.store.status = Some(status);
     }
     assert_eq!(writes, 2);
+}
+
+#[test]
+fn old_nodes_get_no_newer_actions() {
+    let can = ["stream/read", "key/erase"];
+    let grant = json!({ "to": { "serviceAccount": "web" }, "can": can, "scopes": ["*"] });
+    let mut world = World::start(json!({ "access": { "grants": [grant] } }), Stage::New);
+    assert!(world.read(files::ACCESS).contains("key/erase"));
+    world.observed.callers.has_old_nodes = true;
+    world.reconcile(false);
+    assert!(!world.read(files::ACCESS).contains("key/erase"));
+    assert!(world.rights_of("web").allows(Action::StreamRead, Resource::Stream("a")));
 }

@@ -103,6 +103,7 @@ impl World {
             checked: None,
             retention: None,
             job: self.backups.job.clone(),
+            archive: None,
             upgraded_first: None,
         }
     }

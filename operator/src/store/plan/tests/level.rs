@@ -158,7 +158,7 @@ fn old_version_is_warned_about_newer_data() {
     assert!(plan.verdict.message.contains("Version 0.1.0 supports feature level 1"), "{plan:#?}");
     // After the image is corrected, the pod that could not start on that volume is replaced.
     observed.pods[2].revision = Some("old".to_owned());
-    observed.desired.image = "node:0.2.0".to_owned();
+    observed.desired.image = concat!("node:", env!("CARGO_PKG_VERSION")).to_owned();
     let plan = super::plan(&observed);
     assert!(!plan.verdict.message.contains("feature level"), "{plan:#?}");
     assert!(plan.actions.iter().any(|action| matches!(action, Action::RestartPod { .. })));

@@ -101,3 +101,31 @@ fn rules_wait_for_their_feature_level() {
     }
     check_finding(&observed, &[], Some("NotLookedAt"));
 }
+
+#[test]
+fn archiving_rule_keeps_events_until_archives_work() {
+    let mut removing = rules("a");
+    removing.rules[0].events_max = 7;
+    let mut archiving = removing.clone();
+    archiving.rules[0].archive = true;
+    let ready = ArchiveView::default();
+    let missing = ArchiveView { missing: Some("Secret a".to_owned()), outdated_pod: None };
+    let outdated = ArchiveView { missing: None, outdated_pod: Some(name(1)) };
+    for (level, view, sent, expected) in [
+        (5, Some(ready.clone()), archiving.clone(), reason::RETENTION_APPLIED),
+        (4, Some(ready), rules("a"), reason::RETENTION_DELAYED),
+        (5, Some(missing), rules("a"), reason::RETENTION_DELAYED),
+        (5, Some(outdated), rules("a"), reason::RETENTION_DELAYED),
+        (5, None, rules("a"), reason::RETENTION_DELAYED),
+    ] {
+        let mut observed = with_rules(None, None);
+        for node in observed.pods.iter_mut().filter_map(|pod| pod.node.as_mut()) {
+            (node.feature_level, node.feature_level_max) = (level, level);
+        }
+        (observed.archive, observed.desired.retention) = (view, Some(archiving.clone()));
+        observed.retention.as_mut().unwrap().rules.clone_from(&removing);
+        assert_eq!(plan(&observed).actions, [Action::SetRetention { rules: sent.clone() }]);
+        observed.retention.as_mut().unwrap().rules = sent;
+        check_finding(&observed, &[], Some(expected));
+    }
+}

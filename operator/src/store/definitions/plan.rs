@@ -1,0 +1,253 @@
+//! Compares the definitions in the specification with those of the store. This module is pure.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::jiff::Timestamp;
+use reckon_api::v1;
+use reckon_crds::{EncryptionRule, EventStore, LinkSpec, SchemaSpec, condition};
+
+use super::change::{Change, convert_enforcement, convert_link, convert_rule, key_of};
+use crate::store::plan::{FEATURE_LEVEL_OF_DATA, Finding, Outcome, Verdict, reason};
+
+/// The input of the planner, beside the resource.
+#[derive(Debug)]
+pub struct Observed {
+    pub now: Timestamp,
+    pub feature_level: Option<u32>,
+    /// The name of the Secret with the master keys, if it does not exist.
+    pub missing_secret: Option<String>,
+    /// The definitions of the store, or why they are unknown.
+    pub stored: Result<Stored, String>,
+    /// The last attempt of each change for this generation of the specification, by the text of the change.
+    pub attempts: BTreeMap<String, Attempt>,
+}
+
+/// The definitions that the leader reports.
+#[derive(Debug, Default)]
+pub struct Stored {
+    pub rules: Vec<v1::EncryptionRule>,
+    pub schemas: Vec<v1::SchemaInfo>,
+    pub links: Vec<v1::Link>,
+}
+
+/// The result of a change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Attempt {
+    Accepted,
+    /// `retryable`: a retry may succeed without a change by a person.
+    Failed {
+        message: String,
+        retryable: bool,
+        retry_at: Timestamp,
+    },
+}
+
+/// The next changes, and the state to report.
+#[derive(Debug)]
+pub struct Plan {
+    /// In this order. After a failure the rest is skipped.
+    pub changes: Vec<Change>,
+    /// The links that belong to the specification. The status records them before the changes are made.
+    pub links: Vec<String>,
+    pub finding: Finding,
+}
+
+impl Plan {
+    /// Keeps a store from being reported as ready without its definitions.
+    pub fn restrict(&self, verdict: &mut Verdict) {
+        if verdict.reason != reason::READY || self.finding.status == Some(true) {
+            return;
+        }
+        verdict.outcome = match self.finding.reason {
+            reason::DEFINITIONS_REFUSED | reason::MASTER_KEY_MISSING => Outcome::Stalled,
+            _ => Outcome::Working,
+        };
+        verdict.reason = self.finding.reason;
+        verdict.message.clone_from(&self.finding.message);
+    }
+}
+
+/// Plans the next changes of a store's definitions.
+pub fn plan(store: &EventStore, observed: &Observed) -> Plan {
+    let spec = &store.spec;
+    let mut planner = Planner {
+        observed,
+        was_applied: was_applied(store),
+        changes: Vec::new(),
+        pending: Vec::new(),
+        refused: Vec::new(),
+    };
+    let mut links = owned_links(store).to_vec();
+    if let Ok(current) = &observed.stored {
+        if let (Some(encryption), None) = (&spec.encryption, &observed.missing_secret) {
+            planner.plan_rules(&encryption.streams, &current.rules);
+        }
+        for schema in &spec.schemas {
+            let registered = current.schemas.iter().find(|it| it.event_type == schema.event_type);
+            planner.plan_schema(schema, registered);
+        }
+        links = planner.plan_links(&spec.links, &links, &current.links);
+    }
+    let finding = planner.assess();
+    let changes = if spec.paused || spec.hibernate { Vec::new() } else { planner.changes };
+    Plan { changes, links, finding }
+}
+
+/// The links that the operator has created or adopted.
+pub fn owned_links(store: &EventStore) -> &[String] {
+    store.status.as_ref().map(|status| status.links.as_slice()).unwrap_or_default()
+}
+
+/// Whether the status says that the store has the definitions of this generation.
+fn was_applied(store: &EventStore) -> bool {
+    store.status.iter().flat_map(|status| &status.conditions).any(|one| {
+        one.type_ == condition::DEFINITIONS_APPLIED
+            && one.status == "True"
+            && one.observed_generation == store.metadata.generation
+    })
+}
+
+struct Planner<'a> {
+    observed: &'a Observed,
+    was_applied: bool,
+    changes: Vec<Change>,
+    /// Sentences about differences that the operator removes.
+    pending: Vec<String>,
+    /// Sentences about differences that a person must remove.
+    refused: Vec<String>,
+}
+
+impl Planner<'_> {
+    /// Plans a change, unless it failed recently. Returns false if its last attempt failed.
+    fn request(&mut self, change: Change) -> bool {
+        let attempt = self.observed.attempts.get(&change.to_string());
+        let Some(Attempt::Failed { message, retryable, retry_at }) = attempt else {
+            self.pending.push(format!("The operator has still to {change}."));
+            self.changes.push(change);
+            return true;
+        };
+        let sentences = if *retryable { &mut self.pending } else { &mut self.refused };
+        sentences.push(format!("The store did not {change}: {message}."));
+        if *retry_at <= self.observed.now {
+            self.changes.push(change);
+        }
+        false
+    }
+
+    fn plan_rules(&mut self, wanted: &[EncryptionRule], current: &[v1::EncryptionRule]) {
+        let rules: Vec<_> = wanted.iter().map(convert_rule).collect();
+        for (index, rule) in rules.iter().enumerate() {
+            // Two rules for the same streams would replace each other in every reconcile.
+            if let Some(first) = rules[..index].iter().position(|it| it.streams == rule.streams) {
+                self.refused.push(format!(
+                    "spec.encryption.streams[{index}] names the same streams as entry {first}."
+                ));
+            } else if !current
+                .iter()
+                .any(|it| it.streams == rule.streams && key_of(it) == key_of(rule))
+            {
+                self.request(Change::Encrypt(rule.clone()));
+            }
+        }
+    }
+
+    fn plan_schema(&mut self, wanted: &SchemaSpec, current: Option<&v1::SchemaInfo>) {
+        let enforcement = convert_enforcement(wanted);
+        let mut versions: Vec<_> = wanted.versions.iter().collect();
+        versions.sort_by_key(|it| it.version);
+        for spec in versions {
+            let change = Change::register(&wanted.event_type, spec);
+            let exists =
+                current.is_some_and(|it| it.versions.contains(&spec.version.unsigned_abs()));
+            // Only the store can compare contents, so each generation registers existing versions once more.
+            let is_compared = self.was_applied
+                || self.observed.attempts.get(&change.to_string()) == Some(&Attempt::Accepted);
+            if (exists && is_compared) || self.request(change) {
+                continue;
+            }
+            // A higher version would exclude the failed one for good, and `Reject` would refuse its events.
+            if current.is_none() || enforcement == v1::Enforcement::Reject {
+                return;
+            }
+            break;
+        }
+        if current.map_or(v1::Enforcement::None, v1::SchemaInfo::enforcement) != enforcement {
+            self.request(Change::SetEnforcement(v1::SetEnforcementRequest {
+                event_type: wanted.event_type.clone(),
+                enforcement: enforcement.into(),
+            }));
+        }
+    }
+
+    /// Returns the links that belong to the specification from now on.
+    fn plan_links(
+        &mut self,
+        wanted: &[LinkSpec],
+        owned: &[String],
+        current: &[v1::Link],
+    ) -> Vec<String> {
+        let find = |name: &str| {
+            current.iter().find(|link| link.definition.as_ref().is_some_and(|it| it.name == name))
+        };
+        let mut names = owned.to_vec();
+        names.retain(|name| find(name).is_some());
+        for name in names.iter().filter(|name| wanted.iter().all(|it| it.name != **name)) {
+            self.request(Change::DeleteLink(name.clone()));
+        }
+        for spec in wanted {
+            let (name, definition) = (spec.name.clone(), convert_link(spec));
+            let change = match find(&name) {
+                None => Some(Change::CreateLink { definition, start: !spec.suspend }),
+                Some(link) if link.definition.as_ref() != Some(&definition) => {
+                    self.refused.push(format!(
+                        "Link `{name}` exists with another definition. Give it a new name, or \
+                         delete it with `reckon link delete`."
+                    ));
+                    continue;
+                }
+                Some(link) => match (link.status() == v1::LinkStatus::Stopped, spec.suspend) {
+                    (true, false) => Some(Change::StartLink(name.clone())),
+                    (false, true) => Some(Change::StopLink(name.clone())),
+                    _ => None,
+                },
+            };
+            if let Some(change) = change {
+                self.request(change);
+            }
+            names.push(name);
+        }
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+
+    fn assess(&self) -> Finding {
+        let unmet = |reason, message| Finding { status: Some(false), reason, message };
+        if let Some(name) = &self.observed.missing_secret {
+            let message = format!(
+                "The Secret {name} in spec.encryption.masterKeySecret does not exist. Encrypted \
+                 streams need it."
+            );
+            return unmet(reason::MASTER_KEY_MISSING, message);
+        }
+        if let Some(level) = self.observed.feature_level.filter(|it| *it < FEATURE_LEVEL_OF_DATA) {
+            let message = format!(
+                "Encryption, schemas and links need feature level {FEATURE_LEVEL_OF_DATA}; the \
+                 store has level {level}."
+            );
+            return unmet(reason::DEFINITIONS_DELAYED, message);
+        }
+        if let (Err(why), false) = (&self.observed.stored, self.was_applied) {
+            let message = format!("The definitions of the store could not be read: {why}.");
+            return Finding { status: None, reason: reason::DEFINITIONS_UNKNOWN, message };
+        }
+        if !self.refused.is_empty() {
+            return unmet(reason::DEFINITIONS_REFUSED, self.refused.join(" "));
+        }
+        if !self.pending.is_empty() {
+            return unmet(reason::DEFINITIONS_CHANGING, self.pending.join(" "));
+        }
+        let message = "The store has the specified encryption rules, schemas and links.".to_owned();
+        Finding { status: Some(true), reason: reason::DEFINITIONS_APPLIED, message }
+    }
+}

@@ -1,0 +1,138 @@
+//! The parts of a pod for archives and master keys. A store that uses neither gets none of them.
+
+use k8s_openapi::api::core::v1::{
+    EnvFromSource, EnvVar, PersistentVolumeClaimVolumeSource, PodSpec, SecretEnvSource,
+    SecretVolumeSource, Volume, VolumeMount,
+};
+use reckon_crds::{ARCHIVES_FOLDER, ArchiveSpec};
+
+use super::Inputs;
+use super::stateful_set::{image, pending_restore};
+use crate::store::plan::image_lacks_data_level;
+
+/// The setting `archive.url`. It is not in the configuration file: during an upgrade, pods of an older version read the
+/// same file, and they refuse unknown settings.
+pub const ARCHIVE_URL_VARIABLE: &str = "RECKON_ARCHIVE_URL";
+
+/// Nodes use this folder if it exists, without a setting.
+const MASTER_KEYS_FOLDER: &str = "/var/run/reckon/master-keys";
+
+/// Adds the parts to a pod whose first container is the node.
+pub(super) fn complete_pod(inputs: Inputs<'_>, mut pod: PodSpec) -> PodSpec {
+    let spec = &inputs.store.spec;
+    if let Some(archive) = &spec.archive
+        && !inputs.lacks_archive_objects
+        && !image_lacks_data_level(image(inputs))
+    {
+        add_archive(&mut pod, archive);
+    }
+    if let Some(encryption) = &spec.encryption {
+        // A restore waits for the Secret. A store that exists starts without it, and serves its plain streams.
+        let secret = Some(SecretVolumeSource {
+            secret_name: Some(encryption.master_key_secret.clone()),
+            optional: Some(pending_restore(inputs.store).is_none()),
+            ..SecretVolumeSource::default()
+        });
+        let volume = Volume { name: "master-keys".to_owned(), secret, ..Volume::default() };
+        mount(&mut pod, volume, MASTER_KEYS_FOLDER);
+    }
+    pod
+}
+
+fn add_archive(pod: &mut PodSpec, archive: &ArchiveSpec) {
+    let node = &mut pod.containers[0];
+    node.env.get_or_insert_default().push(EnvVar {
+        name: ARCHIVE_URL_VARIABLE.to_owned(),
+        value: Some(archive.url.clone()),
+        value_from: None,
+    });
+    if let Some(name) = &archive.credentials {
+        let secret_ref = Some(SecretEnvSource { name: name.clone(), optional: Some(true) });
+        // Later sources have precedence, so these credentials never replace those of backups.
+        let source = EnvFromSource { secret_ref, ..EnvFromSource::default() };
+        node.env_from.get_or_insert_default().insert(0, source);
+    }
+    if let Some(name) = &archive.volume {
+        let claim =
+            Some(PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None });
+        // A pod with two volumes of the same claim does not start.
+        let shared = pod.volumes.iter().flatten().find(|it| it.persistent_volume_claim == claim);
+        let name = shared.map_or("archives", |it| it.name.as_str()).to_owned();
+        let volume = Volume { name, persistent_volume_claim: claim, ..Volume::default() };
+        mount(pod, volume, ARCHIVES_FOLDER);
+    }
+}
+
+fn mount(pod: &mut PodSpec, volume: Volume, folder: &str) {
+    pod.containers[0].volume_mounts.get_or_insert_default().push(VolumeMount {
+        name: volume.name.clone(),
+        mount_path: folder.to_owned(),
+        read_only: volume.secret.is_some().then_some(true),
+        ..VolumeMount::default()
+    });
+    let all = pod.volumes.get_or_insert_default();
+    if !all.contains(&volume) {
+        all.push(volume);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::super::tests::{set, store};
+    use super::*;
+
+    fn last(list: &Value) -> &Value {
+        list.as_array().unwrap().last().unwrap()
+    }
+
+    #[test]
+    fn only_new_images_get_the_archive_url() {
+        for (name, expected) in [("node:0.2.0", false), ("node:0.2.1", true), ("node:dev", true)] {
+            let (_, pod) = set(&store(json!({ "image": name, "archive": { "url": "s3://old" } })));
+            assert_eq!(pod.to_string().contains(ARCHIVE_URL_VARIABLE), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn archives_and_backups_share_claim_and_environment() {
+        let (_, pod) = set(&store(json!({
+            "archive": { "url": "file:///archives/a", "volume": "files", "credentials": "a" },
+            "backup": {
+                "url": "file:///backups/b", "volume": "files", "credentials": "b", "schedule": "@daily",
+            },
+        })));
+        let node = &pod["containers"][0];
+        assert_eq!(pod.to_string().matches("claimName").count(), 1);
+        assert_eq!(
+            *last(&node["volumeMounts"]),
+            json!({ "name": "backups", "mountPath": "/archives" })
+        );
+        assert_eq!(last(&node["envFrom"])["secretRef"]["name"], "b");
+    }
+
+    #[test]
+    fn only_a_restore_requires_the_master_keys() {
+        for (from, optional) in [(Value::Null, true), (json!({ "url": "s3://old" }), false)] {
+            let spec = json!({ "encryption": { "masterKeySecret": "keys" }, "restoreFrom": from });
+            let (_, pod) = set(&store(spec));
+            let expected = json!({ "secretName": "keys", "optional": optional });
+            assert_eq!(last(&pod["volumes"])["secret"], expected);
+        }
+    }
+
+    #[test]
+    fn definitions_do_not_replace_pods() {
+        let revision = |spec| set(&store(spec)).0["spec"]["template"]["metadata"].clone();
+        let keys = revision(json!({ "encryption": { "masterKeySecret": "keys" } }));
+        let defined = revision(json!({
+            "encryption": { "masterKeySecret": "keys", "streams": [{ "prefix": "a" }] },
+            "schemas": [{ "eventType": "A", "versions": [{ "version": 1 }] }],
+            "links": [{ "name": "a" }],
+        }));
+        assert_eq!(keys, defined);
+        assert_ne!(revision(json!({})), keys);
+        assert_ne!(revision(json!({})), revision(json!({ "archive": { "url": "s3://old" } })));
+    }
+}
