@@ -45,6 +45,9 @@ pub struct Aggregate {
     /// Include system streams, whose names start with `$`.
     #[arg(long, conflicts_with = "stream")]
     include_system: bool,
+    /// Convert events to the current schema version of their type.
+    #[arg(long)]
+    upcast: bool,
     #[command(flatten)]
     times: Times,
     #[command(flatten)]
@@ -120,6 +123,7 @@ impl Aggregate {
             since_us: self.times.since.map(|moment| moment.0),
             until_us: self.times.until.map(|moment| moment.0),
             consistency: self.consistency.to_message(),
+            upcast: self.upcast,
         })
     }
 }

@@ -50,6 +50,9 @@ pub struct Consume {
     /// End when all existing events are handled, without waiting for those that are to be retried later.
     #[arg(long)]
     until_caught_up: bool,
+    /// Convert events to the current schema version of their type.
+    #[arg(long)]
+    upcast: bool,
     /// How long to wait for running commands at the end.
     #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration)]
     drain_timeout: Duration,
@@ -70,17 +73,18 @@ impl Consume {
             drain_timeout: self.drain_timeout,
             ..ConsumerOptions::default()
         };
-        let consumer =
-            client.consumer(self.subscription.as_str()).options(options).observe(|progress| {
-                match progress {
-                    Progress::Opened(opened) if opened.standby => print_status_line("on standby"),
-                    Progress::Standby(true) => print_status_line("on standby"),
-                    Progress::Standby(false) => print_status_line("receiving events"),
-                    Progress::Interrupted(error) => {
-                        print_status_line(&format!("waiting for the store: {error}"));
-                    }
-                    _ => {}
+        let consumer = client
+            .consumer(self.subscription.as_str())
+            .options(options)
+            .upcast(self.upcast)
+            .observe(|progress| match progress {
+                Progress::Opened(opened) if opened.standby => print_status_line("on standby"),
+                Progress::Standby(true) => print_status_line("on standby"),
+                Progress::Standby(false) => print_status_line("receiving events"),
+                Progress::Interrupted(error) => {
+                    print_status_line(&format!("waiting for the store: {error}"));
                 }
+                _ => {}
             });
         let exec = Exec::new(self.exec, self.park_on, &self.subscription);
         // A failure of this process ends the consumer. Neither the event nor the store causes it.

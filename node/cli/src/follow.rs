@@ -38,6 +38,9 @@ pub struct Follow {
     /// Include system streams, whose names start with `$`.
     #[arg(long)]
     include_system: bool,
+    /// Convert events to the current schema version of their type.
+    #[arg(long)]
+    upcast: bool,
     #[command(flatten)]
     consistency: ConsistencyArgs,
     #[command(flatten)]
@@ -58,6 +61,7 @@ impl Follow {
             from: self.from.map(From::to_message),
             include_system: self.include_system,
             consistency: self.consistency.to_message(),
+            upcast: self.upcast,
         });
         let until = Until { events: self.limit, caught_up: self.until_caught_up, since_us: 0 };
         print_until(following, until, shown, output).await

@@ -47,7 +47,7 @@ pub struct ReadAll {
     #[arg(long, short, conflicts_with_all = ["backward", "stale", "at_least", "until", "count"])]
     follow: bool,
     /// Print the number of events instead of the events.
-    #[arg(long, conflicts_with_all = ["backward", "limit"])]
+    #[arg(long, conflicts_with_all = ["backward", "limit", "upcast"])]
     count: bool,
     /// Include system streams, whose names start with `$`.
     #[arg(long)]
@@ -67,6 +67,9 @@ struct ReadOptions {
     /// Read at most this many events.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
+    /// Convert events to the current schema version of their type.
+    #[arg(long)]
+    upcast: bool,
     #[command(flatten)]
     times: Times,
     #[command(flatten)]
@@ -140,6 +143,7 @@ impl Read {
                 direction: self.options.direction(),
                 from: self.from.map(From::to_message),
                 limit: self.options.limit.unwrap_or(0),
+                upcast: self.options.upcast,
                 consistency: self.options.consistency.to_message(),
                 since_us: self.options.times.since.map(|moment| moment.0),
                 until_us: self.options.times.until.map(|moment| moment.0),
@@ -167,6 +171,7 @@ impl ReadAll {
             direction: self.options.direction(),
             from: self.from.map(From::to_message),
             limit: self.options.limit.unwrap_or(0),
+            upcast: self.options.upcast,
             consistency: self.options.consistency.to_message(),
             include_system: self.include_system,
             since_us: self.options.times.since.map(|moment| moment.0),
@@ -215,6 +220,7 @@ impl ReadAll {
             from: from.map(From::to_message),
             include_system: self.include_system,
             consistency: None,
+            upcast: self.options.upcast,
         });
         let since_us = since.map_or(0, |moment| moment.0);
         let until = Until { events: self.options.limit, caught_up: false, since_us };

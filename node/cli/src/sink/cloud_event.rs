@@ -94,6 +94,8 @@ struct Attributes<'a> {
     correlationid: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     causationid: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reckonerased: Option<&'static str>,
 }
 
 impl<'a> CloudEvent<'a> {
@@ -121,6 +123,7 @@ impl<'a> CloudEvent<'a> {
             partitionkey: if delivery.key.is_empty() { &event.stream_id } else { &delivery.key },
             correlationid: event.correlation_id.as_deref(),
             causationid: event.causation_id.as_deref(),
+            reckonerased: event.erased.then_some("true"),
         };
         let data = is_json(&event.data_content_type)
             .then(|| serde_json::from_slice(&event.data).ok())
@@ -146,6 +149,7 @@ impl<'a> CloudEvent<'a> {
             partitionkey,
             correlationid,
             causationid,
+            reckonerased,
         } = &self.attributes;
         let mut headers = HeaderMap::new();
         for (name, value) in [
@@ -161,6 +165,7 @@ impl<'a> CloudEvent<'a> {
             ("ce-partitionkey", Some(*partitionkey)),
             ("ce-correlationid", *correlationid),
             ("ce-causationid", *causationid),
+            ("ce-reckonerased", *reckonerased),
         ] {
             if let Some(value) = value {
                 let value = utf8_percent_encode(value, HEADER).to_string();

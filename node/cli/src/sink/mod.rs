@@ -47,7 +47,8 @@ breaks, the request is sent once more at once: the sink may have closed an idle 
 
 Events of one key are sent one after the other. The attributes of a CloudEvent are id, source
 (reckon/STORE/STREAM), type, subject (the stream), time, datacontenttype, reckonposition,
-reckonversion, reckonattempt, partitionkey, correlationid and causationid.
+reckonversion, reckonattempt, partitionkey, correlationid and causationid. An erased event has no
+data, and the attribute reckonerased.
 
 For https the system's certificates are trusted, or those in SSL_CERT_FILE. Changes of the sink in
 the subscription's definition take effect after a restart.
@@ -67,6 +68,9 @@ pub struct Sink {
     /// A header whose value is in an environment variable, for secrets. Can be repeated.
     #[arg(long = "header-env", value_name = "NAME=VARIABLE")]
     headers_env: Vec<Header>,
+    /// Convert events to the current schema version of their type.
+    #[arg(long)]
+    upcast: bool,
     /// The address on which to serve /healthz and /metrics.
     #[arg(long, value_name = "ADDRESS:PORT", env = "RECKON_PROBE_LISTEN")]
     probe_listen: Option<SocketAddr>,
@@ -119,6 +123,7 @@ impl Sink {
                 drain_timeout: self.drain_timeout,
                 ..ConsumerOptions::default()
             })
+            .upcast(self.upcast)
             .observe(log_progress);
         let batches = Batches::new(Arc::clone(&requests), batch_max, concurrency);
         let mut gone = None;

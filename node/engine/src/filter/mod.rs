@@ -4,7 +4,7 @@
 //! determines the type of a CEL expression without evaluating it. A filter is a pure function of an event. It does
 //! not depend on a clock, randomness, the network or gRPC statuses. For every request, the limits of
 //! [`crate::limits`] bound the time and memory of compiling and evaluating. `node/docs/filters.md` describes the
-//! filters.
+//! filters. Links and schemas use [`Rule`] and [`Transform`], which `node/docs/transforms.md` describes.
 
 #![deny(clippy::disallowed_methods)]
 
@@ -30,7 +30,10 @@ pub use crate::engine::{QueryItem, Select, SelectError};
 pub use compiled::Filter;
 pub use error::{FilterError, FilterErrorKind};
 pub(crate) use error::{Limit, check_name};
-pub use expression::{Checked, ExpressionError, StaticType, check_expression};
+pub use expression::{
+    Checked, ExpressionError, Input, Rule, StaticType, TRANSFORM_STEPS_MAX, Transform,
+    TransformError, Transformed, check_expression,
+};
 pub(crate) use expression::{EventValues, Expression};
 pub use query::query_items;
 pub use stream_names::StreamNameFilter;

@@ -12,6 +12,7 @@ use tonic::{Request, Response, Status};
 
 use super::admission::Admission;
 use super::in_flight::InFlight;
+use super::upcast::Upcasting;
 use super::wire;
 use crate::aggregate::{Aggregate, Fold, Statistics, Sum};
 use crate::engine::{Direction, Snapshot};
@@ -117,13 +118,16 @@ impl AggregatesService {
         deadline: Instant,
     ) -> Result<(A, v1::CoveredEvents), Status> {
         let consistency = events.as_ref().and_then(|events| events.consistency);
+        let is_upcast = events.as_ref().is_some_and(|events| events.upcast);
         let selection =
             Selection::of_request(events, direction, from_snapshot, &self.admission).await?;
         let observed = self.admission.observe_read(kind, consistency.as_ref());
         let aggregated = async {
             let _running = self.running.enter()?;
             let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
-            let run = Run { member: &member, metrics: &self.admission.metrics, deadline };
+            let admitted = self.admission.upcasts(is_upcast, &member, deadline).await?;
+            let upcaster = admitted.as_ref().map(Upcasting::current);
+            let run = Run { member: &member, metrics: &self.admission.metrics, deadline, upcaster };
             run.aggregate(selection, start).await
         };
         let aggregated = aggregated.await;

@@ -13,14 +13,17 @@ use crate::engine::{Direction, Page, RecordedEvent, Snapshot, StateReader};
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::raft::Member;
+use crate::schemas::upcast::Upcaster;
 use crate::service::{admission, wire};
 
 /// An aggregation for one request.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Run<'a> {
     pub member: &'a Member,
     pub metrics: &'a Metrics,
     pub deadline: Instant,
+    /// `None`: events are aggregated as they are stored.
+    pub upcaster: Option<Upcaster>,
 }
 
 /// The result of the events that were read so far.
@@ -131,8 +134,16 @@ impl Run<'_> {
         events: &Arc<Events>,
         from: u64,
     ) -> Result<Result<Page, Status>, Status> {
-        let events = Arc::clone(events);
-        self.look(move |reader| events.page(reader, from)).await
+        let (events, upcaster) = (Arc::clone(events), self.upcaster.clone());
+        self.look(move |reader| {
+            let mut page = events.page(reader, from)?;
+            page.events.retain(|event| !event.is_erased());
+            Ok(match upcaster {
+                Some(upcaster) => upcaster.upcast_page(&page, |event| events.number(event)),
+                None => page,
+            })
+        })
+        .await
     }
 
     /// Runs work on another thread, at most until the deadline.

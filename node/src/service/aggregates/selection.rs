@@ -8,7 +8,7 @@ use v1::event_selection::Source;
 
 use super::snapshot::FromSnapshot;
 use crate::aggregate::StreamSet;
-use crate::engine::{Direction, Page, ReadError, Snapshot, StateReader};
+use crate::engine::{Direction, Page, ReadError, RecordedEvent, Snapshot, StateReader};
 use crate::filter::Filter;
 use crate::limits;
 use crate::service::admission::Admission;
@@ -129,6 +129,14 @@ impl Events {
     /// Returns an empty set for the streams whose events are read. `None`: there is only one.
     pub fn streams(&self) -> Option<StreamSet> {
         matches!(self.range, Range::Store { .. }).then(StreamSet::default)
+    }
+
+    /// The version or position from which a page begins with this event.
+    pub const fn number(&self, event: &RecordedEvent) -> u64 {
+        match self.range {
+            Range::Stream(_) => event.version,
+            Range::Store { .. } => event.position,
+        }
     }
 
     /// Reads a page from a version or position on.

@@ -23,6 +23,7 @@ impl FromSnapshot {
         until_us: Option<u64>,
     ) -> Result<Option<Snapshot>, Status> {
         let is_in_bounds = |version: u64| to_version.is_none_or(|to| version <= to);
+        let mut unloadable = None;
         for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
             // Must be read first, so that the list has the snapshot that permitted the last scavenge.
             let state = reader.stream(stream_id).map_err(wire::read_failed)?;
@@ -33,6 +34,8 @@ impl FromSnapshot {
                     && until_us.is_none_or(|until_us| entry.version_at_us <= until_us)
                     && self.schema_version.is_none_or(|wanted| entry.schema_version == wanted)
             });
+            // A snapshot that is still listed after it could not be loaded is erased.
+            let latest = latest.filter(|entry| unloadable != Some(entry.position));
             let needed = latest.map_or(saved.first_version(), |entry| entry.version + 1);
             if needed < first_version && is_in_bounds(needed) {
                 return Err(wire::removed_without_snapshot(stream_id, first_version));
@@ -44,6 +47,7 @@ impl FromSnapshot {
             if let Some(snapshot) = loaded.map_err(wire::read_failed)? {
                 return Ok(Some(snapshot));
             }
+            unloadable = Some(entry.position);
         }
         Err(wire::events_removed(limits::AGGREGATION_ATTEMPTS_MAX))
     }

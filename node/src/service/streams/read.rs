@@ -8,10 +8,12 @@ use super::StreamsService;
 use super::pages::{PageSource, SentPage, page_events_max};
 use super::scan::Scan;
 use super::stream_part::StreamPart;
-use crate::engine::Page;
+use crate::engine::{Page, RecordedEvent};
 use crate::metrics::{ReadKind, ReadObserved};
+use crate::schemas::upcast::Upcaster;
 use crate::service::admission;
 use crate::service::answer::Pages;
+use crate::service::upcast::Upcasting;
 use crate::service::wire::{self, Positions};
 
 impl StreamsService {
@@ -27,6 +29,10 @@ impl StreamsService {
         let observed = self.admission.observe_read(ReadKind::Stream, request.consistency.as_ref());
         let fresh = self.admission.admit_read(request.consistency, deadline).await;
         let (observed, (slot, member)) = continue_read(observed, fresh)?;
+        let admitted = self.admission.upcasts(request.upcast, &member, deadline).await;
+        let (observed, admitted) = continue_read(observed, admitted)?;
+        let upcaster = admitted.as_ref().map(Upcasting::current);
+        let convert = page_converter(upcaster, |event| event.version);
 
         let stream_id = request.stream_id;
         let limit = wire::limit(request.limit);
@@ -42,19 +48,24 @@ impl StreamsService {
                     Err(status) => return Ok(Err(status)),
                 };
                 let first = first_page(part.begin(reader, start)?, limit, |from, events_max| {
-                    part.page(reader, from, events_max)
+                    part.page(reader, from, events_max).map(&convert)
                 });
                 // Repeat if events were removed meanwhile, because header and events would reflect different states.
                 if !reader.stream(&stream_id)?.was_removed_or_reopened_since(&before) {
-                    return Ok(first.map(|first| (part.header(next_position), part, first)));
+                    return Ok(
+                        first.map(|first| (part.header(next_position), part, convert, first))
+                    );
                 }
             }
         });
-        let (observed, (header, part, first)) = continue_read(observed, opened.await.flatten())?;
+        let (observed, (header, part, convert, first)) =
+            continue_read(observed, opened.await.flatten())?;
         let pages = PageSource {
             member,
             limit,
-            read: move |reader: &_, from, events_max| part.page(reader, from, events_max),
+            read: move |reader: &_, from, events_max| {
+                part.page(reader, from, events_max).map(&convert)
+            },
         };
         let header = v1::read_response::Message::Header(header);
         let wrap = |message| v1::ReadResponse { message: Some(message) };
@@ -75,6 +86,10 @@ impl StreamsService {
         let observed = self.admission.observe_read(ReadKind::All, request.consistency.as_ref());
         let fresh = self.admission.admit_read(request.consistency, deadline).await;
         let (observed, (slot, member)) = continue_read(observed, fresh)?;
+        let admitted = self.admission.upcasts(request.upcast, &member, deadline).await;
+        let (observed, admitted) = continue_read(observed, admitted)?;
+        let upcaster = admitted.as_ref().map(Upcasting::current);
+        let convert = page_converter(upcaster, |event| event.position);
 
         let limit = wire::limit(request.limit);
         let opened = admission::read_state(&member, deadline, move |reader| {
@@ -84,22 +99,36 @@ impl StreamsService {
             scan.include_system = request.include_system;
             scan.filter = filter;
             let first = first_page(scan.begin(reader, start)?, limit, |from, events_max| {
-                scan.page(reader, from, events_max)
+                scan.page(reader, from, events_max).map(&convert)
             });
-            Ok(first.map(|first| (next_position, scan, first)))
+            Ok(first.map(|first| (next_position, scan, convert, first)))
         });
-        let (observed, (next_position, scan, first)) =
+        let (observed, (next_position, scan, convert, first)) =
             continue_read(observed, opened.await.flatten())?;
         let pages = PageSource {
             member,
             limit,
-            read: move |reader: &_, from, events_max| scan.page(reader, from, events_max),
+            read: move |reader: &_, from, events_max| {
+                scan.page(reader, from, events_max).map(&convert)
+            },
         };
         let header = v1::read_all_response::Message::Header(v1::ReadAllHeader { next_position });
         let wrap = |message| v1::ReadAllResponse { message: Some(message) };
         Ok(pages.stream(slot, observed, wrap(header), first, move |events| {
             wrap(v1::read_all_response::Message::Events(v1::EventBatch { events }))
         }))
+    }
+}
+
+/// Returns a function that upcasts a page, if the read requests that. If it shortens the page, the next one begins at
+/// the `number` of the first remaining event: its version or position.
+fn page_converter(
+    upcaster: Option<Upcaster>,
+    number: fn(&RecordedEvent) -> u64,
+) -> impl Fn(Page) -> Page + Send + Sync + 'static {
+    move |page| match &upcaster {
+        Some(upcaster) => upcaster.upcast_page(&page, number),
+        None => page,
     }
 }
 

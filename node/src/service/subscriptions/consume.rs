@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, stream};
 use reckon_api::{Reason, v1};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -24,6 +25,7 @@ use crate::service::answer::Pages;
 use crate::service::decide::Arrival;
 use crate::service::forward::{self, Leader, Route, deadline_exceeded};
 use crate::service::guard::Permit;
+use crate::service::upcast::Upcasting;
 use crate::service::wire;
 
 impl SubscriptionsService {
@@ -57,6 +59,8 @@ impl SubscriptionsService {
         arrival: Arrival,
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         let member = self.admission.open_store()?;
+        // Checked before forwarding, because a leader of an older version would ignore the field.
+        let upcasts = self.admission.upcasts(open.upcast, &member, arrival.deadline).await?;
         let (forwarder, open) = (&self.admission.forwarder, &open);
         // Forward only the first message until the leader has accepted the consumer. If it does not, the other messages
         // can still go to the next leader.
@@ -83,7 +87,7 @@ impl SubscriptionsService {
             let refused = match self.attach(&member, open, arrival.deadline).await {
                 Ok((emitter, attached, opened)) => {
                     let requests = Requests { messages: requests, is_forwarded: arrival.forwarded };
-                    return Ok(serve(slot, requests, emitter, attached, opened));
+                    return Ok(serve(slot, requests, emitter, attached, opened, upcasts));
                 }
                 Err(status) => status,
             };
@@ -169,12 +173,18 @@ fn serve(
     emitter: EmitterHandle,
     attached: Attached,
     opened: v1::ConsumerOpened,
+    upcasts: Option<Upcasting>,
 ) -> Pages<v1::ConsumeResponse> {
     let Attached { id, messages, .. } = attached;
     let (fail, failed) = oneshot::channel();
     tokio::spawn(send_to_emitter(requests, emitter, id, fail));
     let opened = stream::once(async { Ok(wrap(ToConsumer::Opened(opened))) });
-    let sent = UnboundedReceiverStream::new(messages).map(|sent| match sent {
+    let messages = UnboundedReceiverStream::new(messages);
+    let messages = match upcasts {
+        Some(upcasts) => messages.flat_map(move |sent| upcast_deliveries(&upcasts, sent)).boxed(),
+        None => messages.boxed(),
+    };
+    let sent = messages.map(|sent| match sent {
         Sent::Deliveries(deliveries) => {
             let deliveries = deliveries.iter().map(delivery).collect();
             Ok(wrap(ToConsumer::Deliveries(v1::Deliveries { deliveries })))
@@ -189,6 +199,29 @@ fn serve(
     let failed = stream::once(failed).filter_map(|failed| async { failed.ok().map(Err) });
     let answers = opened.chain(until_failed(sent, failed));
     hold_slot(slot, answers)
+}
+
+/// Upcasts the events of a message. They can need several messages afterwards.
+fn upcast_deliveries(upcasts: &Upcasting, sent: Sent) -> BoxStream<'static, Sent> {
+    match sent {
+        Sent::Deliveries(all) => stream::unfold((upcasts.clone(), all), upcast_next).boxed(),
+        other => stream::iter([other]).boxed(),
+    }
+}
+
+type Unsent = (Upcasting, Vec<Delivery<RecordedEvent>>);
+
+async fn upcast_next((upcasts, mut deliveries): Unsent) -> Option<(Sent, Unsent)> {
+    if deliveries.is_empty() {
+        return None;
+    }
+    let events = deliveries.iter().map(|delivery| delivery.event.clone()).collect();
+    let converted = upcasts.convert_first(events).await;
+    let rest = deliveries.split_off(converted.len());
+    for (delivery, event) in deliveries.iter_mut().zip(converted) {
+        delivery.event = event;
+    }
+    Some((Sent::Deliveries(deliveries), (upcasts, rest)))
 }
 
 /// Returns the answers, and keeps the slot until they end.

@@ -18,13 +18,14 @@ use v1::follow_response::Message;
 use super::SubscriptionsService;
 use crate::delivery::interests::Registered;
 use crate::delivery::source::{Source, Start};
-use crate::engine::{Direction, StateReader};
+use crate::engine::{Direction, RecordedEvent, StateReader};
 use crate::filter::selector::{Selector, SelectorKind};
 use crate::limits;
 use crate::metrics::FollowerObserved;
 use crate::node::Node;
 use crate::raft::Member;
 use crate::service::answer::Pages;
+use crate::service::upcast::Upcasting;
 use crate::service::{admission, consistency, wire};
 
 impl SubscriptionsService {
@@ -45,6 +46,7 @@ impl SubscriptionsService {
         let member = self.admission.open_store()?;
         consistency::ensure(&member, request.consistency, deadline).await?;
         admission::check_activated(&member)?;
+        let upcasts = self.admission.upcasts(request.upcast, &member, deadline).await?;
 
         // Register before the first read, so that no event is missed between the last page and the first wait.
         let registered = self.interests.register(selector.interest());
@@ -60,6 +62,8 @@ impl SubscriptionsService {
             member,
             source: Some(SourceState::Idle(source)),
             registered,
+            upcasts,
+            to_upcast: Vec::new(),
             is_caught_up: false,
             next: Step::Header { from_position },
             _slot: slot,
@@ -89,6 +93,9 @@ struct Follower {
     /// `None` while a page is being read.
     source: Option<SourceState>,
     registered: Registered,
+    upcasts: Option<Upcasting>,
+    /// Events of the last page that are not sent yet. Upcast events can need several messages.
+    to_upcast: Vec<RecordedEvent>,
     /// `CaughtUp` was sent, and no event since.
     is_caught_up: bool,
     next: Step,
@@ -116,6 +123,8 @@ enum Step {
 /// Events in the form of the protocol.
 struct Page {
     events: Vec<v1::Event>,
+    /// Instead of `events`, if the stream upcasts them.
+    to_upcast: Vec<RecordedEvent>,
     caught_up: bool,
     next_position: u64,
 }
@@ -136,6 +145,15 @@ impl Follower {
 
     async fn step(&mut self) -> Result<Option<Message>, Status> {
         loop {
+            if let Some(upcasts) = &self.upcasts
+                && !self.to_upcast.is_empty()
+            {
+                let converted = upcasts.convert_first(self.to_upcast.clone()).await;
+                self.to_upcast.drain(..converted.len());
+                self.is_caught_up = false;
+                let events = converted.iter().map(wire::event).collect();
+                return Ok(Some(Message::Events(v1::EventBatch { events })));
+            }
             match self.next {
                 Step::Header { from_position } => {
                     self.next = Step::Read;
@@ -152,7 +170,8 @@ impl Follower {
                     if self.node.draining() {
                         return Err(admission::stopping_status());
                     }
-                    let Page { events, caught_up, next_position } = self.page().await?;
+                    let Page { events, to_upcast, caught_up, next_position } = self.page().await?;
+                    self.to_upcast = to_upcast;
                     if caught_up {
                         self.next = Step::TellCaughtUp { next_position };
                     }
@@ -185,7 +204,12 @@ impl Follower {
             SourceState::Idle(mut source) => {
                 let reader = self.member.reader();
                 if !source.selector().is_costly() && source.is_short_and_in_memory(&reader) {
-                    let page = Page::read(&mut source, &reader, limits::LIVE_PAGE_EVENTS_MAX);
+                    let page = Page::read(
+                        &mut source,
+                        &reader,
+                        limits::LIVE_PAGE_EVENTS_MAX,
+                        self.upcasts.is_some(),
+                    );
                     self.source = Some(SourceState::Idle(source));
                     return page;
                 }
@@ -214,10 +238,11 @@ impl Follower {
     /// Starts to read a page on another thread.
     fn read_elsewhere(&self, mut source: Source) -> JoinHandle<(Source, Result<Page, Status>)> {
         let member = Arc::clone(&self.member);
+        let upcast = self.upcasts.is_some();
         tokio::spawn(async move {
             let reader = member.reader();
             let read = move || {
-                let page = Page::read(&mut source, &reader, limits::READ_PAGE_EVENTS_MAX);
+                let page = Page::read(&mut source, &reader, limits::READ_PAGE_EVENTS_MAX, upcast);
                 (source, page)
             };
             member.offload().run(read).await
@@ -235,12 +260,23 @@ async fn wait_for_memory(node: &Node, member: &Member) -> Result<(), Status> {
 }
 
 impl Page {
-    fn read(source: &mut Source, reader: &StateReader, events_max: usize) -> Result<Self, Status> {
+    fn read(
+        source: &mut Source,
+        reader: &StateReader,
+        events_max: usize,
+        upcast: bool,
+    ) -> Result<Self, Status> {
         let page = source
             .page(reader, events_max, limits::READ_PAGE_BYTES_MAX)
             .map_err(wire::read_failed)?;
+        let (events, to_upcast) = if upcast {
+            (Vec::new(), page.events)
+        } else {
+            (page.events.iter().map(wire::event).collect(), Vec::new())
+        };
         Ok(Self {
-            events: page.events.iter().map(wire::event).collect(),
+            events,
+            to_upcast,
             caught_up: page.caught_up,
             next_position: source.next_position(),
         })

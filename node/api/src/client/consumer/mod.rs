@@ -58,6 +58,7 @@ pub struct Consumer {
     client: Client,
     subscription: v1::SubscriptionRef,
     options: ConsumerOptions,
+    upcast: bool,
     observe: Box<dyn FnMut(Progress) + Send>,
 }
 
@@ -95,6 +96,7 @@ impl Client {
             client: self.clone(),
             subscription: subscription.into(),
             options: ConsumerOptions::default(),
+            upcast: false,
             observe: Box::new(|_| {}),
         }
     }
@@ -105,6 +107,13 @@ impl Consumer {
     #[must_use]
     pub fn options(mut self, options: ConsumerOptions) -> Self {
         self.options = options;
+        self
+    }
+
+    /// Sets whether the store converts events to the current schema version of their type. Default: false.
+    #[must_use]
+    pub fn upcast(mut self, upcast: bool) -> Self {
+        self.upcast = upcast;
         self
     }
 

@@ -51,6 +51,7 @@ pub(super) struct Run<M, W: Future<Output = Done>> {
     client: Client,
     subscription: v1::SubscriptionRef,
     options: ConsumerOptions,
+    upcast: bool,
     observe: Box<dyn FnMut(Progress) + Send>,
     /// Creates the future that handles a delivery.
     work: M,
@@ -86,7 +87,7 @@ where
     W: Future<Output = Done>,
 {
     pub fn new(consumer: Consumer, work: M) -> Self {
-        let Consumer { client, subscription, mut options, observe } = consumer;
+        let Consumer { client, subscription, mut options, upcast, observe } = consumer;
         options.concurrency = options.concurrency.max(1);
         options.window = options.window.max(1);
         options.key_window = options.key_window.max(1);
@@ -105,6 +106,7 @@ where
             client,
             subscription,
             options,
+            upcast,
             observe,
             work,
         }
@@ -162,6 +164,7 @@ where
             consumer: self.options.name.clone(),
             key_window: self.options.key_window,
             pull: true,
+            upcast: self.upcast,
         };
         let mut opening = pin!(async move {
             tokio::time::sleep(wait).await;

@@ -10,6 +10,7 @@ use cel::common::types::{
 use cel::common::value::{CowVal, StaticVal, Val};
 use cel::{Env, ExecutionError, extensions};
 
+use super::extended;
 use super::meter::Meter;
 use crate::filter::regular_expression::Compiled;
 
@@ -28,13 +29,16 @@ const SEARCHED_PER_STEP: u64 = 16;
 /// The minimum number of parts that a search is charged for.
 const SEARCH_PARTS_MIN: u64 = 4;
 
-type Arguments<'b, 'v> = Vec<CowVal<'b, 'v>>;
-type Outcome<'b, 'v> = Result<CowVal<'b, 'v>, ExecutionError>;
+/// Whole doubles below this value are within the range of `int`.
+const DOUBLE_KEY_END: f64 = 9.2e18;
+
+pub(super) type Arguments<'b, 'v> = Vec<CowVal<'b, 'v>>;
+pub(super) type Outcome<'b, 'v> = Result<CowVal<'b, 'v>, ExecutionError>;
 
 /// The environment of all expressions. It has no state.
 pub(super) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let mut env = Env::stdlib().with_optional_support(false);
-    let any = |count| (0..count).map(|_| DYN_TYPE).collect();
+    let any = |count: usize| (0..count).map(|_| DYN_TYPE).collect();
     env.add_extension(extensions::strings)
         .and_then(|()| env.add_extension(extensions::math))
         .and_then(|()| env.add_overload(CHARGE, CHARGE, any(2), charge))
@@ -42,6 +46,12 @@ pub(super) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
         .and_then(|()| env.add_overload(RANGE, RANGE, any(3), range))
         .and_then(|()| env.add_overload(SEARCH, SEARCH, any(3), search))
         .expect("function names are distinct, and no function of CEL begins with @");
+    for (name, counts, function) in extended::INTERNAL {
+        for &count in counts {
+            env.add_overload(name, &format!("{name}{count}"), any(count), function)
+                .expect("internal functions differ in their name or number of arguments");
+        }
+    }
     Arc::new(env)
 });
 
@@ -85,9 +95,9 @@ fn key<'b, 'v>(arguments: Arguments<'b, 'v>) -> Outcome<'b, 'v> {
     let [meter, key] = take_arguments(arguments)?;
     let can_be_key = match key.get_type().kind() {
         Kind::Boolean | Kind::Int | Kind::UInt | Kind::String => true,
-        Kind::Double => {
-            key.downcast_ref::<CelDouble>().is_some_and(|number| number.inner().fract() == 0.0)
-        }
+        Kind::Double => key.downcast_ref::<CelDouble>().is_some_and(|number| {
+            number.inner().fract() == 0.0 && number.inner().abs() < DOUBLE_KEY_END
+        }),
         _ => false,
     };
     if !can_be_key {
@@ -131,14 +141,14 @@ fn search<'b, 'v>(arguments: Arguments<'b, 'v>) -> Outcome<'b, 'v> {
     Ok(CowVal::owned(CelBool::from(regex.is_match(text.inner()))))
 }
 
-fn take_arguments<'b, 'v, const COUNT: usize>(
+pub(super) fn take_arguments<'b, 'v, const COUNT: usize>(
     arguments: Arguments<'b, 'v>,
 ) -> Result<[CowVal<'b, 'v>; COUNT], ExecutionError> {
     let actual = arguments.len();
     arguments.try_into().map_err(|_| ExecutionError::invalid_argument_count(COUNT, actual))
 }
 
-fn meter_of<'a>(value: &'a CowVal<'_, '_>) -> Result<&'a Meter, ExecutionError> {
+pub(super) fn meter_of<'a>(value: &'a CowVal<'_, '_>) -> Result<&'a Meter, ExecutionError> {
     value
         .downcast_ref::<Meter>()
         .ok_or_else(|| ExecutionError::InternalError("no meter".to_owned()))

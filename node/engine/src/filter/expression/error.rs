@@ -1,5 +1,7 @@
 //! Errors of expressions.
 
+use cel::common::value::Val;
+
 use super::super::error::{FilterError, FilterErrorKind};
 
 /// Why an expression cannot be compiled.
@@ -48,4 +50,24 @@ impl ExpressionError {
 pub struct OverBudget {
     /// The maximum number of steps for this event.
     pub steps_max: u64,
+}
+
+/// Why a rule or transform has failed for an event. The message follows the name of the expression. It contains no
+/// value of the event, so it can be stored and logged.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TransformError {
+    /// A field is missing, or an operator or function does not accept its arguments.
+    #[error("cannot be evaluated: {0}")]
+    Failed(String),
+    #[error("needs more than {steps_max} steps")]
+    TooCostly { steps_max: u64 },
+    /// The result has the wrong type, or exceeds a limit of events.
+    #[error("returns {0}")]
+    InvalidResult(String),
+}
+
+impl TransformError {
+    pub(super) fn wrong_type(part: &str, value: &dyn Val, wanted: &str) -> Self {
+        Self::InvalidResult(format!("{part} of type {}, must be {wanted}", value.get_type().name()))
+    }
 }

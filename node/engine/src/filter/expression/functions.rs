@@ -1,13 +1,22 @@
 //! The functions that an expression may call. All other functions are refused, even if the CEL library has them.
 //!
-//! Every function is deterministic: it uses no clock, no time zone and no randomness. Its time and memory are at most
-//! proportional to its arguments. `replace`, `join`, `format`, `split` and `indexOf` of CEL's strings extension need
-//! more, and are therefore left out.
+//! Every function is deterministic: it uses no clock, no time zone and no randomness. The time and memory of the
+//! functions of filters are at most proportional to their arguments. Rules and transforms have further functions, some
+//! of which charge for their results: see [`super::extended`].
 
 use super::types::StaticType;
 use super::types::StaticType::{
     Bool, Bytes, Double, Duration, Dyn, Int, List, Map, String, Timestamp, Type, Uint,
 };
+
+/// Which functions an expression can call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dialect {
+    /// Those that every release has. Subscriptions store filters, and any member must be able to compile them.
+    Filter,
+    /// Also those of rules and transforms.
+    Extended,
+}
 
 /// One signature of a function.
 #[derive(Debug)]
@@ -40,6 +49,7 @@ const fn member(
 const TEXT: &[StaticType] = &[String];
 const SIZED: &[StaticType] = &[String, Bytes, List, Map];
 const NUMBER: &[StaticType] = &[Int, Uint, Double];
+const WHOLE: &[StaticType] = &[Int, Uint];
 const TIME: &[StaticType] = &[Timestamp];
 const TIME_OR_SPAN: &[StaticType] = &[Timestamp, Duration];
 
@@ -102,7 +112,43 @@ pub(super) const FUNCTIONS: &[Function] = &[
     global("math.@min", &[NUMBER, NUMBER], Dyn),
 ];
 
-/// The names of all functions, as written in an expression.
+/// The name of the function whose first argument may be missing.
+pub(super) const DEFAULT: &str = "default";
+
+const EXTENDED: &[Function] = &[
+    global("merge", &[&[Map], &[Map]], Map),
+    global("omit", &[&[Map], &[String, List]], Map),
+    global("rename", &[&[Map], TEXT, TEXT], Map),
+    global(DEFAULT, &[&[], &[]], Dyn),
+    global("hash", &[&[String, Bytes]], String),
+    member("split", &[TEXT, TEXT], List),
+    member("split", &[TEXT, TEXT, &[Int]], List),
+    member("join", &[&[List]], String),
+    member("join", &[&[List], TEXT], String),
+    member("replace", &[TEXT, TEXT, TEXT], String),
+    member("replace", &[TEXT, TEXT, TEXT, &[Int]], String),
+    member("indexOf", &[TEXT, TEXT], Int),
+    member("indexOf", &[TEXT, TEXT, &[Int]], Int),
+    member("lastIndexOf", &[TEXT, TEXT], Int),
+    member("lastIndexOf", &[TEXT, TEXT, &[Int]], Int),
+    member("format", &[TEXT, &[List]], String),
+    member("reverse", &[TEXT], String),
+    global("strings.quote", &[TEXT], String),
+    global("math.bitAnd", &[WHOLE, WHOLE], Dyn),
+    global("math.bitOr", &[WHOLE, WHOLE], Dyn),
+    global("math.bitXor", &[WHOLE, WHOLE], Dyn),
+    global("math.bitNot", &[WHOLE], Dyn),
+    global("math.bitShiftLeft", &[WHOLE, &[Int]], Dyn),
+    global("math.bitShiftRight", &[WHOLE, &[Int]], Dyn),
+];
+
+/// The names of the functions that only rules and transforms have.
+#[cfg(test)]
+pub fn extended_names() -> impl Iterator<Item = &'static str> {
+    EXTENDED.iter().map(|function| function.name)
+}
+
+/// The names of all functions of filters, as written in an expression.
 #[cfg(test)]
 pub fn names() -> impl Iterator<Item = &'static str> {
     FUNCTIONS.iter().map(|function| as_written(function.name))
@@ -135,12 +181,16 @@ pub(super) enum CallError {
 
 /// Finds the function of a call.
 pub(super) fn find(
+    dialect: Dialect,
     name: &str,
     member: bool,
     arguments: &[StaticType],
 ) -> Result<&'static Function, CallError> {
     let mut error = CallError::Unknown;
-    for function in FUNCTIONS.iter().filter(|f| f.name == name && f.member == member) {
+    let extended = EXTENDED.iter().filter(|_| dialect == Dialect::Extended);
+    for function in
+        FUNCTIONS.iter().chain(extended).filter(|f| f.name == name && f.member == member)
+    {
         if accepts_arguments(function, arguments) {
             return Ok(function);
         }

@@ -10,19 +10,26 @@ use cel::common::value::Val;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::de::Read;
 
+use super::number::{NumberTexts, WrittenNumber};
 use crate::event::repaired_json;
 
 type Boxed<'a> = Box<dyn Val + 'a>;
 
 /// Decodes JSON; `None` if the bytes are not JSON. If a key occurs twice, the last one counts. A whole number becomes
 /// an `int`, or a `uint` if it is too large for `int`; every other number becomes a `double`. [`repaired_json`]
-/// describes how invalid values are replaced. The text may be UTF-8 or UTF-16.
-pub(super) fn parse(bytes: &[u8]) -> Option<Boxed<'_>> {
-    read(serde_json::Deserializer::from_slice(bytes)).or_else(|| {
-        let decoded = decode_utf16(bytes);
-        let repaired = repaired_json(decoded.as_deref().map_or(bytes, str::as_bytes))?;
-        read(serde_json::Deserializer::from_reader(&*repaired))
-    })
+/// describes how invalid values are replaced. The text may be UTF-8 or UTF-16. With `keeps_numbers`, every double
+/// is a [`WrittenNumber`].
+pub(super) fn parse(bytes: &[u8], keeps_numbers: bool) -> Option<Boxed<'_>> {
+    read(serde_json::Deserializer::from_slice(bytes), keeps_numbers.then_some(bytes)).or_else(
+        || {
+            let decoded = decode_utf16(bytes);
+            let repaired = repaired_json(decoded.as_deref().map_or(bytes, str::as_bytes))?;
+            read(
+                serde_json::Deserializer::from_reader(&*repaired),
+                keeps_numbers.then_some(&*repaired),
+            )
+        },
+    )
 }
 
 /// Decodes UTF-16; `None` for other encodings. Without a byte order mark, the zero byte of the first character shows
@@ -38,15 +45,30 @@ fn decode_utf16(bytes: &[u8]) -> Option<String> {
     Some(String::from_utf16_lossy(&units))
 }
 
-fn read<'de, R: Read<'de>>(mut deserializer: serde_json::Deserializer<R>) -> Option<Boxed<'de>> {
-    let value = AnyValue.deserialize(&mut deserializer).ok()?;
+/// `text` is the input of the deserializer, if numbers keep their text.
+fn read<'de, R: Read<'de>>(
+    mut deserializer: serde_json::Deserializer<R>,
+    text: Option<&[u8]>,
+) -> Option<Boxed<'de>> {
+    let numbers = text.map(NumberTexts::new);
+    let value = AnyValue(numbers.as_ref()).deserialize(&mut deserializer).ok()?;
     deserializer.end().ok()?;
     Some(value)
 }
 
-struct AnyValue;
+#[derive(Clone, Copy)]
+struct AnyValue<'n, 't>(Option<&'n NumberTexts<'t>>);
 
-impl<'de> DeserializeSeed<'de> for AnyValue {
+impl AnyValue<'_, '_> {
+    /// An `int` or `uint` has only one text.
+    fn skip_number(self) {
+        if let Some(numbers) = self.0 {
+            numbers.skip_number();
+        }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for AnyValue<'_, '_> {
     type Value = Boxed<'de>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
@@ -54,7 +76,7 @@ impl<'de> DeserializeSeed<'de> for AnyValue {
     }
 }
 
-impl<'de> Visitor<'de> for AnyValue {
+impl<'de> Visitor<'de> for AnyValue<'_, '_> {
     type Value = Boxed<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -70,10 +92,12 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_i64<E: Error>(self, value: i64) -> Result<Self::Value, E> {
+        self.skip_number();
         Ok(Box::new(CelInt::from(value)))
     }
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<Self::Value, E> {
+        self.skip_number();
         Ok(match i64::try_from(value) {
             Ok(value) => Box::new(CelInt::from(value)),
             Err(_too_large) => Box::new(CelUInt::from(value)),
@@ -81,7 +105,10 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Self::Value, E> {
-        Ok(Box::new(CelDouble::from(value)))
+        Ok(match self.0.and_then(NumberTexts::take_text) {
+            Some(text) => Box::new(WrittenNumber::new(value, text)),
+            None => Box::new(CelDouble::from(value)),
+        })
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<Self::Value, E> {
@@ -94,7 +121,7 @@ impl<'de> Visitor<'de> for AnyValue {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Self::Value, A::Error> {
         let mut list = Vec::new();
-        while let Some(element) = elements.next_element_seed(AnyValue)? {
+        while let Some(element) = elements.next_element_seed(self)? {
             list.push(element);
         }
         Ok(Box::new(CelList::from(list)))
@@ -103,7 +130,7 @@ impl<'de> Visitor<'de> for AnyValue {
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Self::Value, A::Error> {
         let mut map = HashMap::new();
         while let Some(key) = entries.next_key_seed(Key)? {
-            map.insert(key, entries.next_value_seed(AnyValue)?);
+            map.insert(key, entries.next_value_seed(self)?);
         }
         Ok(Box::new(CelMap::from(map)))
     }

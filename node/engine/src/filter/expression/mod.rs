@@ -7,12 +7,17 @@
 
 mod environment;
 mod error;
+mod extended;
 mod functions;
 mod ids;
 mod json;
 mod meter;
+mod number;
+mod output;
 mod parse;
-
+mod program;
+mod rule;
+mod transform;
 mod tree;
 mod types;
 mod values;
@@ -25,11 +30,15 @@ use cel::common::ast::IdedExpr;
 use cel::{Context, Value};
 
 use environment::{ENVIRONMENT, RegexValue};
-pub use error::{ExpressionError, OverBudget};
+pub use error::{ExpressionError, OverBudget, TransformError};
+use functions::Dialect;
 #[cfg(test)]
-pub use functions::names as function_names;
+pub use functions::{extended_names, names as function_names};
 use meter::Meter;
 use parse::Parsed;
+pub use program::{Input, TRANSFORM_STEPS_MAX};
+pub use rule::Rule;
+pub use transform::{Transform, Transformed};
 pub use types::StaticType;
 use values::Bindings;
 pub use values::{EventValues, is_id_field};
@@ -50,7 +59,7 @@ pub struct Checked {
 
 /// Checks an expression as compiling does, and returns its type.
 pub fn check_expression(text: &str) -> Result<Checked, ExpressionError> {
-    let instrumented = instrument_text(text)?;
+    let instrumented = instrument_text(text, Dialect::Filter)?;
     Ok(Checked {
         result_type: instrumented.result_type,
         filter: instrumented.result_type.may_be(StaticType::Bool),
@@ -61,12 +70,12 @@ pub fn check_expression(text: &str) -> Result<Checked, ExpressionError> {
 /// Parses an expression and inserts the calls that charge steps. Runs on a thread of its own, because an expression
 /// at the nesting limit needs more stack than other threads have. So does a long chain of operators, whose depth is
 /// only known after parsing.
-fn instrument_text(text: &str) -> Result<Instrumented, ExpressionError> {
+fn instrument_text(text: &str, dialect: Dialect) -> Result<Instrumented, ExpressionError> {
     let text = text.to_owned();
     let worker = thread::Builder::new()
         .name("parse-expression".to_owned())
         .stack_size(limits::EXPRESSION_PARSE_STACK_BYTES)
-        .spawn(move || instrument(Parsed::new(&text)?));
+        .spawn(move || instrument(Parsed::new(&text)?, dialect));
     match worker.map(thread::JoinHandle::join) {
         Ok(Ok(instrumented)) => instrumented,
         // The parser panicked. The text is refused, and the node continues.
@@ -90,7 +99,8 @@ pub struct Expression {
 impl Expression {
     /// Compiles an expression whose result is a bool, or may be one.
     pub fn compile(text: &str) -> Result<Self, ExpressionError> {
-        let Instrumented { root, result_type, regexes, .. } = instrument_text(text)?;
+        let Instrumented { root, result_type, regexes, .. } =
+            instrument_text(text, Dialect::Filter)?;
         if !result_type.may_be(StaticType::Bool) {
             let reason = format!("returns {result_type}; a filter must return bool");
             return Err(ExpressionError::invalid(0, reason));
@@ -101,7 +111,8 @@ impl Expression {
 
     /// Compiles an expression whose result is a string, int, uint or bool, or may be one.
     pub fn compile_text(text: &str) -> Result<Self, ExpressionError> {
-        let Instrumented { root, result_type, regexes, .. } = instrument_text(text)?;
+        let Instrumented { root, result_type, regexes, .. } =
+            instrument_text(text, Dialect::Filter)?;
         let texts = [StaticType::String, StaticType::Int, StaticType::Uint, StaticType::Bool];
         if !texts.iter().any(|&text| result_type.may_be(text)) {
             let reason =
@@ -131,8 +142,7 @@ impl Expression {
 
     /// The result of the expression; `None` if it cannot be evaluated.
     fn evaluate(&self, values: &EventValues<'_>) -> Result<Option<Value>, OverBudget> {
-        let steps_max = limits::EXPRESSION_STEPS_MAX
-            + limits::EXPRESSION_STEPS_PER_EVENT_BYTE * values.bytes() as u64;
+        let steps_max = values.steps_max();
         let meter = Meter::new(steps_max.saturating_sub(self.nodes));
         let bindings = Bindings { values, meter, regexes: &self.regexes };
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));

@@ -1,6 +1,8 @@
 //! The size of expression trees.
 
-use cel::common::ast::{EntryExpr, Expr, IdedExpr};
+use cel::common::ast::{EntryExpr, Expr, IdedExpr, LiteralValue};
+
+use super::meter::text_steps;
 
 /// The size of a tree.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -19,6 +21,17 @@ pub(super) fn size(expr: &IdedExpr) -> Size {
         size.depth = size.depth.max(depth);
     });
     Size { nodes: size.nodes + 1, depth: size.depth + 1 }
+}
+
+/// The steps of copying all literals of a tree once.
+pub(super) fn literal_steps(expr: &IdedExpr) -> u64 {
+    let mut steps = match &expr.expr {
+        Expr::Literal(LiteralValue::String(text)) => text_steps(text.inner().len()),
+        Expr::Literal(LiteralValue::Bytes(bytes)) => text_steps(bytes.inner().len()),
+        _ => 0,
+    };
+    for_each_child(expr, &mut |child| steps += literal_steps(child));
+    steps
 }
 
 fn for_each_child(expr: &IdedExpr, visit: &mut dyn FnMut(&IdedExpr)) {

@@ -14,6 +14,7 @@ use super::meter::Meter;
 use super::types::StaticType;
 use crate::engine::RecordedEvent;
 use crate::event::{EventView, is_json};
+use crate::limits;
 
 /// The only variable.
 pub(super) const EVENT: &str = "event";
@@ -51,6 +52,8 @@ pub fn is_id_field(name: &str) -> bool {
 pub struct EventValues<'a> {
     event: &'a RecordedEvent,
     view: &'a EventView<'a>,
+    /// Doubles keep their text.
+    keeps_numbers: bool,
     data: OnceLock<Box<dyn Val + 'a>>,
     metadata: OnceLock<Box<dyn Val + 'a>>,
     tags: OnceLock<Box<dyn Val + 'a>>,
@@ -62,28 +65,43 @@ impl<'a> EventValues<'a> {
         Self {
             event,
             view,
+            keeps_numbers: false,
             data: OnceLock::new(),
             metadata: OnceLock::new(),
             tags: OnceLock::new(),
         }
     }
 
-    /// Size of the event in bytes.
-    pub fn bytes(&self) -> usize {
-        self.event.bytes()
+    /// Like [`Self::new`], for expressions whose results are written as JSON.
+    pub(super) fn keeping_numbers(event: &'a RecordedEvent, view: &'a EventView<'a>) -> Self {
+        Self { keeps_numbers: true, ..Self::new(event, view) }
+    }
+
+    pub(super) const fn view(&self) -> &'a EventView<'a> {
+        self.view
+    }
+
+    /// The number of steps that an evaluation on this event may take.
+    pub(super) fn steps_max(&self) -> u64 {
+        limits::EXPRESSION_STEPS_MAX
+            + limits::EXPRESSION_STEPS_PER_EVENT_BYTE * self.event.bytes() as u64
     }
 
     /// The decoded data; null if it is not JSON.
     pub fn data(&self) -> &dyn Val {
         let view = self.view;
-        self.data.get_or_init(|| decode_content(view.data, view.data_content_type)).as_ref()
+        self.data
+            .get_or_init(|| decode_content(view.data, view.data_content_type, self.keeps_numbers))
+            .as_ref()
     }
 
     /// The decoded metadata; null if it is not JSON.
     pub fn metadata(&self) -> &dyn Val {
         let view = self.view;
         self.metadata
-            .get_or_init(|| decode_content(view.metadata, view.metadata_content_type))
+            .get_or_init(|| {
+                decode_content(view.metadata, view.metadata_content_type, self.keeps_numbers)
+            })
             .as_ref()
     }
 
@@ -126,8 +144,12 @@ impl fmt::Debug for EventValues<'_> {
     }
 }
 
-fn decode_content<'a>(bytes: &'a [u8], content_type: &str) -> Box<dyn Val + 'a> {
-    let parsed = is_json(content_type).then(|| json::parse(bytes)).flatten();
+fn decode_content<'a>(
+    bytes: &'a [u8],
+    content_type: &str,
+    keeps_numbers: bool,
+) -> Box<dyn Val + 'a> {
+    let parsed = is_json(content_type).then(|| json::parse(bytes, keeps_numbers)).flatten();
     parsed.unwrap_or_else(|| Box::new(CelNull))
 }
 

@@ -16,7 +16,8 @@ use cel::common::ast::{
 
 use super::ExpressionError;
 use super::environment::{CHARGE, KEY, RANGE, RegexValue, SEARCH};
-use super::functions::{self, CallError, MATCHES, NAMESPACE, TYPE_NAMES};
+use super::extended;
+use super::functions::{self, CallError, DEFAULT, Dialect, MATCHES, NAMESPACE, TYPE_NAMES};
 use super::ids;
 use super::parse::{Parsed, is_ident};
 use super::tree;
@@ -36,10 +37,14 @@ pub(super) struct Instrumented {
 }
 
 /// Checks an expression, and inserts the calls that charge steps.
-pub(super) fn instrument(mut parsed: Parsed) -> Result<Instrumented, ExpressionError> {
+pub(super) fn instrument(
+    mut parsed: Parsed,
+    dialect: Dialect,
+) -> Result<Instrumented, ExpressionError> {
     let root = std::mem::take(&mut parsed.root);
     let mut instrumenter = Instrumenter {
         parsed,
+        dialect,
         scopes: Vec::new(),
         regexes: Vec::new(),
         variables: BTreeSet::new(),
@@ -56,13 +61,14 @@ pub(super) fn instrument(mut parsed: Parsed) -> Result<Instrumented, ExpressionE
 struct Instrumenter {
     /// The parsed expression, whose root was moved out.
     parsed: Parsed,
+    dialect: Dialect,
     /// The variables of the enclosing loops, and their types.
     scopes: Vec<(String, StaticType)>,
     regexes: Vec<RegexValue>,
     variables: BTreeSet<&'static str>,
 }
 
-type Typed = (IdedExpr, StaticType);
+pub(super) type Typed = (IdedExpr, StaticType);
 
 impl Instrumenter {
     fn instrument_expr(&mut self, expr: IdedExpr) -> Result<Typed, ExpressionError> {
@@ -181,6 +187,9 @@ impl Instrumenter {
                 // name.
                 self.instrument_function(id, &format!("{NAMESPACE}.{name}"), None, args)
             }
+            (Some(target), _) if is_ident(&target, "strings") && name == "quote" => {
+                self.instrument_function(id, "strings.quote", None, args)
+            }
             (target, _) => self.instrument_function(id, &name, target.map(|target| *target), args),
         }
     }
@@ -298,26 +307,30 @@ impl Instrumenter {
         }
         let argument_types: Vec<StaticType> =
             typed.iter().map(|&(_, result_type)| result_type).collect();
-        let function = functions::find(name, member, &argument_types).map_err(|error| {
-            let written = functions::as_written(name);
-            let reason = match error {
-                CallError::Unknown => format!("calls {written}, which does not exist"),
-                CallError::Mismatched => {
-                    let names: Vec<&str> =
-                        argument_types.iter().map(|argument| argument.as_str()).collect();
-                    format!("calls {written} with {}", names.join(", "))
-                }
-            };
-            let last_part = written.rsplit('.').next().unwrap_or(written);
-            ExpressionError::invalid(self.parsed.name_offset(id, last_part), reason)
-        })?;
+        let function =
+            functions::find(self.dialect, name, member, &argument_types).map_err(|error| {
+                let written = functions::as_written(name);
+                let reason = match error {
+                    CallError::Unknown => format!("calls {written}, which does not exist"),
+                    CallError::Mismatched => {
+                        let names: Vec<&str> =
+                            argument_types.iter().map(|argument| argument.as_str()).collect();
+                        format!("calls {written} with {}", names.join(", "))
+                    }
+                };
+                let last_part = written.rsplit('.').next().unwrap_or(written);
+                ExpressionError::invalid(self.parsed.name_offset(id, last_part), reason)
+            })?;
         let result_type = function.result;
         if function.name == MATCHES {
             return Ok((self.compile_search(id, typed)?, result_type));
         }
-        let mut args: Vec<IdedExpr> = typed.into_iter().map(with_charge).collect();
-        let target = member.then(|| Box::new(args.remove(0)));
-        Ok((Expr::Call(CallExpr { func_name: name.to_owned(), target, args }), result_type))
+        if function.name == DEFAULT {
+            let sees_event = self.variable_type(EVENT).is_none();
+            return Ok((extended::default_call(exactly_two(typed)?, sees_event), result_type));
+        }
+        let args = typed.into_iter().map(with_charge).collect();
+        Ok((extended::call(name, member, args), result_type))
     }
 
     /// Compiles the regular expression once. The library would compile it in every evaluation.
@@ -377,8 +390,11 @@ impl Instrumenter {
         let (result, result_type) = self.instrument_expr(looped.result)?;
         self.scopes.truncate(outer_scopes);
 
-        let nodes = tree::size(&loop_cond).nodes + tree::size(&loop_step).nodes;
-        let steps = i64::try_from(nodes).unwrap_or(i64::MAX);
+        let mut steps = (tree::size(&loop_cond).nodes + tree::size(&loop_step).nodes) as u64;
+        if self.dialect == Dialect::Extended {
+            steps += tree::literal_steps(&loop_step);
+        }
+        let steps = i64::try_from(steps).unwrap_or(i64::MAX);
         let steps = IdedExpr { id: 0, expr: Expr::Literal(LiteralValue::Int(steps.into())) };
         let instrumented = ComprehensionExpr {
             iter_range: charging_call(RANGE, vec![steps, range]),
@@ -426,22 +442,22 @@ fn exactly_two(typed: Vec<Typed>) -> Result<[Typed; 2], ExpressionError> {
     typed.try_into().map_err(|_| ExpressionError::invalid(0, "is not a valid expression"))
 }
 
-fn operator(name: String, args: Vec<IdedExpr>) -> Expr {
+pub(super) fn operator(name: String, args: Vec<IdedExpr>) -> Expr {
     Expr::Call(CallExpr { func_name: name, target: None, args })
 }
 
-fn ident(name: String) -> IdedExpr {
+pub(super) fn ident(name: String) -> IdedExpr {
     IdedExpr { id: 0, expr: Expr::Ident(name) }
 }
 
 /// A call of an internal function that charges steps.
-fn charging_call(function: &str, mut args: Vec<IdedExpr>) -> IdedExpr {
+pub(super) fn charging_call(function: &str, mut args: Vec<IdedExpr>) -> IdedExpr {
     args.insert(0, ident(METER.to_owned()));
     IdedExpr { id: 0, expr: operator(function.to_owned(), args) }
 }
 
 /// Inserts a charge for the value, unless it is exempt.
-fn with_charge((expr, result_type): Typed) -> IdedExpr {
+pub(super) fn with_charge((expr, result_type): Typed) -> IdedExpr {
     if is_exempt(&expr, result_type) { expr } else { charging_call(CHARGE, vec![expr]) }
 }
 
@@ -452,6 +468,7 @@ fn is_exempt(expr: &IdedExpr, result_type: StaticType) -> bool {
         || match &expr.expr {
             Expr::Literal(_) | Expr::List(_) | Expr::Map(_) | Expr::Comprehension(_) => true,
             Expr::Ident(name) => name.starts_with('@'),
+            Expr::Call(call) => extended::rearranges(&call.func_name),
             _ => false,
         }
 }

@@ -8,5 +8,6 @@ mod events;
 mod expressions;
 mod page;
 mod terms;
+mod transforms;
 
 pub(crate) use events::Given;

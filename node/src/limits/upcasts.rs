@@ -1,0 +1,13 @@
+//! Limits of upcasts.
+
+use std::time::Duration;
+
+/// A page ends when its upcast events have this many bytes. With one more event, it is below the 4 MiB that gRPC clients
+/// accept by default.
+pub const UPCAST_PAGE_BYTES: usize = 3 << 19;
+
+/// A page ends after this many transforms, so that long chains do not occupy a thread for long.
+pub const UPCAST_PAGE_TRANSFORMS: usize = 4_000;
+
+/// A node logs at most one failed upcast in this time.
+pub const UPCAST_LOG_INTERVAL: Duration = Duration::from_secs(10);

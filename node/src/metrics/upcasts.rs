@@ -1,0 +1,58 @@
+//! Metrics of upcasts in reads, follower streams, consumers and aggregations.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use prometheus::{IntCounter, Registry};
+use tokio::time::Instant;
+
+use super::definition::Definition;
+use crate::limits;
+
+const EVENTS: Definition = Definition::counter(
+    "reckon_upcast_events_total",
+    &[],
+    "Events that were converted to a newer schema version when they were read",
+);
+const FAILURES: Definition = Definition::counter(
+    "reckon_upcast_failures_total",
+    &[],
+    "Events that were returned as they are stored, because a step of their upcast failed",
+);
+
+/// These metrics in the order of the reference.
+pub(super) const ALL: [&Definition; 2] = [&EVENTS, &FAILURES];
+
+/// Metrics of upcasts. Cheap to clone; clones share the same metrics.
+#[derive(Debug, Clone)]
+pub struct UpcastMetrics {
+    events: IntCounter,
+    failures: IntCounter,
+    logged_at: Arc<Mutex<Option<Instant>>>,
+}
+
+impl UpcastMetrics {
+    pub(super) fn new(registry: &Registry) -> Self {
+        Self {
+            events: EVENTS.register(registry),
+            failures: FAILURES.register(registry),
+            logged_at: Arc::default(),
+        }
+    }
+
+    /// Counts a converted event.
+    pub fn count_event(&self) {
+        self.events.inc();
+    }
+
+    /// Counts a failed upcast. Returns whether the caller should log it.
+    pub fn count_failure(&self) -> bool {
+        self.failures.inc();
+        let mut logged_at = self.logged_at.lock();
+        let is_due = logged_at.is_none_or(|at| at.elapsed() >= limits::UPCAST_LOG_INTERVAL);
+        if is_due {
+            *logged_at = Some(Instant::now());
+        }
+        is_due
+    }
+}

@@ -1,0 +1,62 @@
+//! The field `upcast` of reads, follower streams, consumers and aggregations.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::admission::Admission;
+use super::{consistency, level_too_low};
+use crate::engine::{FeatureLevel, RecordedEvent};
+use crate::metrics::UpcastMetrics;
+use crate::raft::Member;
+use crate::schemas::Registry;
+use crate::schemas::upcast::Upcaster;
+
+/// The access of one call to the upcasts of the store.
+#[derive(Debug, Clone)]
+pub(super) struct Upcasting {
+    member: Arc<Member>,
+    registry: Registry,
+    metrics: UpcastMetrics,
+}
+
+impl Admission {
+    /// Admits the field `upcast` of a request. `None`: it is not set.
+    pub(super) async fn upcasts(
+        &self,
+        is_requested: bool,
+        member: &Arc<Member>,
+        deadline: Instant,
+    ) -> Result<Option<Upcasting>, Status> {
+        if !is_requested {
+            return Ok(None);
+        }
+        if member.levels().current() < FeatureLevel::DATA {
+            // The refusal is permanent for clients, so it must not be caused by a node that lags.
+            Box::pin(consistency::ensure(member, None, deadline)).await?;
+            let level = member.levels().current();
+            if level < FeatureLevel::DATA {
+                return Err(level_too_low(FeatureLevel::DATA, level));
+            }
+        }
+        Ok(Some(Upcasting {
+            member: Arc::clone(member),
+            registry: self.schemas.clone(),
+            metrics: self.metrics.upcasts().clone(),
+        }))
+    }
+}
+
+impl Upcasting {
+    /// Returns an upcaster that keeps the schemas of this moment.
+    pub fn current(&self) -> Upcaster {
+        Upcaster::new(self.member.reader().schemas(), self.registry.clone(), self.metrics.clone())
+    }
+
+    /// Upcasts as many events as fit into a message, at least one, by the current schemas and on another thread.
+    pub async fn convert_first(&self, events: Vec<RecordedEvent>) -> Vec<RecordedEvent> {
+        let call = self.clone();
+        self.member.offload().run(move || call.current().upcast_first(&events)).await
+    }
+}
