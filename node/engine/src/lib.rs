@@ -11,6 +11,7 @@ extern crate self as reckon_engine;
 const LOG_TARGET: &str = "reckon_node::storage";
 
 pub mod compaction;
+pub mod encryption;
 pub mod engine;
 pub mod event;
 pub mod filter;

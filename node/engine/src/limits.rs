@@ -112,11 +112,26 @@ const _: () = {
     assert!(2 * (SCAVENGE_NAMES_BYTES_MAX + STREAM_ID_BYTES_MAX) + numbers <= EVENT_BYTES_MAX);
 };
 
+// ---- Encryption ----
+
+/// Bytes by which encrypted data are longer than plain data: the nonce and the tag.
+pub const CIPHERTEXT_EXTRA_BYTES: usize = 12 + 16;
+
+/// Most bytes by which encryption enlarges an event in its record: also flags, the key id, and a longer length prefix.
+/// The limits of events and appends apply before encryption.
+pub const ENCRYPTED_EVENT_EXTRA_BYTES: usize = CIPHERTEXT_EXTRA_BYTES + 2 + 8 + 1;
+
+/// Most unwrapped data keys that a node caches. Each takes about 1 KiB.
+pub const UNWRAPPED_KEYS_MAX: usize = 10_000;
+
 // ---- Commands: contents of log entries ----
 
-/// Largest encoded command: the largest append, the header of each record, and the append condition.
-pub const COMMAND_BYTES_MAX: usize =
-    APPEND_BYTES_MAX + 32 * (APPEND_STREAMS_MAX + 1) + CONDITION_BYTES_MAX;
+/// Largest encoded command: the largest append after encryption, its stamp, the header of each record, and the append
+/// condition.
+pub const COMMAND_BYTES_MAX: usize = APPEND_BYTES_MAX
+    + APPEND_EVENTS_MAX * ENCRYPTED_EVENT_EXTRA_BYTES
+    + 32 * (APPEND_STREAMS_MAX + 2)
+    + CONDITION_BYTES_MAX;
 
 /// Bytes of the header of a group of commands.
 pub const GROUP_HEADER_BYTES: usize = 1 + 4 + 8 + 4;

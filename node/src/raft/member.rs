@@ -96,6 +96,7 @@ pub struct Member {
     identity: Identity,
     raft: RaftCore,
     engine: SharedEngine,
+    reader: StateReader,
     last_summary: LastSummary,
     store: Store,
     log: LogStore,
@@ -176,11 +177,9 @@ impl Member {
                 .await?;
         // Until Raft's core runs, its metrics have no voters, and the sole voter would pass for one of several.
         raft.with_raft_state(|_| ()).await?;
-        let prefetcher = Prefetcher::start(
-            store.clone(),
-            StateReader::new(Arc::clone(&engine)),
-            offload.clone(),
-        );
+        let reader =
+            StateReader::new(Arc::clone(&engine)).with_keyring(environment.keyring.clone());
+        let prefetcher = Prefetcher::start(store.clone(), reader.clone(), offload.clone());
         let proposer = Proposer::start(
             raft.clone(),
             Arc::clone(&intake),
@@ -206,6 +205,7 @@ impl Member {
             offers,
             identity,
             raft,
+            reader,
             last_summary: LastSummary::default(),
             engine,
             store,
@@ -330,7 +330,7 @@ impl Member {
     }
 
     pub fn reader(&self) -> StateReader {
-        StateReader::new(Arc::clone(&self.engine))
+        self.reader.clone()
     }
 
     pub const fn engine(&self) -> &SharedEngine {

@@ -161,7 +161,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let (installed, engine) = self.install(snapshot).await.map_err(io::Error::other)?;
         let next_position = engine.next_position();
         let shared = Arc::clone(&self.applier.lock().engine);
-        let before = std::mem::replace(&mut *shared.write(), engine);
+        let before = shared.write().replace(engine);
         // This frees the old overlay. It takes long, so it runs without the lock.
         self.offload.run(move || drop(before)).await;
         self.seals.replaced(&installed);

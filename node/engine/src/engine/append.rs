@@ -1,5 +1,5 @@
-//! Decides on an append. Checks in the order that the API promises: retry, tombstones, expectations, condition. Reads
-//! the engine and changes nothing.
+//! Decides on an append. Checks in the order that the API promises: retry, schemas and keys, tombstones, expectations,
+//! condition. Reads the engine and changes nothing.
 
 use uuid::Uuid;
 
@@ -32,6 +32,7 @@ pub(super) fn decide(
     engine: &Engine,
     appends: &[StreamAppend],
     condition: Option<&AppendCondition>,
+    schema_revision: u64,
 ) -> Result<Decision, ReadError> {
     if let Some(refusal) = refuse_malformed(appends) {
         return Ok(refusal.into());
@@ -46,6 +47,9 @@ pub(super) fn decide(
             });
         }
         KnownIds::Some(event_id) => return Ok(reused_id(&event_id).into()),
+    }
+    if is_outdated(engine, appends, schema_revision) {
+        return Ok(Refusal::Outdated.into());
     }
     let mut heads = Vec::with_capacity(appends.len());
     for append in appends {
@@ -72,8 +76,17 @@ pub(super) fn decide(
     Ok(Decision::Assign(heads))
 }
 
+/// Whether the leader validated the append by other schemas, or encrypted it by other rules or keys.
+fn is_outdated(engine: &Engine, appends: &[StreamAppend], schema_revision: u64) -> bool {
+    let keys = engine.keys();
+    appends.iter().map(|append| &append.record).filter(|record| !record.is_system()).any(|record| {
+        schema_revision != engine.schemas().revision()
+            || (keys.revision() > 0 && !keys.follows_rule(record.stream_id(), record))
+    })
+}
+
 /// Refuses an append that is invalid in every state of the store.
-fn refuse_malformed(appends: &[StreamAppend]) -> Option<Refusal> {
+pub(super) fn refuse_malformed(appends: &[StreamAppend]) -> Option<Refusal> {
     if let Some(stream_id) = find_repeated_stream(appends) {
         return Some(Refusal::StreamNamedTwice { stream_id });
     }
@@ -105,7 +118,7 @@ fn find_repeated_id(appends: &[StreamAppend]) -> Option<[u8; 16]> {
 
 /// A control character in a name would make index keys ambiguous. The service refuses such names with a better
 /// message; this check protects the files if the service misses one.
-fn find_invalid_name(record: &RecordView) -> Option<Refusal> {
+pub(super) fn find_invalid_name(record: &RecordView) -> Option<Refusal> {
     if record.has_plain_names() {
         return None;
     }
@@ -195,7 +208,7 @@ fn first_result(
 /// Whether two events differ only in the spelling of UUIDs in their causation and correlation ids. The first attempt of
 /// an append may have been stored before such ids had one spelling. All members must accept the same spellings, so
 /// another set of them needs a new feature level.
-fn is_spelled_differently(stored: &EventView<'_>, again: &EventView<'_>) -> bool {
+pub(super) fn is_spelled_differently(stored: &EventView<'_>, again: &EventView<'_>) -> bool {
     let same_id = |one: Option<&str>, other: Option<&str>| {
         one.map(reckon_api::canonical_id) == other.map(reckon_api::canonical_id)
     };

@@ -10,6 +10,7 @@ use super::group::{CorruptGroup, Group};
 use super::head::{Head, StreamStatus};
 use super::layer::record_at;
 use super::outcome::{Appended, Outcome};
+use super::stamp::split_stamp;
 use crate::event::{RecordView, StoredRecord};
 use crate::storage::LogPosition;
 
@@ -30,7 +31,7 @@ impl Engine {
         self.state.epoch_us = self.state.epoch_us.max(epoch_us);
         let mut outcomes = Vec::with_capacity(commands.len());
         let mut seals = false;
-        for (index, command) in commands.into_iter().enumerate() {
+        for (index, (command, schema_revision)) in commands.into_iter().enumerate() {
             if let Command::RaiseLevel(level) = command
                 && level > self.level_max
             {
@@ -40,7 +41,7 @@ impl Engine {
             let seal = command == Command::Seal;
             seals |= seal;
             self.changed |= !seal;
-            match self.apply(command) {
+            match self.apply(command, schema_revision) {
                 Ok(outcome) => outcomes.push(outcome),
                 Err(source) => {
                     self.poisoned = true;
@@ -64,10 +65,10 @@ impl Engine {
         Ok(outcomes)
     }
 
-    fn apply(&mut self, command: Command) -> Result<Outcome, ReadError> {
+    fn apply(&mut self, command: Command, schema_revision: u64) -> Result<Outcome, ReadError> {
         Ok(match command {
             Command::Append { appends, condition } => {
-                match append::decide(self, &appends, condition.as_ref())? {
+                match append::decide(self, &appends, condition.as_ref(), schema_revision)? {
                     Decision::Assign(heads) => Outcome::Appended(self.assign(appends, heads)),
                     Decision::Repeated(appended) => Outcome::Appended(appended),
                     Decision::Refused(refusal) => Outcome::Refused(refusal),
@@ -89,6 +90,11 @@ impl Engine {
             Command::Subscription(command) => self.apply_subscription(command)?,
             Command::Snapshot(command) => self.apply_snapshot(command)?,
             Command::Scavenge(scavenge) => self.scavenge(&scavenge)?,
+            Command::Schema(command) => self.apply_schema(command)?,
+            Command::Link(command) => self.apply_link(command)?,
+            Command::Archive(command) => self.apply_archive(command)?,
+            Command::Import(command) => self.apply_import(command, schema_revision)?,
+            Command::Key(command) => self.apply_key(command),
             Command::SetRetention { definition } => {
                 let changed = self.state.retention != definition;
                 if changed {
@@ -173,14 +179,16 @@ impl Engine {
     }
 }
 
-/// Decodes the time and all commands of a group.
-pub(super) fn decode(group: &Bytes) -> Result<(u64, Vec<Command>), CorruptGroup> {
+/// Decodes the time and all commands of a group, each with the schema revision of its stamp.
+pub(super) fn decode(group: &Bytes) -> Result<(u64, Vec<(Command, u64)>), CorruptGroup> {
     let Group { epoch_us, commands } = Group::decode(group)?;
     let commands = commands
         .iter()
         .enumerate()
         .map(|(index, command)| {
-            Command::decode(command).map_err(|source| CorruptGroup::Command { index, source })
+            Command::decode(command)
+                .map(|decoded| (decoded, split_stamp(command).0))
+                .map_err(|source| CorruptGroup::Command { index, source })
         })
         .collect::<Result<Vec<_>, _>>()?;
     Ok((epoch_us, commands))

@@ -14,6 +14,8 @@
 //!                               | snapshot:         see `snapshots/command.rs`
 //!                               | scavenge:         see `scavenging/command.rs`
 //!                               | set retention:    definition
+//!                               | stamped:          see `stamp.rs`
+//!                               | schema, link, archive, import, key: see their modules
 //! ```
 //!
 //! Decoding copies no event: records are slices of the command's bytes.
@@ -23,17 +25,23 @@
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
+use super::archives::ArchiveCommand;
 use super::expectation::Expectation;
+use super::import::ImportCommand;
+use super::keys::KeyCommand;
 use super::level::FeatureLevel;
+use super::links::LinkCommand;
 use super::query::AppendCondition;
 use super::scavenging::Scavenge;
+use super::schemas::SchemaCommand;
 use super::snapshots::SnapshotCommand;
+use super::stamp::split_stamp;
 use super::subscriptions::SubscriptionCommand;
 use crate::event::codec::{Reader, prefixed_len, put_prefixed, put_varint, varint_len};
 use crate::event::{CorruptRecord, Malformed, RecordView};
 
 /// The only version of the command format that this build reads and writes.
-const COMMAND_FORMAT_VERSION: u8 = 1;
+pub(super) const COMMAND_FORMAT_VERSION: u8 = 1;
 
 const KIND_APPEND: u8 = 1;
 const KIND_ACTIVATE: u8 = 2;
@@ -52,6 +60,13 @@ const KIND_SNAPSHOT: u8 = 11;
 const KIND_SCAVENGE: u8 = 12;
 /// Needs [`FeatureLevel::SCAVENGES`].
 const KIND_SET_RETENTION: u8 = 13;
+/// This kind and the following ones need [`FeatureLevel::DATA`].
+pub(super) const KIND_STAMPED: u8 = 14;
+const KIND_SCHEMA: u8 = 15;
+const KIND_LINK: u8 = 16;
+const KIND_ARCHIVE: u8 = 17;
+const KIND_IMPORT: u8 = 18;
+const KIND_KEY: u8 = 19;
 
 /// A change to the store, as proposed to the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,6 +97,16 @@ pub enum Command {
     /// Replaces the retention rules. The engine stores them in the encoding of the service, and does not interpret
     /// them.
     SetRetention { definition: Bytes },
+    /// Changes schemas.
+    Schema(SchemaCommand),
+    /// Changes a link, or appends its derived events.
+    Link(LinkCommand),
+    /// Changes the index of archives, and removes archived events.
+    Archive(ArchiveCommand),
+    /// Appends copied events, and skips those that exist.
+    Import(ImportCommand),
+    /// Changes encryption rules or keys.
+    Key(KeyCommand),
 }
 
 /// The part of an append for one stream. The record contains the stream id.
@@ -116,6 +141,8 @@ pub enum CorruptCommand {
     QueryTooLarge { maximum: usize },
     #[error("the command has no stream id")]
     NoStream,
+    #[error("the command is invalid: {0}")]
+    Invalid(&'static str),
     #[error("the command is malformed: {0}")]
     Malformed(#[from] Malformed),
     #[error(transparent)]
@@ -125,22 +152,24 @@ pub enum CorruptCommand {
 /// The feature level that the store needs before an encoded command may be in the log. Members that support only a
 /// lower level stop at the command.
 pub fn level_needed(command: &[u8]) -> FeatureLevel {
-    match command.get(1) {
-        Some(KIND_SCAVENGE..) => FeatureLevel::SCAVENGES,
+    // A stamp needs no check, which could wait for apply: only a store with schemas has a revision to stamp.
+    match split_stamp(command).1.get(1) {
+        Some(KIND_STAMPED..) => FeatureLevel::DATA,
+        Some(&(KIND_SCAVENGE | KIND_SET_RETENTION)) => FeatureLevel::SCAVENGES,
         Some(&KIND_SNAPSHOT) => FeatureLevel::SNAPSHOTS,
         Some(&KIND_RAISE_LEVEL) => FeatureLevel::LEVELS,
         _ => FeatureLevel::FIRST,
     }
 }
 
-/// Whether an encoded command is a scavenge.
-pub(super) fn is_scavenge(command: &[u8]) -> bool {
-    command.get(1) == Some(&KIND_SCAVENGE)
+/// Whether an encoded command may look up many streams that did not change recently.
+pub(super) fn has_many_streams(command: &[u8]) -> bool {
+    matches!(split_stamp(command).1.get(1), Some(&(KIND_SCAVENGE | KIND_ARCHIVE | KIND_IMPORT)))
 }
 
 /// The condition of an encoded append; `None` if it has none.
 pub fn condition_of(command: &[u8]) -> Option<AppendCondition> {
-    let mut reader = Reader::new(command);
+    let mut reader = Reader::new(split_stamp(command).1);
     let conditional =
         reader.u8() == Ok(COMMAND_FORMAT_VERSION) && reader.u8() == Ok(KIND_APPEND_IF);
     conditional.then(|| AppendCondition::read(&mut reader).ok()).flatten()
@@ -148,13 +177,14 @@ pub fn condition_of(command: &[u8]) -> Option<AppendCondition> {
 
 /// Limits the condition of an encoded append to events from a position on.
 pub fn with_condition_from(command: &Bytes, from: u64) -> Result<Bytes, CorruptCommand> {
-    let mut reader = Reader::new(command);
+    let mut reader = reader_after_stamp(command);
     let start = [reader.u8()?, reader.u8()?];
     debug_assert_eq!(start, [COMMAND_FORMAT_VERSION, KIND_APPEND_IF], "an append with a condition");
+    let start = &command[..reader.at()];
     AppendCondition::read_after(&mut reader)?;
     let rest = reader.rest();
     let mut buf = BytesMut::with_capacity(start.len() + 1 + varint_len(from) + rest.len());
-    buf.put_slice(&start);
+    buf.put_slice(start);
     AppendCondition::put_after(&mut buf, from.checked_sub(1));
     buf.put_slice(rest);
     Ok(buf.freeze())
@@ -163,21 +193,7 @@ pub fn with_condition_from(command: &Bytes, from: u64) -> Result<Bytes, CorruptC
 impl Command {
     /// Encodes the command, as a group contains it.
     pub fn encode(&self) -> Bytes {
-        if let Self::Subscription(command) = self {
-            let mut buf = BytesMut::new();
-            buf.put_u8(COMMAND_FORMAT_VERSION);
-            buf.put_u8(KIND_SUBSCRIPTION);
-            command.put(&mut buf);
-            return buf.freeze();
-        }
-        if let Self::Snapshot(command) = self {
-            let mut buf = BytesMut::with_capacity(2 + command.size());
-            buf.put_u8(COMMAND_FORMAT_VERSION);
-            buf.put_u8(KIND_SNAPSHOT);
-            command.put(&mut buf);
-            return buf.freeze();
-        }
-        let mut buf = BytesMut::with_capacity(self.encoded_len());
+        let mut buf = BytesMut::with_capacity(self.capacity());
         buf.put_u8(COMMAND_FORMAT_VERSION);
         match self {
             Self::Append { appends, condition } => {
@@ -222,15 +238,25 @@ impl Command {
                 buf.put_u8(KIND_SET_RETENTION);
                 put_prefixed(&mut buf, definition);
             }
-            Self::Subscription(_) | Self::Snapshot(_) => unreachable!("encoded above"),
+            Self::Subscription(command) => command.put(with_kind(&mut buf, KIND_SUBSCRIPTION)),
+            Self::Snapshot(command) => command.put(with_kind(&mut buf, KIND_SNAPSHOT)),
+            Self::Schema(command) => command.put(with_kind(&mut buf, KIND_SCHEMA)),
+            Self::Link(command) => command.put(with_kind(&mut buf, KIND_LINK)),
+            Self::Archive(command) => command.put(with_kind(&mut buf, KIND_ARCHIVE)),
+            Self::Import(command) => command.put(with_kind(&mut buf, KIND_IMPORT)),
+            Self::Key(command) => command.put(with_kind(&mut buf, KIND_KEY)),
         }
-        debug_assert_eq!(buf.len(), self.encoded_len(), "a command is made in one allocation");
+        debug_assert!(
+            !matches!(self, Self::Append { .. }) || buf.len() == self.capacity(),
+            "an append is made in one allocation"
+        );
         buf.freeze()
     }
 
-    /// Decodes a command from exactly its bytes. An unknown version, kind or expectation is an error.
+    /// Decodes a command from exactly its bytes, and ignores its stamp. An unknown version, kind or expectation is an
+    /// error.
     pub fn decode(bytes: &Bytes) -> Result<Self, CorruptCommand> {
-        let mut reader = Reader::new(bytes);
+        let mut reader = reader_after_stamp(bytes);
         match reader.u8()? {
             COMMAND_FORMAT_VERSION => {}
             unknown => return Err(CorruptCommand::UnknownVersion(unknown)),
@@ -269,13 +295,20 @@ impl Command {
             KIND_SET_RETENTION => {
                 Self::SetRetention { definition: Bytes::copy_from_slice(reader.prefixed()?) }
             }
+            KIND_SCHEMA => Self::Schema(SchemaCommand::read(bytes, &mut reader)?),
+            KIND_LINK => Self::Link(LinkCommand::read(bytes, &mut reader)?),
+            KIND_ARCHIVE => Self::Archive(ArchiveCommand::read(bytes, &mut reader)?),
+            KIND_IMPORT => Self::Import(ImportCommand::read(bytes, &mut reader)?),
+            KIND_KEY => Self::Key(KeyCommand::read(&mut reader)?),
+            KIND_STAMPED => return Err(CorruptCommand::Invalid("malformed or repeated stamp")),
             unknown => return Err(CorruptCommand::UnknownKind(unknown)),
         };
         reader.finish()?;
         Ok(command)
     }
 
-    fn encoded_len(&self) -> usize {
+    /// Bytes to reserve for the encoded command. The buffer grows for commands whose size is not computed.
+    fn capacity(&self) -> usize {
         2 + match self {
             Self::Append { appends, condition } => {
                 let append_len = |append: &StreamAppend| {
@@ -294,13 +327,30 @@ impl Command {
                     + prefixed_len(stream_id.len())
                     + varint_len(*before_version)
             }
-            Self::Activate | Self::Seal | Self::Subscription(_) | Self::Snapshot(_) => 0,
+            Self::Activate
+            | Self::Seal
+            | Self::Subscription(_)
+            | Self::Schema(_)
+            | Self::Link(_)
+            | Self::Archive(_)
+            | Self::Import(_)
+            | Self::Key(_) => 0,
+            Self::Snapshot(command) => command.size(),
             Self::AllocateNodeId { volume_id } => prefixed_len(volume_id.len()),
             Self::RaiseLevel(level) => varint_len(u64::from(level.number())),
             Self::Scavenge(scavenge) => scavenge.encoded_len(),
             Self::SetRetention { definition } => prefixed_len(definition.len()),
         }
     }
+}
+
+fn reader_after_stamp(command: &[u8]) -> Reader<'_> {
+    Reader::starting_at(command, command.len() - split_stamp(command).1.len())
+}
+
+fn with_kind(buf: &mut BytesMut, kind: u8) -> &mut BytesMut {
+    buf.put_u8(kind);
+    buf
 }
 
 fn read_appends(

@@ -3,6 +3,7 @@
 use super::group::CorruptGroup;
 use super::level::FeatureLevel;
 use super::select::SelectError;
+use crate::encryption::KeyUnavailable;
 use crate::storage;
 
 /// Why a read failed.
@@ -20,6 +21,9 @@ pub enum ReadError {
     /// The read's filter cannot evaluate an event.
     #[error(transparent)]
     Select(#[from] SelectError),
+    /// An event cannot be decrypted on this node. It is not erased, and no file is damaged. Apply never has this error.
+    #[error(transparent)]
+    KeyUnavailable(#[from] KeyUnavailable),
 }
 
 impl ReadError {

@@ -3,6 +3,7 @@
 //! The small state is the part of the state that is not events, such as subscriptions.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
@@ -34,6 +35,15 @@ impl Engine {
         sealed: Arc<Sealed>,
     ) -> Result<Self, OpenError> {
         CheckpointState::read(state, removals, sealed_end(&sealed))?.into_engine(sealed)
+    }
+
+    /// Continues with the engine of an installed checkpoint, and returns the previous one. Events that were decrypted
+    /// before notice the erasures in that checkpoint.
+    #[must_use = "dropping the previous engine takes long, so it should not be done under a lock"]
+    pub fn replace(&mut self, mut installed: Self) -> Self {
+        installed.erasures = Arc::clone(&self.erasures);
+        self.erasures.fetch_add(1, Ordering::SeqCst);
+        std::mem::replace(self, installed)
     }
 
     /// Encodes the small state, as a checkpoint contains it.

@@ -72,14 +72,14 @@ pub fn commands_in(group: &[u8]) -> u32 {
     count.map_or(0, |count| u32::from_le_bytes(*count))
 }
 
-/// Whether a group has a scavenge. Apply then looks up many streams that did not change recently, so it may have to
-/// wait for a disk.
+/// Whether a group has a scavenge, a command about archives or an import. Apply then looks up many streams that did not
+/// change recently, so it may have to wait for a disk.
 pub fn has_scavenge(group: &[u8]) -> bool {
     let mut rest = group.get(COMMANDS_FROM..).unwrap_or_default();
     while let Some((len, after)) = rest.split_first_chunk::<4>() {
         let len = u32::from_le_bytes(*len) as usize;
         let Some((command, next)) = after.split_at_checked(len) else { return false };
-        if command::is_scavenge(command) {
+        if command::has_many_streams(command) {
             return true;
         }
         rest = next;

@@ -42,8 +42,11 @@ impl FeatureLevel {
     pub const SNAPSHOTS: Self = Self(3);
     /// Adds scavenges: their command, and their notices. Also adds the time of a restore to the small state.
     pub const SCAVENGES: Self = Self(4);
+    /// Adds schemas, links, archives, imports and encryption: their commands, their small state, stamped appends, and
+    /// events with a key id.
+    pub const DATA: Self = Self(5);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self::SCAVENGES;
+    pub const NEWEST: Self = Self::DATA;
 
     /// The level with this number. A member that is older than feature levels reports 0, which means the first level.
     pub fn from_number(number: u32) -> Self {

@@ -2,8 +2,8 @@
 //!
 //! The state is a pure function of the applied groups. The engine uses no clock (the proposer stamps the time), no
 //! randomness, no `async` and no network, so all nodes that applied the same log have the same state. Apply changes
-//! only the active overlay and the small state (counters, node ids and subscriptions). It only reads frozen overlays
-//! and sealed files.
+//! only the active overlay and the small state (counters, node ids, subscriptions, schemas, links and keys). It only
+//! reads frozen overlays and sealed files.
 //!
 //! The overlay is the part of the state that is still in memory. A seal writes it to immutable
 //! files.
@@ -12,6 +12,7 @@
 
 mod append;
 mod apply;
+pub mod archives;
 mod candidates;
 mod command;
 mod condition;
@@ -20,10 +21,13 @@ mod expectation;
 mod files;
 mod group;
 mod head;
+pub mod import;
+pub mod keys;
 mod layer;
 mod layers;
 mod level;
 mod lifecycle;
+pub mod links;
 mod notice;
 mod outcome;
 mod overlay;
@@ -35,17 +39,20 @@ mod refusal;
 mod removals;
 mod removed_events;
 mod scavenging;
+pub mod schemas;
 mod sealed_layer;
 mod sealing;
 mod select;
 mod small_state;
 mod snapshots;
+mod stamp;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
@@ -59,6 +66,7 @@ pub use expectation::Expectation;
 pub use files::{CheckpointState, OpenError};
 pub use group::{CorruptGroup, Group, commands_in, encode_group, has_scavenge};
 pub use head::{Head, StreamStatus};
+pub use keys::{split_keys, with_keys};
 pub use layer::{EventLocation, Layer, Posting};
 use layers::Layers;
 pub use level::FeatureLevel;
@@ -85,6 +93,7 @@ pub use snapshots::{
     DeletedSnapshots, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotChange, SnapshotCommand,
     SnapshotDraft, SnapshotEntry, SnapshotList, SnapshotNotice, SnapshotRefusal,
 };
+pub use stamp::with_schema_revision;
 pub use subscriptions::{
     Advance, Dropped, HeldKeys, JournalEntry, Parked, Pending, Progress, SUBSCRIPTIONS_STREAM,
     SubscriptionChange, SubscriptionCommand, SubscriptionNotice, SubscriptionState,
@@ -111,6 +120,8 @@ pub struct Engine {
     poisoned: bool,
     /// The highest feature level that this member supports.
     level_max: FeatureLevel,
+    /// Rises whenever a key may have been erased. Decrypted events watch it. It is not part of the replicated state.
+    erasures: Arc<AtomicU64>,
 }
 
 impl Default for Engine {
@@ -125,6 +136,7 @@ impl Default for Engine {
             sealings: VecDeque::new(),
             poisoned: false,
             level_max: FeatureLevel::NEWEST,
+            erasures: Arc::default(),
         }
     }
 }
@@ -163,6 +175,21 @@ impl Engine {
     /// The subscriptions of the store.
     pub const fn subscriptions(&self) -> &Subscriptions {
         &self.state.subscriptions
+    }
+
+    /// The schemas of the store.
+    pub const fn schemas(&self) -> &schemas::Schemas {
+        &self.state.schemas
+    }
+
+    /// The links of the store.
+    pub const fn links(&self) -> &links::Links {
+        &self.state.links
+    }
+
+    /// The encryption rules and keys of the store.
+    pub const fn keys(&self) -> &keys::Keys {
+        &self.state.keys
     }
 
     /// The retention rules in the encoding of the service; empty: there are none.

@@ -4,9 +4,14 @@
 
 use std::sync::Arc;
 
+use super::archives::ArchiveOutcome;
+use super::import::ImportOutcome;
+use super::keys::KeyOutcome;
 use super::level::FeatureLevel;
+use super::links::LinkOutcome;
 use super::refusal::Refusal;
 use super::scavenging::CutOutcome;
+use super::schemas::SchemaOutcome;
 use super::subscriptions::SubscriptionState;
 
 /// The result of one command.
@@ -35,6 +40,16 @@ pub enum Outcome {
     Scavenged(Vec<CutOutcome>),
     /// The retention rules are in force. `changed`: others were in force before.
     RetentionSet { changed: bool },
+    /// The result of a command about schemas.
+    Schema(SchemaOutcome),
+    /// The result of a command about links.
+    Link(LinkOutcome),
+    /// The result of a command about archives.
+    Archive(ArchiveOutcome),
+    /// The result of an import.
+    Import(ImportOutcome),
+    /// The result of a command about keys.
+    Key(KeyOutcome),
     /// The command was refused and changed nothing.
     Refused(Refusal),
     /// The store is open to clients.

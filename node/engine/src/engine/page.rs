@@ -1,8 +1,13 @@
 //! Pages: the results of one bounded read. Between two pages, the reader keeps only the version or position at which
 //! the next page starts.
 
+use std::sync::Arc;
+
 use super::head::StreamStatus;
-use crate::event::{EventSpan, EventView, RecordView, StoredRecord};
+use super::reader::WatchedKey;
+use crate::event::{
+    EventDraft, EventSpan, EventView, KeyId, RecordView, StoredRecord, encode_record,
+};
 
 /// The direction of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -40,6 +45,8 @@ impl Direction {
 pub struct RecordedEvent {
     record: RecordView,
     span: EventSpan,
+    /// Present if `record` is a decrypted copy.
+    encrypted: Option<Arc<Encrypted>>,
     /// The version in the stream, from 0 and without gaps.
     pub version: u64,
     /// The position in the store, from 0 and without gaps.
@@ -48,21 +55,36 @@ pub struct RecordedEvent {
     pub epoch_us: u64,
 }
 
+/// The stored form of a decrypted event, and its key.
+#[derive(Debug, PartialEq, Eq)]
+struct Encrypted {
+    record: RecordView,
+    span: EventSpan,
+    key: Arc<WatchedKey>,
+}
+
 impl RecordedEvent {
+    /// The first event of a record that is not in the store. It is not decrypted.
+    pub fn from_record(record: RecordView, version: u64, position: u64, epoch_us: u64) -> Self {
+        let span = record.first_span();
+        Self { record, span, encrypted: None, version, position, epoch_us }
+    }
+
     /// The event at a span of the record. `index` is its index in the record; removed events count.
     pub(crate) fn new(stored: &StoredRecord, index: u32, span: EventSpan) -> Self {
         let index = u64::from(index);
         Self {
             record: stored.record.clone(),
             span,
+            encrypted: None,
             version: stored.first_version + index,
             position: stored.first_position + index,
             epoch_us: stored.epoch_us,
         }
     }
 
-    /// The remaining events of a record, in order.
-    pub(super) fn of(stored: &StoredRecord) -> impl Iterator<Item = Self> + '_ {
+    /// The remaining events of a record, in order. They are not decrypted.
+    pub fn of(stored: &StoredRecord) -> impl Iterator<Item = Self> + '_ {
         stored.spans().map(|(index, span)| Self::new(stored, index, span))
     }
 
@@ -75,7 +97,7 @@ impl RecordedEvent {
         self.record.stream_id()
     }
 
-    /// The event as it was appended.
+    /// The event as it was appended. If it was erased before the read, it has no data and the key id [`KeyId::ERASED`].
     pub fn event(&self) -> EventView<'_> {
         self.record.event(self.span)
     }
@@ -93,6 +115,65 @@ impl RecordedEvent {
     /// Size of the event in its record, in bytes.
     pub const fn bytes(&self) -> usize {
         self.span.bytes()
+    }
+
+    /// Whether the event is erased now. If its key was erased after the read, [`Self::event`] still has the data, and
+    /// they must not be sent.
+    pub fn is_erased(&self) -> bool {
+        match &self.encrypted {
+            Some(encrypted) => encrypted.key.is_erased(),
+            None => self.key_id() == Some(KeyId::ERASED),
+        }
+    }
+
+    /// The key id of the stored event; `None` if it is stored plain.
+    pub fn key_id(&self) -> Option<KeyId> {
+        match &self.encrypted {
+            Some(encrypted) => Some(encrypted.key.key.id),
+            None => self.record.key_id(self.span),
+        }
+    }
+
+    /// The name of the event's key, live or erased. An event that was copied as erased has none.
+    pub fn key_name(&self) -> Option<&str> {
+        self.encrypted.as_ref().map(|encrypted| encrypted.key.key.name.as_str())
+    }
+
+    /// The encoded event before decryption.
+    pub fn stored(&self) -> &[u8] {
+        match &self.encrypted {
+            Some(encrypted) => encrypted.record.event_bytes(encrypted.span),
+            None => self.encoded(),
+        }
+    }
+
+    /// The event with other data and another schema version.
+    #[must_use]
+    pub fn with_data(&self, data: &[u8], schema_version: u32) -> Self {
+        let mut draft = EventDraft::from(&self.event());
+        draft.data = data;
+        draft.schema_version = schema_version;
+        self.with_draft(&draft)
+    }
+
+    /// The event with other contents. Stream, version, position, time and key stay.
+    #[must_use]
+    pub fn with_draft(&self, draft: &EventDraft<'_>) -> Self {
+        let record = encode_record(self.stream_id(), std::slice::from_ref(draft))
+            .expect("a stream name and one event make a record");
+        let changed = Self::from_record(record, self.version, self.position, self.epoch_us);
+        Self { encrypted: self.encrypted.clone(), ..changed }
+    }
+
+    pub(super) const fn span(&self) -> EventSpan {
+        self.span
+    }
+
+    /// Replaces the stored event by the only event of `plain`.
+    pub(super) fn into_decrypted(self, plain: RecordView, key: Arc<WatchedKey>) -> Self {
+        let decrypted = Self::from_record(plain, self.version, self.position, self.epoch_us);
+        let encrypted = Encrypted { record: self.record, span: self.span, key };
+        Self { encrypted: Some(Arc::new(encrypted)), ..decrypted }
     }
 }
 
@@ -161,7 +242,8 @@ impl PageBuilder {
 
     /// Adds an event. Returns false if the page is full; the event is not added then.
     pub fn offer(&mut self, event: RecordedEvent) -> bool {
-        let bytes = self.bytes + event.bytes();
+        // The stored size counts, because an erased event keeps its ciphertext in memory.
+        let bytes = self.bytes + event.stored().len();
         let full = self.events.len() >= self.events_max || bytes > self.bytes_max;
         if full && !self.events.is_empty() {
             return false;

@@ -5,15 +5,19 @@ use bytes::Bytes;
 
 use super::append::event_ids;
 use super::apply::decode;
-use super::command::{Command, StreamAppend};
+use super::archives::{self, ArchiveCommand};
+use super::command::Command;
 use super::condition::{self, Scan};
 use super::error::ReadError;
 use super::layer::record_at;
 use super::layers::Layers;
+use super::links::{LinkCommand, link_stream};
 use super::notice::NOTICES_STREAM;
 use super::query::AppendCondition;
 use super::reader::StateReader;
+use super::scavenging::Scavenge;
 use super::snapshots::SnapshotCommand;
+use crate::event::RecordView;
 use crate::limits::CONDITION_STEP_WORK_MAX;
 
 /// Reads the parts of sealed files that apply needs for the group. May wait for a disk.
@@ -21,7 +25,7 @@ pub fn prefetch(group: &Bytes, reader: &StateReader) {
     let Some(layers) = reader.layers_with_files() else { return };
     // A group that cannot be decoded changes nothing; apply reports the error.
     let Ok((_, commands)) = decode(group) else { return };
-    for command in commands {
+    for (command, _) in commands {
         // Read errors are ignored here: apply reports a damaged block if it needs one.
         let _ = read_for(&command, &layers);
     }
@@ -30,13 +34,11 @@ pub fn prefetch(group: &Bytes, reader: &StateReader) {
 fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
     match command {
         Command::Append { appends, condition } => {
-            appends.iter().try_for_each(|append| read_for_append(append, layers))?;
+            appends.iter().try_for_each(|append| read_for_record(&append.record, layers))?;
             condition.iter().try_for_each(|condition| read_for_condition(condition, layers))
         }
         Command::Delete { stream_id, .. } | Command::Tombstone { stream_id, .. } => {
-            layers.head(stream_id)?;
-            layers.head(NOTICES_STREAM)?;
-            layers.snapshots(stream_id).map(drop)
+            read_for_deletion(stream_id, layers)
         }
         Command::Truncate { stream_id, before_version, .. } => {
             layers.head(stream_id)?;
@@ -49,25 +51,54 @@ fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
             Ok(())
         }
         Command::Snapshot(command) => read_for_snapshot(command, layers),
-        Command::Scavenge(scavenge) => {
-            layers.head(NOTICES_STREAM)?;
-            scavenge.cuts.iter().try_for_each(|cut| {
-                layers.head(&cut.stream_id)?;
-                if cut.needs_snapshot {
-                    layers.snapshots(&cut.stream_id)?;
-                }
-                Ok(())
-            })
+        Command::Scavenge(scavenge) => read_for_scavenge(scavenge, layers),
+        Command::Archive(command) => read_for_archive(command, layers),
+        Command::Import(import) => {
+            import.records().try_for_each(|record| read_for_record(record, layers))
+        }
+        Command::Link(LinkCommand::Delete { name, with_stream: true }) => {
+            read_for_deletion(&link_stream(name), layers)
+        }
+        Command::Link(command) => {
+            command.records().iter().try_for_each(|record| read_for_record(record, layers))
         }
         // Subscription commands read only the heads of system streams. These mostly changed recently and are in
         // memory.
         Command::Subscription(_)
+        | Command::Schema(_)
+        | Command::Key(_)
         | Command::Seal
         | Command::Activate
         | Command::AllocateNodeId { .. }
         | Command::RaiseLevel(_)
         | Command::SetRetention { .. } => Ok(()),
     }
+}
+
+fn read_for_deletion(stream_id: &str, layers: &Layers) -> Result<(), ReadError> {
+    layers.head(stream_id)?;
+    layers.head(NOTICES_STREAM)?;
+    layers.snapshots(stream_id).map(drop)
+}
+
+fn read_for_scavenge(scavenge: &Scavenge, layers: &Layers) -> Result<(), ReadError> {
+    layers.head(NOTICES_STREAM)?;
+    for cut in &scavenge.cuts {
+        layers.head(&cut.stream_id)?;
+        if cut.needs_snapshot {
+            layers.snapshots(&cut.stream_id)?;
+        }
+    }
+    Ok(())
+}
+
+fn read_for_archive(command: &ArchiveCommand, layers: &Layers) -> Result<(), ReadError> {
+    layers.head(archives::JOURNAL_STREAM)?;
+    let Some(scavenge) = command.scavenge() else { return Ok(()) };
+    for cut in &scavenge.cuts {
+        layers.head(&archives::index_stream(&cut.stream_id))?;
+    }
+    read_for_scavenge(scavenge, layers)
 }
 
 fn read_for_snapshot(command: &SnapshotCommand, layers: &Layers) -> Result<(), ReadError> {
@@ -82,9 +113,9 @@ fn read_for_snapshot(command: &SnapshotCommand, layers: &Layers) -> Result<(), R
     Ok(())
 }
 
-fn read_for_append(append: &StreamAppend, layers: &Layers) -> Result<(), ReadError> {
-    layers.head(append.record.stream_id())?;
-    for event_id in event_ids(&append.record) {
+fn read_for_record(record: &RecordView, layers: &Layers) -> Result<(), ReadError> {
+    layers.head(record.stream_id())?;
+    for event_id in event_ids(record) {
         for layer in layers.sealed_newest_first() {
             if let Some(location) = layer.event_location(&event_id)? {
                 record_at(layer, location.record_position)?;

@@ -10,11 +10,13 @@
 mod all;
 mod causation;
 mod condition;
+mod decryption;
 mod gather;
 mod listing;
 mod notices;
 mod recent;
 mod removed;
+mod retry;
 mod snapshots;
 mod stream;
 mod subscriptions;
@@ -33,10 +35,12 @@ use super::layers::Layers;
 use super::page::{RecordedEvent, StreamSummary};
 use super::removals::Removals;
 use super::{Engine, SharedEngine};
+use crate::encryption::Keyring;
 
 pub use all::{AllRead, Counted, Found};
 pub use causation::Referrers;
 pub use condition::ConditionScan;
+pub(super) use decryption::WatchedKey;
 pub use listing::Listing;
 pub use notices::{NoticePage, NoticeScope};
 pub use recent::{Recent, RecentStream};
@@ -47,7 +51,10 @@ use visibility::Visibility;
 /// A handle for reads of the engine. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct StateReader {
-    engine: SharedEngine,
+    pub(super) engine: SharedEngine,
+    keyring: Option<Keyring>,
+    /// Whether reads decrypt events.
+    decrypts: bool,
 }
 
 /// The state of a stream's name.
@@ -97,9 +104,9 @@ struct View {
 }
 
 impl StateReader {
-    /// Reads this engine, also after its state was replaced.
+    /// Reads this engine, also after its state was replaced. Encrypted events need [`Self::with_keyring`].
     pub const fn new(engine: SharedEngine) -> Self {
-        Self { engine }
+        Self { engine, keyring: None, decrypts: true }
     }
 
     /// The position of the next event. Every event below it can be read.
@@ -162,6 +169,11 @@ impl StateReader {
 
     /// The event with this id; `None` if there is none or it was removed.
     pub fn event(&self, event_id: Uuid) -> Result<Option<RecordedEvent>, ReadError> {
+        self.stored_event(event_id)?.map(|event| self.decrypt(event)).transpose()
+    }
+
+    /// Like [`Self::event`], without decryption.
+    fn stored_event(&self, event_id: Uuid) -> Result<Option<RecordedEvent>, ReadError> {
         let event_id = event_id.as_bytes();
         let engine = self.engine.read();
         let active = &engine.active;
@@ -198,7 +210,7 @@ impl StateReader {
         engine.layers.has_files().then(|| engine.layers.clone())
     }
 
-    fn head(&self, stream_id: &str) -> Result<Option<Head>, ReadError> {
+    pub(super) fn head(&self, stream_id: &str) -> Result<Option<Head>, ReadError> {
         let engine = self.engine.read();
         if let Some(head) = engine.active.head_here(stream_id) {
             return Ok(Some(*head));

@@ -4,6 +4,10 @@ use uuid::Uuid;
 
 use super::expectation::Expectation;
 use super::head::Head;
+use super::import::ImportRefusal;
+use super::keys::KeyRefusal;
+use super::links::LinkRefusal;
+use super::schemas::SchemaRefusal;
 use super::snapshots::SnapshotRefusal;
 
 /// Why a command was refused. A refused command changes nothing.
@@ -55,6 +59,17 @@ pub enum Refusal {
     SubscriptionsChanged,
     #[error(transparent)]
     Snapshot(#[from] SnapshotRefusal),
+    #[error(transparent)]
+    Schema(#[from] SchemaRefusal),
+    #[error(transparent)]
+    Link(#[from] LinkRefusal),
+    #[error(transparent)]
+    Import(#[from] ImportRefusal),
+    #[error(transparent)]
+    Key(#[from] KeyRefusal),
+    /// The leader must validate and encrypt the command again.
+    #[error("schemas or encryption keys have changed since the request was prepared")]
+    Outdated,
     /// A volume id must have 1 to 256 bytes.
     #[error("the volume id has {bytes} bytes, must have 1 to 256")]
     InvalidVolumeId { bytes: usize },

@@ -1,21 +1,25 @@
-//! The small state is everything that belongs to no stream: counters, node ids, subscriptions, retention rules and the
-//! feature level.
-//! Every checkpoint contains all of it.
+//! The small state is everything that belongs to no stream: counters, node ids, subscriptions, retention rules, schemas,
+//! links, keys and the feature level. Every checkpoint contains all of it.
 //!
 //! ```text
 //! format version (1): 1 without subscriptions, 2 with them, 3 above the first feature level
 //! | [level] | next position | epoch_us | seals | activated (1) | events | streams | system events | next node id
 //! | node id count, per node id: volume id, node id | since version 2: subscriptions
 //! | since the feature level of scavenges: retention rules, and in a restored store the time of the restore
+//! | since feature level 5: the time of the restore in every store, schemas, links, imports, keys
 //! ```
 
 use std::collections::BTreeMap;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
+use super::import::Imported;
+use super::keys::Keys;
 use super::level::FeatureLevel;
+use super::links::Links;
 use super::outcome::Outcome;
 use super::refusal::Refusal;
+use super::schemas::Schemas;
 use super::subscriptions::Subscriptions;
 use crate::event::codec::{Reader, put_prefixed, put_varint};
 use crate::event::{Malformed, is_system_stream};
@@ -69,6 +73,10 @@ pub(super) struct SmallState {
     pub retention: Bytes,
     /// When the store was restored from a backup, in microseconds since 1970 UTC; 0: never.
     pub restored_us: u64,
+    pub schemas: Schemas,
+    pub links: Links,
+    pub imported: Imported,
+    pub keys: Keys,
     next_node_id: u64,
     node_ids: BTreeMap<String, u64>,
 }
@@ -98,13 +106,15 @@ impl StateSummary {
 /// subscriptions. New node ids continue after the last one, and only volumes of the new store have any. The terms of
 /// the new store restart. Therefore the terms in which old leaders reported delivery results are removed;
 /// otherwise the reports of new leaders would be ignored. The retention rules are removed too: they could delete the
-/// old events for which the backup is restored. `activated`: whether the new store is open to clients.
+/// old events for which the backup is restored. So are the locations of copies of the keys, which belong to the old
+/// store. `activated`: whether the new store is open to clients.
 pub fn restored_state(state: &[u8], activated: bool) -> Result<Bytes, CorruptState> {
     let mut state = SmallState::decode(state)?;
     state.activated = activated;
     state.node_ids.clear();
     state.subscriptions.clear_terms();
     state.retention = Bytes::new();
+    state.keys.forget_locations();
     Ok(state.encode())
 }
 
@@ -128,6 +138,10 @@ impl Default for SmallState {
             subscriptions: Subscriptions::default(),
             retention: Bytes::new(),
             restored_us: 0,
+            schemas: Schemas::default(),
+            links: Links::default(),
+            imported: Imported::default(),
+            keys: Keys::default(),
             next_node_id: FIRST_ALLOCATED_NODE_ID,
             node_ids: BTreeMap::new(),
         }
@@ -203,9 +217,15 @@ impl SmallState {
         }
         if self.level >= FeatureLevel::SCAVENGES {
             put_prefixed(&mut buf, &self.retention);
-            if self.restored_us > 0 {
+            if self.restored_us > 0 || self.level >= FeatureLevel::DATA {
                 put_varint(&mut buf, self.restored_us);
             }
+        }
+        if self.level >= FeatureLevel::DATA {
+            self.schemas.put(&mut buf);
+            self.links.put(&mut buf);
+            self.imported.put(&mut buf);
+            self.keys.put(&mut buf);
         }
         buf.freeze()
     }
@@ -238,6 +258,10 @@ impl SmallState {
             subscriptions: Subscriptions::default(),
             retention: Bytes::new(),
             restored_us: 0,
+            schemas: Schemas::default(),
+            links: Links::default(),
+            imported: Imported::default(),
+            keys: Keys::default(),
             next_node_id: reader.varint()?,
             node_ids: BTreeMap::new(),
         };
@@ -254,6 +278,12 @@ impl SmallState {
             if reader.at() < bytes.len() {
                 state.restored_us = reader.varint()?;
             }
+        }
+        if level >= FeatureLevel::DATA {
+            state.schemas = Schemas::read(&mut reader)?;
+            state.links = Links::read(&mut reader)?;
+            state.imported = Imported::read(&mut reader)?;
+            state.keys = Keys::read(&mut reader)?;
         }
         reader.finish()?;
         Ok(state)

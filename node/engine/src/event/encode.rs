@@ -7,9 +7,12 @@ use super::codec::{Malformed, prefixed_len, put_prefixed, put_varint, varint_len
 use super::record::{RECORD_FORMAT_VERSION, has_control};
 use super::view::{
     EVENT_ID_BYTES, HAS_ACTOR_ID, HAS_CAUSATION_ID, HAS_CORRELATION_ID, HAS_DATA_CONTENT_TYPE,
-    HAS_METADATA_CONTENT_TYPE, HAS_OCCURRED_AT, HAS_SCHEMA_VERSION, HAS_TAGS,
+    HAS_METADATA_CONTENT_TYPE, HAS_OCCURRED_AT, HAS_SCHEMA_VERSION, HAS_TAGS, key_field_len,
+    put_key_field,
 };
-use super::{CorruptRecord, DEFAULT_CONTENT_TYPE, DEFAULT_SCHEMA_VERSION, RecordView};
+use super::{
+    CorruptRecord, DEFAULT_CONTENT_TYPE, DEFAULT_SCHEMA_VERSION, EventView, KeyId, RecordView,
+};
 
 /// An event to be encoded. The service that accepts it from a client must check the limits.
 #[derive(Debug, Clone)]
@@ -28,6 +31,28 @@ pub struct EventDraft<'a> {
     pub actor_id: Option<&'a str>,
     pub schema_version: u32,
     pub occurred_at_us: Option<i64>,
+    /// The key with which `data` is already encrypted; `None`: it is plain.
+    pub key_id: Option<KeyId>,
+}
+
+impl<'a> From<&EventView<'a>> for EventDraft<'a> {
+    fn from(event: &EventView<'a>) -> Self {
+        Self {
+            event_id: event.event_id,
+            event_type: event.event_type,
+            data: event.data,
+            data_content_type: event.data_content_type,
+            metadata: event.metadata,
+            metadata_content_type: event.metadata_content_type,
+            tags: event.tags.iter().collect(),
+            causation_id: event.causation_id,
+            correlation_id: event.correlation_id,
+            actor_id: event.actor_id,
+            schema_version: event.schema_version,
+            occurred_at_us: event.occurred_at_us,
+            key_id: event.key_id,
+        }
+    }
 }
 
 impl<'a> EventDraft<'a> {
@@ -46,6 +71,7 @@ impl<'a> EventDraft<'a> {
             actor_id: None,
             schema_version: DEFAULT_SCHEMA_VERSION,
             occurred_at_us: None,
+            key_id: None,
         }
     }
 
@@ -76,6 +102,7 @@ impl<'a> EventDraft<'a> {
         };
         EVENT_ID_BYTES
             + size_of::<u8>()
+            + key_field_len(self.key_id)
             + prefixed_len(self.event_type.len())
             + text(explicit_content_type(self.data_content_type))
             + text(explicit_content_type(self.metadata_content_type))
@@ -117,6 +144,7 @@ impl<'a> EventDraft<'a> {
     fn put(&self, buf: &mut BytesMut) {
         buf.put_slice(self.event_id.as_bytes());
         buf.put_u8(self.flags());
+        put_key_field(buf, self.key_id);
         put_prefixed(buf, self.event_type.as_bytes());
         let texts = [
             explicit_content_type(self.data_content_type),

@@ -7,8 +7,10 @@
 
 pub(crate) mod codec;
 mod encode;
+mod key_id;
 mod record;
 mod repaired_json;
+mod rewriter;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -16,8 +18,10 @@ mod view;
 
 pub use codec::Malformed;
 pub use encode::{EventDraft, encode_record};
+pub use key_id::KeyId;
 pub use record::{CorruptRecord, EventSpan, RecordView, has_control};
 pub use repaired_json::repaired_json;
+pub(crate) use rewriter::Rewriter;
 pub use stored::StoredRecord;
 pub use view::{EventView, Tags};
 

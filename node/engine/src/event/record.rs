@@ -11,8 +11,9 @@ use std::fmt;
 use bytes::Bytes;
 
 use super::codec::{Malformed, Reader, put_prefixed, put_varint, varint_len};
-use super::view::EVENT_ID_BYTES;
-use super::{EventView, SNAPSHOTS_STREAM, SYSTEM_PREFIX};
+use super::view::{EVENT_ID_BYTES, FLAGS_END, KEY_MARK};
+use super::{EventView, KeyId, SNAPSHOTS_STREAM, SYSTEM_PREFIX};
+use crate::limits::CIPHERTEXT_EXTRA_BYTES;
 
 /// The only version of the record format that this build reads and writes.
 pub(super) const RECORD_FORMAT_VERSION: u8 = 1;
@@ -28,6 +29,8 @@ pub enum CorruptRecord {
     NoStream,
     #[error("the record has no event")]
     NoEvents,
+    #[error("an event has no type")]
+    NoType,
     #[error("the tags of an event must be sorted and distinct, but are not")]
     TagsOutOfOrder,
     #[error("the record contains a default value, which must be omitted")]
@@ -172,12 +175,15 @@ impl RecordView {
         self.stream_bytes() == SNAPSHOTS_STREAM.as_bytes()
     }
 
-    /// Size of the snapshot's data in this record, in bytes; 0 for events.
+    /// Size of the snapshot's data in this record before encryption, in bytes; 0 for events.
     pub fn snapshot_bytes(&self) -> u64 {
         if !self.is_snapshot() {
             return 0;
         }
-        self.events().map(|event| event.data.len() as u64).sum()
+        let plain_len = |event: EventView<'_>| {
+            event.data.len().saturating_sub(event.key_id.map_or(0, |_| CIPHERTEXT_EXTRA_BYTES))
+        };
+        self.events().map(|event| plain_len(event) as u64).sum()
     }
 
     /// Number of events, at least one.
@@ -193,6 +199,11 @@ impl RecordView {
             let end = reader.at() as u32;
             EventSpan { start: end - len as u32, end }
         })
+    }
+
+    /// The span of the first event.
+    pub fn first_span(&self) -> EventSpan {
+        self.spans().next().expect("a record has at least one event")
     }
 
     /// Every event, in order.
@@ -228,7 +239,14 @@ impl RecordView {
         self.event_bytes(span).first_chunk().copied().expect("`new` read the id of every event")
     }
 
-    fn stream_bytes(&self) -> &[u8] {
+    /// The key id of an event, without decoding the rest.
+    #[inline]
+    pub fn key_id(&self, span: EventSpan) -> Option<KeyId> {
+        let rest = self.event_bytes(span)[FLAGS_END..].strip_prefix(&KEY_MARK)?;
+        rest.first_chunk().copied().map(KeyId)
+    }
+
+    pub(super) fn stream_bytes(&self) -> &[u8] {
         let start = self.stream_start as usize;
         &self.bytes[start..start + self.stream_len as usize]
     }

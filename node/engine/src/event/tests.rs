@@ -75,22 +75,8 @@ fn expected_content_type(given: &str) -> &str {
 
 /// Decodes a record, and encodes the result again.
 fn encoded_again(record: &RecordView) -> RecordView {
-    let drafts: Vec<EventDraft<'_>> = record
-        .events()
-        .map(|event| {
-            let mut draft = EventDraft::new(event.event_id, event.event_type, event.data);
-            draft.data_content_type = event.data_content_type;
-            draft.metadata_content_type = event.metadata_content_type;
-            draft.metadata = event.metadata;
-            draft.set_tags(event.tags.iter());
-            draft.causation_id = event.causation_id;
-            draft.correlation_id = event.correlation_id;
-            draft.actor_id = event.actor_id;
-            draft.schema_version = event.schema_version;
-            draft.occurred_at_us = event.occurred_at_us;
-            draft
-        })
-        .collect();
+    let drafts: Vec<EventDraft<'_>> =
+        record.events().map(|event| EventDraft::from(&event)).collect();
     encode_record(record.stream_id(), &drafts).unwrap()
 }
 

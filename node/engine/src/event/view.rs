@@ -9,20 +9,21 @@
 //! An event with further flags has a 0 where its type would begin:
 //!
 //! ```text
-//! id (16) | flags (1) | 0 | more flags (1) | type | as above, with the fields of the other flags before the metadata
+//! id (16) | flags (1) | 0 | more flags (1) | [key id (8)] | type | as above
 //! ```
 //!
-//! No further flag is in use yet. The first one needs a feature level, because release 0.1.0 would misread such an
-//! event.
+//! An event with a key id has encrypted data. Each further flag needs a feature level, because older releases refuse or
+//! misread such an event.
 //!
 //! Fields in brackets are present if their flag is set. Strings, tags and metadata have a length prefix. The encoding
 //! is canonical: default values are omitted, tags are sorted and distinct, and numbers have their shortest form. So
 //! two events are equal exactly if their bytes are equal.
 
+use bytes::BufMut;
 use uuid::Uuid;
 
 use super::codec::Reader;
-use super::{CorruptRecord, DEFAULT_CONTENT_TYPE, DEFAULT_SCHEMA_VERSION};
+use super::{CorruptRecord, DEFAULT_CONTENT_TYPE, DEFAULT_SCHEMA_VERSION, KeyId};
 
 pub(super) const HAS_DATA_CONTENT_TYPE: u8 = 1 << 0;
 pub(super) const HAS_METADATA_CONTENT_TYPE: u8 = 1 << 1;
@@ -35,6 +36,13 @@ pub(super) const HAS_TAGS: u8 = 1 << 7;
 
 /// Length of the event id, with which an event begins.
 pub(super) const EVENT_ID_BYTES: usize = 16;
+/// Offset of the byte after the flags.
+pub(super) const FLAGS_END: usize = EVENT_ID_BYTES + 1;
+
+/// The first of the further flags.
+const HAS_KEY_ID: u8 = 1 << 0;
+/// The bytes between the flags and the key id.
+pub(super) const KEY_MARK: [u8; 2] = [0, HAS_KEY_ID];
 
 /// An event that borrows the bytes of its record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +60,8 @@ pub struct EventView<'a> {
     pub schema_version: u32,
     /// The time that the client set, in microseconds since 1970 UTC.
     pub occurred_at_us: Option<i64>,
+    /// The key with which `data` is encrypted; `None`: it is plain.
+    pub key_id: Option<KeyId>,
 }
 
 impl<'a> EventView<'a> {
@@ -61,9 +71,15 @@ impl<'a> EventView<'a> {
         let event_id = Uuid::from_bytes(reader.byte_array()?);
         let flags = reader.u8()?;
         let has = |flag: u8| flags & flag != 0;
-        let event_type = reader.text()?;
+        let (key_id, event_type) = match reader.text()? {
+            "" => match reader.u8()? {
+                HAS_KEY_ID => (Some(KeyId(reader.byte_array()?)), reader.text()?),
+                unknown => return Err(CorruptRecord::UnknownFlags(unknown)),
+            },
+            event_type => (None, event_type),
+        };
         if event_type.is_empty() {
-            return Err(CorruptRecord::UnknownFlags(reader.u8()?));
+            return Err(CorruptRecord::NoType);
         }
         let data_content_type = content_type(&mut reader, has(HAS_DATA_CONTENT_TYPE))?;
         let metadata_content_type = content_type(&mut reader, has(HAS_METADATA_CONTENT_TYPE))?;
@@ -99,6 +115,7 @@ impl<'a> EventView<'a> {
             actor_id,
             schema_version,
             occurred_at_us,
+            key_id,
         })
     }
 }
@@ -108,6 +125,18 @@ impl<'a> EventView<'a> {
     pub fn names(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         let references = [self.causation_id, self.correlation_id];
         references.into_iter().flatten().chain([self.event_type]).chain(self.tags.iter())
+    }
+}
+
+/// Bytes between the flags and the type of an event.
+pub(super) const fn key_field_len(key_id: Option<KeyId>) -> usize {
+    if key_id.is_some() { KEY_MARK.len() + size_of::<KeyId>() } else { 0 }
+}
+
+pub(super) fn put_key_field(buf: &mut impl BufMut, key_id: Option<KeyId>) {
+    if let Some(key_id) = key_id {
+        buf.put_slice(&KEY_MARK);
+        buf.put_slice(&key_id.0);
     }
 }
 

@@ -5,6 +5,7 @@
 use std::ops::ControlFlow;
 
 use super::StateReader;
+use super::decryption::Decrypter;
 use super::gather::{Batch, Walk, gather};
 use super::visibility::Visibility;
 use crate::engine::Engine;
@@ -106,23 +107,36 @@ impl StateReader {
             return Ok(Counted { events, next: None });
         }
         let mut events = 0;
-        let next =
-            self.visit_selected(read, read.wanted(), READ_BATCH_RECORDS_MAX, &mut |_event| {
+        let next = self.for_counting(read).visit_selected(
+            read,
+            read.wanted(),
+            READ_BATCH_RECORDS_MAX,
+            &mut |_event| {
                 events += 1;
                 ControlFlow::Continue(())
-            })?;
+            },
+        )?;
         Ok(Counted { events, next })
     }
 
     /// Checks whether the pages of this read would contain any event, with bounded work per call.
     pub fn any(&self, read: &AllRead<'_>) -> Result<Found, ReadError> {
         let mut position = None;
-        let next =
-            self.visit_selected(read, read.wanted(), READ_BATCH_RECORDS_MAX, &mut |event| {
+        let next = self.for_counting(read).visit_selected(
+            read,
+            read.wanted(),
+            READ_BATCH_RECORDS_MAX,
+            &mut |event| {
                 position = Some(event.position);
                 ControlFlow::Break(())
-            })?;
+            },
+        )?;
         Ok(Found { position, next: next.filter(|_| position.is_none()) })
+    }
+
+    /// A reader that decrypts only if a filter may look at the data.
+    fn for_counting(&self, read: &AllRead<'_>) -> Self {
+        if read.select.is_some() { self.clone() } else { self.without_decryption() }
     }
 
     /// The count of a read that selects all events, which the engine maintains; `None` for other reads.
@@ -152,6 +166,8 @@ impl StateReader {
         if direction.before(to, at) {
             return Ok(None);
         }
+        let rules_out = |event: &[u8]| read.select.is_some_and(|select| select.rules_out(event));
+        let mut decrypter = Decrypter::new(self);
         let mut work = 0;
         let mut events = Vec::new();
         loop {
@@ -169,11 +185,17 @@ impl StateReader {
                 for &(index, span) in &events {
                     let position = stored.first_position + u64::from(index);
                     let outside = direction.before(position, at) || direction.before(to, position);
-                    let bytes = stored.record.event_bytes(span);
-                    if outside || read.select.is_some_and(|select| select.rules_out(bytes)) {
+                    let plain = stored.record.key_id(span).is_none();
+                    if outside || (plain && rules_out(stored.record.event_bytes(span))) {
                         continue;
                     }
-                    let event = RecordedEvent::new(stored, index, span);
+                    let mut event = RecordedEvent::new(stored, index, span);
+                    if !plain {
+                        event = decrypter.decrypt(event)?;
+                        if rules_out(event.encoded()) {
+                            continue;
+                        }
+                    }
                     let selected = read.select.map_or(Ok(true), |select| select.selects(&event))?;
                     if selected && visit(event).is_break() {
                         return Ok(Some(position));

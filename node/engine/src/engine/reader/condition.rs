@@ -42,7 +42,7 @@ impl StateReader {
         };
         let first = appends.first().and_then(|append| event_ids(&append.record).next());
         let Some(event_id) = first else { return Ok(false) };
-        Ok(self.event(Uuid::from_bytes(event_id))?.is_some())
+        Ok(self.stored_event(Uuid::from_bytes(event_id))?.is_some())
     }
 
     /// Continues the scan for an append condition at a position. Does bounded work, which it subtracts from

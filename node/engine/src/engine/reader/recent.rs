@@ -19,7 +19,7 @@ pub enum RecentStream {
     InFiles,
 }
 
-/// Records in the order of positions, and where the next record begins.
+/// Records as they are stored, without decryption, in the order of positions, and where the next record begins.
 #[derive(Debug, Clone, Default)]
 pub struct Recent {
     pub records: Vec<RecordView>,

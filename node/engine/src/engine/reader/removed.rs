@@ -23,7 +23,7 @@ impl StateReader {
         let mut next = since;
         while next < until {
             let read = StreamRead { from: next, ..StreamRead::of(NOTICES_STREAM) };
-            let page = self.read_stream(&read)?;
+            let page = self.without_decryption().read_stream(&read)?;
             if page.events.first().is_none_or(|event| event.version != next) {
                 return Ok(true);
             }

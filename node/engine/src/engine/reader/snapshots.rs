@@ -50,8 +50,8 @@ impl StateReader {
         view.layers.snapshots(stream_id)
     }
 
-    /// Loads a snapshot of a stream; `None` if none matches. `schema_version`: considers only snapshots with this
-    /// schema version.
+    /// Loads a snapshot of a stream; `None` if none matches, or the matching one is erased. `schema_version`:
+    /// considers only snapshots with this schema version.
     pub fn load_snapshot(
         &self,
         stream_id: &str,
@@ -64,6 +64,7 @@ impl StateReader {
             if let Some(info) = self.snapshot_info(entry)?
                 && let Some(record) = self.snapshot_record(entry.position + 1)?
             {
+                let Some(record) = self.decrypt_record(record)? else { return Ok(None) };
                 let data = record.events().next().map(|event| record.bytes().slice_ref(event.data));
                 return Ok(data.map(|data| Snapshot { info, data }));
             }

@@ -1,6 +1,7 @@
 //! Reads of one stream.
 
 use super::StateReader;
+use super::decryption::Decrypter;
 use super::gather::Batch;
 use crate::engine::error::ReadError;
 use crate::engine::layer::Layer;
@@ -52,6 +53,7 @@ impl StateReader {
             Direction::Backward => (read.from.min(last), first),
         };
         let mut page = PageBuilder::new(read.events_max, read.bytes_max);
+        let mut decrypter = Decrypter::new(self);
         let mut events = Vec::new();
         let mut at = Some(from).filter(|&from| !direction.before(to, from));
         while let Some(version) = at {
@@ -67,7 +69,7 @@ impl StateReader {
                     if direction.before(at, version) || direction.before(to, at) {
                         continue;
                     }
-                    if !page.offer(event) {
+                    if !page.offer(decrypter.decrypt(event)?) {
                         return Ok(page.finish(Some(at)));
                     }
                 }

@@ -32,6 +32,9 @@ impl Engine {
             let name = stream_id.to_owned();
             return Ok(Outcome::Refused(Refusal::InvalidName { name }));
         }
+        if !self.state.keys.follows_rule(stream_id, &save.data) {
+            return Ok(Outcome::Refused(Refusal::Outdated));
+        }
         let head = match self.live_head(stream_id)? {
             Ok(head) => head,
             Err(refusal) => return Ok(Outcome::Refused(refusal)),

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::SNAPSHOTS_STREAM;
+use crate::encryption::DataKey;
 use crate::engine::command::CorruptCommand;
 use crate::event::codec::{Reader, put_prefixed, put_varint};
 use crate::event::{EventDraft, Malformed, RecordView, encode_record};
@@ -117,9 +118,20 @@ impl SaveSnapshot {
         }
     }
 
-    /// Size of the snapshot's data, in bytes.
+    /// The stream of the snapshot.
+    pub fn stream_id(&self) -> &str {
+        &self.stream_id
+    }
+
+    /// The same snapshot with encrypted data. Its description and metadata stay plain.
+    #[must_use]
+    pub fn encrypted(&self, key: &DataKey) -> Self {
+        Self { data: key.encrypt_record(&self.data), ..self.clone() }
+    }
+
+    /// Size of the snapshot's data before encryption, in bytes.
     pub(super) fn data_bytes(&self) -> u64 {
-        self.data.events().map(|event| event.data.len() as u64).sum()
+        self.data.snapshot_bytes()
     }
 }
 

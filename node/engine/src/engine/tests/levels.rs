@@ -55,7 +55,7 @@ fn state_of_unknown_level_is_refused() {
     let mut state = tested.shared.read().encoded_state().to_vec();
     state[1] = u8::try_from(UNKNOWN.number()).unwrap();
     let refused = Engine::from_checkpoint(&state, &[], Arc::default()).unwrap_err().to_string();
-    assert!(refused.contains("feature level 5") && refused.contains("up to 4"), "{refused}");
+    assert!(refused.contains("feature level 6") && refused.contains("up to 5"), "{refused}");
 }
 
 #[test]
@@ -125,6 +125,7 @@ fn rules_of_released_levels_never_change() {
         FeatureLevel::LEVELS,
         FeatureLevel::SNAPSHOTS,
         FeatureLevel::SCAVENGES,
+        FeatureLevel::DATA,
     ];
     for level in levels {
         assert_eq!(*level.rules(), rules, "level {level}");
@@ -133,7 +134,9 @@ fn rules_of_released_levels_never_change() {
 
 #[test]
 fn restore_time_is_stored_from_level_four() {
-    for (level, expected) in [(FeatureLevel::SNAPSHOTS, 0), (FeatureLevel::SCAVENGES, 77)] {
+    for (level, expected) in
+        [(FeatureLevel::SNAPSHOTS, 0), (FeatureLevel::SCAVENGES, 77), (FeatureLevel::DATA, 77)]
+    {
         let mut tested = Tested::default();
         tested.command(Command::RaiseLevel(level));
         let state = with_restore_time(&tested.shared.read().encoded_state(), 77).unwrap();

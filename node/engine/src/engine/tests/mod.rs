@@ -3,7 +3,10 @@
 mod appends;
 mod causation;
 mod conditions;
+mod encrypted;
 mod files;
+mod fuzzed;
+mod key_life;
 mod levels;
 mod lifecycle;
 mod reads;
