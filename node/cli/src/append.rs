@@ -1,4 +1,4 @@
-//! `reckon append`: appends one event from arguments. With `--file`, the module `import` appends many.
+//! `reckon append`: appends one event from arguments. With `--file`, the module `append_file` appends many.
 
 use std::io::{self, Read as _};
 use std::str::FromStr;
@@ -8,9 +8,9 @@ use reckon_api::{Client, text, v1};
 use serde::Serialize;
 use uuid::Uuid;
 
+use crate::append_file;
 use crate::event_json::{JSON, is_json};
 use crate::failure::Failure;
-use crate::import;
 use crate::output::{self, Output};
 use crate::query::{Item, QUERY_ITEM, query};
 
@@ -130,7 +130,7 @@ impl FromStr for Expectation {
 impl Append {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         if let Some(file) = &self.file {
-            return import::run(file, self.from_line, client, output).await;
+            return append_file::run(file, self.from_line, client, output).await;
         }
         let (stream, event) = self.event()?;
         let append = v1::StreamAppend {

@@ -1,4 +1,4 @@
-//! Events as lines of JSON. `append --file` accepts what `read` and `read-all` print.
+//! Events as lines of JSON. `import` and `append --file` accept what `export`, `read` and `read-all` print.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -51,6 +51,21 @@ pub struct Printed<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     occurred_at_us: Option<i64>,
     epoch_us: u64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    erased: bool,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    encryption_key: &'a str,
+}
+
+impl<'a> Printed<'a> {
+    /// Also prints the content type of empty metadata, unless it is the default.
+    pub fn complete(event: &'a v1::Event) -> Self {
+        let mut printed = Self::from(event);
+        if event.metadata_content_type != JSON {
+            printed.metadata_content_type = &event.metadata_content_type;
+        }
+        printed
+    }
 }
 
 impl<'a> From<&'a v1::Event> for Printed<'a> {
@@ -80,6 +95,8 @@ impl<'a> From<&'a v1::Event> for Printed<'a> {
             schema_version: event.schema_version,
             occurred_at_us: event.occurred_at_us,
             epoch_us: event.epoch_us,
+            erased: event.erased,
+            encryption_key: &event.encryption_key,
         }
     }
 }
@@ -98,14 +115,15 @@ pub fn inline(bytes: &[u8]) -> (Option<Box<RawValue>>, Option<String>) {
 /// Returns JSON on one line. `None`: the bytes are not JSON, or they are a JSON null.
 pub fn on_one_line(bytes: &[u8]) -> Option<Box<RawValue>> {
     // In JSON, line breaks occur only between tokens: inside strings they are escaped.
-    std::str::from_utf8(bytes)
+    let spaced = bytes.iter().map(|&byte| if matches!(byte, b'\n' | b'\r') { b' ' } else { byte });
+    String::from_utf8(spaced.collect())
         .ok()
-        .and_then(|text| RawValue::from_string(text.replace(['\n', '\r'], " ")).ok())
+        .and_then(|text| RawValue::from_string(text).ok())
         // A JSON null could not be distinguished from missing data on import.
         .filter(|raw| raw.get() != "null")
 }
 
-/// One line of input. Printed lines are accepted: fields that only the store assigns are ignored.
+/// One line of input. Printed lines are accepted.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Line {
@@ -138,13 +156,18 @@ pub struct Line {
     schema_version: Option<u32>,
     #[serde(default)]
     occurred_at_us: Option<i64>,
-    #[serde(default, rename = "version")]
-    _version: Option<IgnoredAny>,
+    /// Only `import --preserve` needs it to be a number.
+    #[serde(default)]
+    version: serde_json::Value,
     #[serde(default)]
     position: Option<IgnoredAny>,
     /// When the store recorded the printed event.
     #[serde(default)]
     epoch_us: Option<i64>,
+    #[serde(default)]
+    erased: bool,
+    #[serde(default)]
+    encryption_key: Option<String>,
 }
 
 /// An event to append, parsed from a line.
@@ -161,6 +184,9 @@ impl Line {
     pub fn parse(line: &str) -> Result<Read, String> {
         let line: Self = serde_json::from_str(line).map_err(|error| error.to_string())?;
         line.check_time()?;
+        if line.erased || line.encryption_key.is_some() {
+            return Err("the event was encrypted or is erased: use `reckon import`".to_owned());
+        }
         let event = v1::NewEvent {
             event_id: line.event_id,
             event_type: line.event_type,
@@ -177,6 +203,42 @@ impl Line {
         };
         let dated_by_store = line.occurred_at_us.is_none() && line.epoch_us.is_some();
         Ok(Read { stream: line.stream, event, dated_by_store })
+    }
+
+    /// Parses one line for `import`. With `preserve`, the line must have a version and a time.
+    pub fn parse_recorded(line: &str, preserve: bool) -> Result<v1::Event, String> {
+        let line: Self = serde_json::from_str(line).map_err(|error| error.to_string())?;
+        line.check_time()?;
+        let version = line.version.as_u64();
+        let epoch_us = line
+            .epoch_us
+            .map(u64::try_from)
+            .transpose()
+            .map_err(|_negative| "`epoch_us` must not be negative")?;
+        if preserve && (version.is_none() || epoch_us.is_none()) {
+            return Err("--preserve needs `version` and `epoch_us` as whole numbers".to_owned());
+        }
+        let without_id = "missing field `event_id`; `reckon append --file` generates ids";
+        Ok(v1::Event {
+            event_id: line.event_id.ok_or(without_id)?,
+            stream_id: line.stream,
+            version: version.unwrap_or_default(),
+            position: 0,
+            event_type: line.event_type,
+            data: bytes("data", line.data, line.data_base64)?,
+            data_content_type: line.data_content_type.unwrap_or_default(),
+            metadata: bytes("metadata", line.metadata, line.metadata_base64)?,
+            metadata_content_type: line.metadata_content_type.unwrap_or_default(),
+            tags: line.tags,
+            causation_id: line.causation_id,
+            correlation_id: line.correlation_id,
+            actor_id: line.actor_id,
+            schema_version: line.schema_version.unwrap_or_default(),
+            occurred_at_us: line.occurred_at_us,
+            epoch_us: epoch_us.unwrap_or_default(),
+            erased: line.erased,
+            encryption_key: line.encryption_key.unwrap_or_default(),
+        })
     }
 
     /// Refuses a time in seconds or milliseconds. Printed lines are not checked, because a stored event may have any
@@ -224,128 +286,4 @@ fn has_same_value(json: &RawValue, bytes: &[u8]) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn event(data: &str, content_type: &str) -> v1::Event {
-        v1::Event {
-            event_id: "0190163d-8694-739b-aea5-966c26f8ad91".to_owned(),
-            stream_id: "orders-1".to_owned(),
-            version: 3,
-            position: 17,
-            event_type: "OrderPlaced".to_owned(),
-            data: data.as_bytes().to_vec().into(),
-            data_content_type: content_type.to_owned(),
-            schema_version: 1,
-            epoch_us: 1_700_000_000_123_456,
-            ..Default::default()
-        }
-    }
-
-    fn printed(event: &v1::Event) -> String {
-        serde_json::to_string(&Printed::from(event)).unwrap()
-    }
-
-    #[test]
-    fn json_data_is_printed_on_one_line() {
-        let line = printed(&event("{\"b\": 1,\n \"a\": 12345678901234567890123}", JSON));
-        assert_eq!(
-            line,
-            "{\"event_id\":\"0190163d-8694-739b-aea5-966c26f8ad91\",\"stream\":\"orders-1\",\
-             \"version\":3,\"position\":17,\"type\":\"OrderPlaced\",\
-             \"data\":{\"b\": 1,  \"a\": 12345678901234567890123},\
-             \"data_base64\":\"eyJiIjogMSwKICJhIjogMTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjN9\",\
-             \"data_content_type\":\"application/json\",\"schema_version\":1,\
-             \"epoch_us\":1700000000123456}"
-        );
-    }
-
-    #[test]
-    fn other_data_is_printed_as_base64() {
-        let line = printed(&event("not json", "text/plain"));
-        assert!(line.contains("\"data_base64\":\"bm90IGpzb24=\""), "{line}");
-        assert!(!line.contains("\"data\":"), "{line}");
-    }
-
-    #[test]
-    fn printed_events_can_be_imported() {
-        for (data, content_type) in [
-            ("{\"a\": [1, 2]}", JSON),
-            ("{\r\n \"a\": 1\n}\n", JSON),
-            (" {\"half\": \"\\ud83d\", \"large\": 1e400}", JSON),
-            ("\u{0}\u{1}", "application/x"),
-            ("", JSON),
-            ("null", JSON),
-        ] {
-            let original = event(data, content_type);
-            let Read { stream, event: back, .. } = Line::parse(&printed(&original)).unwrap();
-            assert_eq!(stream, original.stream_id);
-            assert_eq!(back.event_id(), original.event_id);
-            assert_eq!(back.data, original.data);
-            assert_eq!(back.data_content_type, original.data_content_type);
-        }
-    }
-
-    #[test]
-    fn reformatted_json_is_accepted_changed_json_refused() {
-        let line = printed(&event("{\"a\": 1,\n \"b\": 2}", JSON));
-        let rewritten = line.replace("{\"a\": 1,  \"b\": 2}", "{\"b\":2,\"a\":1}");
-        assert_ne!(line, rewritten);
-        assert_eq!(
-            Line::parse(&rewritten).unwrap().event.data,
-            "{\"a\": 1,\n \"b\": 2}".as_bytes()
-        );
-        let changed = line.replace("\"b\": 2}", "\"b\": 3}");
-        assert!(Line::parse(&changed).unwrap_err().contains("different values"));
-    }
-
-    #[test]
-    fn import_keeps_the_time_of_events() {
-        let undated = event("1", JSON);
-        let dated = v1::Event { occurred_at_us: Some(-5), ..undated.clone() };
-        for (event, expected, dated_by_store) in
-            [(undated, 1_700_000_000_123_456, true), (dated, -5, false)]
-        {
-            let read = Line::parse(&printed(&event)).unwrap();
-            assert_eq!(read.event.occurred_at_us, Some(expected));
-            assert_eq!(read.dated_by_store, dated_by_store);
-        }
-    }
-
-    #[test]
-    fn invalid_line_error_names_the_field() {
-        for (line, expected) in [
-            ("{\"type\": \"T\"}", "stream"),
-            ("{\"stream\": \"s\"}", "type"),
-            ("{\"stream\": \"s\", \"type\": \"T\", \"dta\": 1}", "dta"),
-            (
-                "{\"stream\": \"s\", \"type\": \"T\", \"data\": 1, \"data_base64\": \"\"}",
-                "different",
-            ),
-            ("{\"stream\": \"s\", \"type\": \"T\", \"data_base64\": \"*\"}", "base64"),
-            ("[]", "expected"),
-        ] {
-            let error = Line::parse(line).unwrap_err();
-            assert!(error.contains(expected), "{line}: {error}");
-        }
-    }
-
-    #[test]
-    fn time_in_seconds_is_refused_unless_printed() {
-        for field in ["occurred_at_us", "epoch_us"] {
-            let parse = |time: i64| {
-                Line::parse(&format!(r#"{{"stream": "s", "type": "T", "{field}": {time}}}"#))
-            };
-            for time in [1_700_000_000, 1_700_000_000_000] {
-                let error = parse(time).unwrap_err();
-                assert!(error.contains(field) && error.contains("1700000000000000"), "{error}");
-            }
-            for time in [-5, 0, 1_700_000_000_000_000] {
-                assert_eq!(parse(time).unwrap().event.occurred_at_us, Some(time));
-            }
-        }
-        let stored = v1::Event { occurred_at_us: Some(1_700_000_000), ..event("1", JSON) };
-        let read = Line::parse(&printed(&stored)).unwrap();
-        assert_eq!(read.event.occurred_at_us, stored.occurred_at_us);
-    }
-}
+mod tests;

@@ -50,6 +50,9 @@ pub fn print(event: &v1::Event, output: &mut Output, shown: Shown) -> Result<(),
 
 /// An event's data for the text format: the start of a text, or the size of binary data.
 fn data_shown(event: &v1::Event) -> String {
+    if event.erased {
+        return "(erased)".to_owned();
+    }
     let Ok(text) = std::str::from_utf8(&event.data) else {
         return format!("({} bytes)", event.data.len());
     };
@@ -97,6 +100,13 @@ mod tests {
             "      40  2023-11-14T22:13:20.123Z  orders-1@2  OrderPlaced  {\"total\": 12}\n"
         );
         assert!(shown(&event, Format::Json, Shown::Version).starts_with("{\"event_id\":"));
+    }
+
+    #[test]
+    fn erased_event_is_marked() {
+        let erased = v1::Event { erased: true, ..event(b"") };
+        assert!(shown(&erased, Format::Text, Shown::Version).ends_with("(erased)\n"));
+        assert!(shown(&erased, Format::Json, Shown::Version).contains("\"erased\":true"));
     }
 
     #[test]

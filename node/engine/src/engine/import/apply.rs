@@ -1,0 +1,155 @@
+//! Applies an import. Checks all events before it stores the first one.
+
+use std::collections::BTreeMap;
+
+use super::command::Existing;
+use super::{ImportCommand, ImportEvent, ImportMode, ImportOutcome, ImportRefusal, Imported};
+use crate::engine::{Engine, Head, Outcome, ReadError, Refusal, StreamStatus};
+
+/// The highest version at which a stream may begin. Its later versions must fit the signed numbers of the protocol.
+const FIRST_VERSION_MAX: u64 = 1 << 62;
+
+impl Engine {
+    /// `schema_revision` is the revision with which the leader has validated the events.
+    pub(in crate::engine) fn apply_import(
+        &mut self,
+        command: ImportCommand,
+        schema_revision: u64,
+    ) -> Result<Outcome, ReadError> {
+        let ImportCommand { mode, events } = command;
+        let new = match self.find_new_events(&events, mode)? {
+            Ok(new) => new,
+            Err(refusal) => return Ok(Outcome::Refused(refusal)),
+        };
+        let is_outdated =
+            mode != ImportMode::Restore && schema_revision != self.state.schemas.revision();
+        let mut heads: BTreeMap<&str, Option<Head>> = BTreeMap::new();
+        for event in &new {
+            let stream_id = event.record.stream_id();
+            if !event.record.has_plain_names() || event.record.is_system() {
+                return Ok(Outcome::Refused(Refusal::InvalidName { name: stream_id.to_owned() }));
+            }
+            if is_outdated || !self.state.keys.accepts(&event.record) {
+                return Ok(Outcome::Refused(Refusal::Outdated));
+            }
+            if heads.contains_key(stream_id) {
+                continue;
+            }
+            let head = self.head(stream_id)?;
+            if head.is_some_and(|head| head.status == StreamStatus::Tombstoned) {
+                let stream_id = stream_id.to_owned();
+                return Ok(Outcome::Refused(Refusal::StreamTombstoned { stream_id }));
+            }
+            heads.insert(stream_id, head);
+        }
+        if mode == ImportMode::Preserve
+            && let Err(refusal) = self.check_preserved(&new, &heads)
+        {
+            return Ok(Outcome::Refused(refusal.into()));
+        }
+        for event in &new {
+            let stream_id = event.record.stream_id();
+            let head = self.active.head_here(stream_id).copied().or_else(|| heads[stream_id]);
+            if mode == ImportMode::Preserve {
+                self.push_preserved(event, head);
+            } else {
+                self.push(event.record.clone(), head);
+            }
+        }
+        let imported = new.len() as u64;
+        Ok(Outcome::Import(ImportOutcome { imported, skipped: events.len() as u64 - imported }))
+    }
+
+    /// The events whose ids are neither in the store nor earlier in the import.
+    fn find_new_events<'a>(
+        &self,
+        events: &'a [ImportEvent],
+        mode: ImportMode,
+    ) -> Result<Result<Vec<&'a ImportEvent>, Refusal>, ReadError> {
+        let mut new = Vec::with_capacity(events.len());
+        let mut by_id = BTreeMap::new();
+        for event in events {
+            let event_id = event.event().event_id;
+            let is_equal = if let Some((stored, index)) = self.find_event(event_id.as_bytes())? {
+                stored.span(index).is_some_and(|span| {
+                    let existing = Existing {
+                        stream_id: stored.record.stream_id(),
+                        event: stored.record.event(span),
+                        version: stored.first_version + u64::from(index),
+                        epoch_us: stored.epoch_us,
+                    };
+                    equals_stored(event, &existing, mode)
+                })
+            } else if let Some(earlier) = by_id.insert(event_id, event) {
+                earlier == event
+            } else {
+                new.push(event);
+                continue;
+            };
+            if !is_equal {
+                return Ok(Err(Refusal::EventIdReused { event_id }));
+            }
+        }
+        Ok(Ok(new))
+    }
+
+    /// Sealed files and reads by time require that time never decreases over positions.
+    fn check_preserved(
+        &self,
+        events: &[&ImportEvent],
+        heads: &BTreeMap<&str, Option<Head>>,
+    ) -> Result<(), ImportRefusal> {
+        let position = self.state.imported.next_position;
+        if !events.is_empty() && position != self.state.next_position {
+            return Err(ImportRefusal::NotEmpty { position });
+        }
+        let (mut minimum, now_us) = (self.state.imported.epoch_us, self.state.epoch_us);
+        let mut next_versions: BTreeMap<&str, u64> = BTreeMap::new();
+        for event in events {
+            let (stream_id, event_id) = (event.record.stream_id(), event.event().event_id);
+            let (version, epoch_us) = (event.version, event.epoch_us);
+            if epoch_us < minimum {
+                return Err(ImportRefusal::TimeDecreases { event_id, epoch_us, minimum });
+            }
+            if epoch_us > now_us {
+                return Err(ImportRefusal::TimeInFuture { event_id, epoch_us, maximum: now_us });
+            }
+            let stored = heads[stream_id].map(|head| head.next_version);
+            match next_versions.get(stream_id).copied().or(stored) {
+                Some(next) if next != version => {
+                    return Err(ImportRefusal::VersionGap { event_id, version, next });
+                }
+                None if version > FIRST_VERSION_MAX => {
+                    let maximum = FIRST_VERSION_MAX;
+                    return Err(ImportRefusal::VersionTooHigh { event_id, version, maximum });
+                }
+                _ => {}
+            }
+            next_versions.insert(stream_id, version + 1);
+            minimum = epoch_us;
+        }
+        Ok(())
+    }
+
+    fn push_preserved(&mut self, event: &ImportEvent, head: Option<Head>) {
+        // A stream that begins above version 0 is created like a deleted stream that is opened again.
+        let head = head.unwrap_or(Head {
+            status: StreamStatus::Deleted,
+            first_version: event.version,
+            next_version: event.version,
+            ..Head::unused()
+        });
+        let now_us = std::mem::replace(&mut self.state.epoch_us, event.epoch_us);
+        self.push(event.record.clone(), Some(head));
+        self.state.epoch_us = now_us;
+        self.state.imported =
+            Imported { next_position: self.state.next_position, epoch_us: event.epoch_us };
+    }
+}
+
+/// Apply decrypts nothing, so it compares data only under the same key. The leader compares the plain data.
+fn equals_stored(event: &ImportEvent, existing: &Existing<'_>, mode: ImportMode) -> bool {
+    let again = event.event();
+    event.matches_without_data(existing, mode)
+        && (again.key_id != existing.event.key_id || again.data == existing.event.data)
+}

@@ -1,0 +1,239 @@
+//! `reckon.v1.Transfer`: imports. The leader drops the events that are already stored, validates and encrypts the
+//! others, and proposes them. Archives are restored in the same way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use reckon_api::v1;
+use tonic::{Request, Response, Status};
+use v1::transfer_client::TransferClient;
+
+use super::admission::{Admission, read_state};
+use super::forward::deadline_exceeded;
+use super::keys::key_erased;
+use super::leading::Leading;
+use super::schemas::violation_status;
+use super::{deadline, level_too_low, of_older_leader, outcome_or_status, wire};
+use crate::engine::import::{
+    IMPORT_EVENTS_MAX, ImportCommand, ImportEvent, ImportMode, ImportOutcome,
+};
+use crate::engine::keys::Keys;
+use crate::engine::{
+    Command, FeatureLevel, Outcome, ReadError, RecordedEvent, Refusal, StateReader,
+    with_schema_revision,
+};
+use crate::event::{EventDraft, KeyId, RecordView, encode_record};
+use crate::limits;
+
+/// The transfer service of one node.
+#[derive(Debug, Clone)]
+pub struct TransferService {
+    admission: Admission,
+}
+
+impl TransferService {
+    pub const fn new(admission: Admission) -> Self {
+        Self { admission }
+    }
+
+    async fn import_here(
+        &self,
+        leading: Leading,
+        request: v1::ImportRequest,
+    ) -> Result<v1::ImportResponse, Status> {
+        let (needed, current) = (FeatureLevel::DATA, leading.member.levels().current());
+        if current < needed {
+            return Err(level_too_low(needed, current));
+        }
+        let batch = leading.member.offload().run(move || Batch::of_request(request)).await?;
+        let ImportOutcome { imported, skipped } = self.admission.import(&leading, batch).await?;
+        Ok(v1::ImportResponse { imported, skipped })
+    }
+}
+
+#[tonic::async_trait]
+impl v1::transfer_server::Transfer for TransferService {
+    async fn import(
+        &self,
+        request: Request<v1::ImportRequest>,
+    ) -> Result<Response<v1::ImportResponse>, Status> {
+        let member = self.admission.node.member();
+        let level = member.map_or(FeatureLevel::FIRST, |member| member.levels().current());
+        let answer = self.admission.on_leader(
+            request,
+            |leading, request| self.import_here(leading, request),
+            |leader, request| async move {
+                let answer = TransferClient::new(leader).import(request).await;
+                answer.map_err(|status| of_older_leader(status, FeatureLevel::DATA, level))
+            },
+        );
+        self.admission.count_refusal(answer.await)
+    }
+}
+
+/// The events of one command, before the leader encrypts them.
+#[derive(Debug)]
+struct Batch {
+    mode: ImportMode,
+    events: Vec<ImportEvent>,
+    /// The name of the key that each event had in its old store. Absent or empty: the event may be stored plain.
+    old_keys: Vec<String>,
+}
+
+impl Batch {
+    fn of_request(request: v1::ImportRequest) -> Result<Self, Status> {
+        let events = wire::import_events(&request)?;
+        let mode = if request.preserve { ImportMode::Preserve } else { ImportMode::Append };
+        let old_keys = if request.allow_plain {
+            Vec::new()
+        } else {
+            request.events.into_iter().map(|event| event.encryption_key).collect()
+        };
+        Ok(Self { mode, events, old_keys })
+    }
+
+    /// The indexes of the events that are not stored. Schemas and keys may have changed since the others were stored.
+    fn find_new(&self, reader: &StateReader) -> Result<Result<Vec<usize>, Refusal>, ReadError> {
+        let mut new = Vec::with_capacity(self.events.len());
+        for (index, event) in self.events.iter().enumerate() {
+            let event_id = event.event().event_id;
+            match reader.event(event_id)? {
+                None => new.push(index),
+                Some(recorded) if event.repeats(&recorded, self.mode) => {}
+                Some(_) => return Ok(Err(Refusal::EventIdReused { event_id })),
+            }
+        }
+        Ok(Ok(new))
+    }
+
+    /// The names of the keys that the new events need.
+    fn key_names(&self, new: &[usize], keys: &Keys) -> Result<BTreeSet<String>, Status> {
+        let mut names = BTreeSet::new();
+        for &index in new {
+            let event = &self.events[index];
+            if event.event().key_id.is_some() {
+                continue;
+            }
+            if let Some(name) = keys.key_name_of(event.record.stream_id()) {
+                names.insert(name.to_owned());
+            } else if let Some(old) = self.old_keys.get(index).filter(|old| !old.is_empty()) {
+                return Err(wire::not_encrypted(index, old));
+            }
+        }
+        Ok(names)
+    }
+}
+
+impl Admission {
+    /// Appends archived events to a stream, with their ids and keys. Skips those that the stream already has.
+    pub(super) async fn restore_events(
+        &self,
+        leading: &Leading,
+        stream_id: &str,
+        archived: Vec<RecordedEvent>,
+    ) -> Result<ImportOutcome, Status> {
+        let mut total = ImportOutcome::default();
+        let mut archived = archived.into_iter();
+        loop {
+            let (mut events, mut bytes) = (Vec::new(), 0);
+            while events.len() < IMPORT_EVENTS_MAX && bytes < limits::EVENT_BYTES_MAX {
+                let Some(next) = archived.next() else { break };
+                let event = wire::restored_event(stream_id, &next)?;
+                bytes += event.record.bytes().len();
+                events.push(event);
+            }
+            if events.is_empty() {
+                return Ok(total);
+            }
+            let batch = Batch { mode: ImportMode::Restore, events, old_keys: Vec::new() };
+            let outcome = self.import(leading, batch).await?;
+            total.imported += outcome.imported;
+            total.skipped += outcome.skipped;
+        }
+    }
+
+    async fn import(&self, leading: &Leading, batch: Batch) -> Result<ImportOutcome, Status> {
+        let _slot = self.appends.enter()?;
+        let batch = Arc::new(batch);
+        loop {
+            let attempt = Box::pin(self.try_import(leading, &batch));
+            let ended = tokio::time::timeout_at(leading.deadline, attempt).await;
+            if let Some(imported) = ended.map_err(|_elapsed| deadline_exceeded())?? {
+                let skipped = batch.events.len() as u64 - imported;
+                self.metrics.imports().count_events(imported, skipped);
+                return Ok(ImportOutcome { imported, skipped });
+            }
+            deadline::pause_or_give_up(leading.deadline, deadline_exceeded()).await?;
+        }
+    }
+
+    /// Returns the number of stored events; `None` if schemas or keys have changed meanwhile.
+    async fn try_import(
+        &self,
+        leading: &Leading,
+        batch: &Arc<Batch>,
+    ) -> Result<Option<u64>, Status> {
+        let (member, shared) = (&leading.member, Arc::clone(batch));
+        let new =
+            read_state(member, leading.deadline, move |reader| shared.find_new(reader)).await?;
+        let new = new.map_err(|refusal| wire::refusal_status(&refusal))?;
+        if new.is_empty() {
+            return Ok(Some(0));
+        }
+        let schemas = member.reader().schemas();
+        if batch.mode != ImportMode::Restore {
+            let records: Vec<_> =
+                new.iter().map(|&index| batch.events[index].record.clone()).collect();
+            let rejected = self.validate(member, &schemas, &records, leading.deadline).await?;
+            if let Some(first) = rejected.first() {
+                return Err(violation_status(&format!("events[{}]", new[first.record]), first));
+            }
+        }
+        let events = self.encrypt_imported(leading, batch, &new).await?;
+        let command = Command::Import(ImportCommand { mode: batch.mode, events });
+        let command = with_schema_revision(&command.encode(), schemas.revision());
+        match member.proposer().propose(command).await {
+            Ok(Outcome::Refused(Refusal::Outdated)) => Ok(None),
+            Ok(Outcome::Import(outcome)) => Ok(Some(outcome.imported)),
+            other => Err(outcome_or_status(other).err().unwrap_or_else(wire::outcome_mismatch)),
+        }
+    }
+
+    /// Encrypts the plain events of streams that have a rule, and drops the data of events whose key is erased.
+    async fn encrypt_imported(
+        &self,
+        leading: &Leading,
+        batch: &Batch,
+        new: &[usize],
+    ) -> Result<Vec<ImportEvent>, Status> {
+        let keys = leading.member.reader().keys();
+        let names = batch.key_names(new, &keys)?;
+        let data_keys = if names.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.data_keys(&leading.member, &names, leading.deadline).await?
+        };
+        let mut events = Vec::with_capacity(new.len());
+        for &index in new {
+            let event = &batch.events[index];
+            let record = match (event.event().key_id, keys.key_name_of(event.record.stream_id())) {
+                (Some(_), _) if !keys.accepts(&event.record) => erased_record(event),
+                (None, Some(name)) => {
+                    let key = data_keys.get(name).and_then(Option::as_ref);
+                    key.ok_or_else(|| key_erased(name))?.encrypt_record(&event.record)
+                }
+                _ => event.record.clone(),
+            };
+            events.push(ImportEvent { record, version: event.version, epoch_us: event.epoch_us });
+        }
+        Ok(events)
+    }
+}
+
+fn erased_record(event: &ImportEvent) -> RecordView {
+    let view = event.event();
+    let mut draft = EventDraft::from(&view);
+    draft.data = &[];
+    draft.key_id = Some(KeyId::ERASED);
+    encode_record(event.record.stream_id(), &[draft]).expect("a checked record without its data")
+}
