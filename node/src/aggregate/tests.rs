@@ -24,6 +24,7 @@ fn event(data: &str) -> EventView<'_> {
         actor_id: None,
         schema_version: 1,
         occurred_at_us: None,
+        key_id: None,
     }
 }
 
