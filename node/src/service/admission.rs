@@ -2,9 +2,11 @@
 //! the request, and waits until this node has applied the state that a read requires.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -15,12 +17,14 @@ use super::decide::Arrival;
 use super::forward::{self, Forwarder};
 use super::in_flight::InFlight;
 use super::{consistency, deadline, wire};
+use crate::engine::schemas::Schemas;
 use crate::engine::{ReadError, StateReader};
 use crate::filter::Filter;
 use crate::health;
 use crate::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
 use crate::node::Node;
 use crate::raft::Member;
+use crate::schemas::Registry;
 
 /// The limits of client requests, and the settings of the health checks.
 #[derive(Debug, Clone)]
@@ -49,6 +53,11 @@ pub struct Admission {
     pub(super) appends: InFlight,
     pub(super) reads: InFlight,
     pub(super) conditions: Conditions,
+    pub(super) schemas: Registry,
+    /// The schemas that were read last. Appends use them while apply holds the engine's lock.
+    pub(super) last_schemas: Arc<Mutex<Schemas>>,
+    /// The last term in which this node, as the leader, was ready to prepare appends.
+    pub(super) prepared_term: Arc<AtomicU64>,
 }
 
 impl Admission {
@@ -61,6 +70,9 @@ impl Admission {
             appends: InFlight::new("limits.appends_in_flight_max", options.appends_in_flight_max),
             reads: InFlight::new("limits.reads_in_flight_max", options.reads_in_flight_max),
             conditions: Conditions::new(options.condition_work_max),
+            schemas: Registry::default(),
+            last_schemas: Arc::default(),
+            prepared_term: Arc::default(),
         }
     }
 

@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 
 use super::admission::Admission;
 use crate::engine::Outcome;
-use crate::raft::proposer::ProposeError;
+use crate::raft::Member;
 use crate::service::forward::{Route, deadline_exceeded};
 use crate::service::{outcome_or_status, wire};
 
@@ -68,26 +68,41 @@ impl Admission {
                 return Ok(response.into_inner());
             }
             super::admission::check_activated(&member)?;
-            let command = self.conditions.checked(&member, command.clone(), deadline).await?;
-            let proposer = member.proposer();
-            let proposing = async {
-                match effect {
-                    Effect::UsesSpace => proposer.propose(command).await,
-                    Effect::FreesSpace => proposer.propose_removal(command).await,
-                }
-            };
-            let decided = tokio::time::timeout_at(deadline, proposing)
-                .await
-                .map_err(|_elapsed| deadline_exceeded())?;
-            if decided == Err(ProposeError::NotLeader) && Instant::now() < deadline {
+            let decided = self.propose_command(&member, &command, effect, deadline).await;
+            if decided.as_ref().is_err_and(is_not_leader) && Instant::now() < deadline {
                 // The command was certainly not executed, so it can be sent to the new leader.
                 tokio::time::sleep(LEADER_POLL).await;
                 continue;
             }
-            let outcome = outcome_or_status(decided)?;
-            return answer(request, outcome).ok_or_else(wire::outcome_mismatch);
+            return answer(request, decided?).ok_or_else(wire::outcome_mismatch);
         }
     }
+
+    async fn propose_command(
+        &self,
+        member: &Member,
+        command: &Bytes,
+        effect: Effect,
+        deadline: Instant,
+    ) -> Result<Outcome, Status> {
+        match effect {
+            Effect::UsesSpace => {
+                let plain = std::slice::from_ref(command);
+                let mut results = self.prepare_and_propose(member, plain, None, deadline).await?;
+                results.pop().expect("each command has a result")
+            }
+            Effect::FreesSpace => {
+                let proposing = member.proposer().propose_removal(command.clone());
+                let decided = tokio::time::timeout_at(deadline, proposing).await;
+                outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)
+            }
+        }
+    }
+}
+
+/// Whether a command was not executed because this node has lost the leadership.
+pub(super) fn is_not_leader(status: &Status) -> bool {
+    Reason::of(status) == Some(Reason::NotLeader)
 }
 
 /// The interval at which a request looks for the new leader after a leader change.

@@ -23,6 +23,7 @@ use crate::service::admission;
 use crate::service::answer::Pages;
 use crate::service::decide::Arrival;
 use crate::service::guard::{Permit, Somewhere};
+use crate::service::prepare::Turns;
 
 impl StreamsService {
     /// Answers the appends of one stream until the caller closes it or stops reading, its permit lapses, or the node
@@ -70,6 +71,7 @@ struct Batch {
 impl Batch {
     async fn run(mut self, mut requests: Streaming<v1::AppendBatchRequest>) {
         let mut chunks = FuturesOrdered::new();
+        let mut turns = Turns::default();
         let node = self.service.admission.node.clone();
         let drained = node.wait_for_drain();
         tokio::pin!(drained);
@@ -97,9 +99,9 @@ impl Batch {
                 request = requests.message(), if self.open && self.has_capacity() => {
                     if let Some(first) = self.accept_request(request) {
                         for (chunk, bytes) in self.gather(first, &mut requests) {
-                            let service = self.service.clone();
+                            let (service, turn) = (self.service.clone(), turns.enqueue());
                             chunks.push_back(
-                                async move { (service.answer_chunk(chunk).await, bytes) },
+                                async move { (service.answer_chunk(chunk, turn).await, bytes) },
                             );
                         }
                     }

@@ -15,12 +15,10 @@ use super::StreamsService;
 use crate::engine::Outcome;
 use crate::limits;
 use crate::metrics::AppendObserved;
-use crate::raft::proposer::ProposeError;
-use crate::service::decide::Arrival;
-use crate::service::forward::deadline_exceeded;
+use crate::service::decide::{Arrival, is_not_leader};
 use crate::service::guard::Permit;
-use crate::service::{admission, condition};
-use crate::service::{outcome_or_status, wire};
+use crate::service::prepare::{Results, Turn};
+use crate::service::{admission, condition, wire};
 
 /// Appends with one deadline.
 pub(super) struct Chunk {
@@ -77,7 +75,7 @@ impl Chunk {
 /// The result of the commands of a chunk.
 enum Decided {
     /// The outcomes of the first commands. The others are refused because of the limit of concurrent appends.
-    Here(Result<Vec<Outcome>, ProposeError>),
+    Here(Results<Outcome>),
     /// All commands are refused for the same reason.
     Refused(Status),
     /// No command was executed. Each append must be executed separately, because another node is the leader or a
@@ -109,21 +107,24 @@ impl StreamsService {
     }
 
     /// Executes a chunk and returns the answers in the order of its appends.
-    pub(super) async fn answer_chunk(&self, mut chunk: Chunk) -> Vec<v1::AppendBatchResponse> {
+    pub(super) async fn answer_chunk(
+        &self,
+        mut chunk: Chunk,
+        mut turn: Turn,
+    ) -> Vec<v1::AppendBatchResponse> {
         let commands = std::mem::take(&mut chunk.commands);
-        let decided = self.decide_chunk(commands, chunk.deadline()).await;
+        let decided = self.decide_chunk(commands, &mut turn, chunk.deadline()).await;
+        // A chunk without a proposal must not let later chunks overtake earlier ones.
+        turn.pass().await;
         match decided {
             Decided::Elsewhere => self.answer_elsewhere(chunk).await,
-            Decided::Here(Ok(outcomes)) => {
+            Decided::Here(outcomes) => {
                 let mut outcomes = outcomes.into_iter();
                 answers(chunk, |request| match outcomes.next() {
-                    Some(outcome) => append_result(request, outcome_or_status(Ok(outcome))),
+                    Some(outcome) => append_result(request, outcome),
                     None => Err(self.admission.appends.full()),
                 })
             }
-            Decided::Here(Err(error)) => answers(chunk, |request| {
-                append_result(request, outcome_or_status(Err(error.clone())))
-            }),
             Decided::Refused(status) => answers(chunk, |_request| Err(status.clone())),
         }
     }
@@ -148,9 +149,14 @@ impl StreamsService {
         answers
     }
 
-    async fn decide_chunk(&self, mut commands: Vec<Bytes>, deadline: Instant) -> Decided {
+    async fn decide_chunk(
+        &self,
+        mut commands: Vec<Bytes>,
+        turn: &mut Turn,
+        deadline: Instant,
+    ) -> Decided {
         if commands.is_empty() {
-            return Decided::Here(Ok(Vec::new()));
+            return Decided::Here(Vec::new());
         }
         let member = match self.admission.open_store() {
             Ok(member) => member,
@@ -168,14 +174,13 @@ impl StreamsService {
         let (_slots, entered) = self.admission.appends.enter_some(commands.len());
         commands.truncate(entered);
         if commands.is_empty() {
-            return Decided::Here(Ok(Vec::new()));
+            return Decided::Here(Vec::new());
         }
-        let proposing = member.proposer().propose_all(commands);
-        match tokio::time::timeout_at(deadline, proposing).await {
-            Err(_elapsed) => Decided::Refused(deadline_exceeded()),
+        match self.admission.prepare_and_propose(&member, &commands, Some(turn), deadline).await {
+            Ok(results) => Decided::Here(results),
             // The commands were certainly not executed, so they can be sent to the new leader.
-            Ok(Err(ProposeError::NotLeader)) => Decided::Elsewhere,
-            Ok(decided) => Decided::Here(decided),
+            Err(refused) if is_not_leader(&refused) => Decided::Elsewhere,
+            Err(refused) => Decided::Refused(refused),
         }
     }
 }

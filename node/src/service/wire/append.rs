@@ -13,23 +13,25 @@ use super::filter::filter_status;
 use super::metadata::{Found, FromMetadata};
 use super::refusal::{Limit, check_name, check_text, empty_field, invalid_field, limit_exceeded};
 use crate::engine::{AppendCondition, Command, Expectation, Query, StreamAppend};
-use crate::event::{DEFAULT_SCHEMA_VERSION, EventDraft, SYSTEM_PREFIX, encode_record};
+use crate::event::{DEFAULT_SCHEMA_VERSION, EventDraft, RecordView, SYSTEM_PREFIX, encode_record};
 use crate::filter::query_items;
 use crate::limits;
 
 const STREAMS: Limit = Limit { name: "append_streams_max", maximum: limits::APPEND_STREAMS_MAX };
 const EVENTS: Limit = Limit { name: "append_events_max", maximum: limits::APPEND_EVENTS_MAX };
-const APPEND_BYTES: Limit = Limit { name: "append_bytes_max", maximum: limits::APPEND_BYTES_MAX };
-const EVENT_BYTES: Limit = Limit { name: "event_bytes_max", maximum: limits::EVENT_BYTES_MAX };
+pub(super) const APPEND_BYTES: Limit =
+    Limit { name: "append_bytes_max", maximum: limits::APPEND_BYTES_MAX };
+pub(super) const EVENT_BYTES: Limit =
+    Limit { name: "event_bytes_max", maximum: limits::EVENT_BYTES_MAX };
 const STREAM_ID: Limit =
     Limit { name: "stream_id_bytes_max", maximum: limits::STREAM_ID_BYTES_MAX };
-const EVENT_TYPE: Limit =
+pub(super) const EVENT_TYPE: Limit =
     Limit { name: "event_type_bytes_max", maximum: limits::EVENT_TYPE_BYTES_MAX };
-const TAGS: Limit = Limit { name: "tags_max", maximum: limits::TAGS_MAX };
-const TAG: Limit = Limit { name: "tag_bytes_max", maximum: limits::TAG_BYTES_MAX };
+pub(super) const TAGS: Limit = Limit { name: "tags_max", maximum: limits::TAGS_MAX };
+pub(super) const TAG: Limit = Limit { name: "tag_bytes_max", maximum: limits::TAG_BYTES_MAX };
 pub(super) const REFERENCE_ID: Limit =
     Limit { name: "reference_id_bytes_max", maximum: limits::REFERENCE_ID_BYTES_MAX };
-const CONTENT_TYPE: Limit =
+pub(super) const CONTENT_TYPE: Limit =
     Limit { name: "content_type_bytes_max", maximum: limits::CONTENT_TYPE_BYTES_MAX };
 
 /// The advice in the refusal of an append that is too large.
@@ -69,6 +71,22 @@ pub fn append_command(
     }
     let condition = request.condition.as_ref().map(condition).transpose()?;
     Ok(Command::Append { appends, condition }.encode())
+}
+
+/// Checks the single event of a request as an append would, and encodes it. An empty stream id means `example`.
+pub fn example_record(stream_id: &str, event: Option<&v1::NewEvent>) -> Result<RecordView, Status> {
+    check_text(|| "stream_id".to_owned(), stream_id, STREAM_ID)?;
+    let event = event.ok_or_else(|| empty_field("event", "set its type and its data"))?;
+    let place = EventPlace { append: None, event: 0 };
+    let derived = Derived::of(place, event, &|| true)?;
+    let draft = draft(place, event, &derived, &mut Uuid::nil)?;
+    if draft.encoded_len() > EVENT_BYTES.maximum {
+        return Err(limit_exceeded("event", EVENT_BYTES, draft.encoded_len(), "bytes", ""));
+    }
+    let stream_id = if stream_id.is_empty() { "example" } else { stream_id };
+    encode_record(stream_id, &[draft]).map_err(|corrupt| {
+        Reason::Internal.plain(format!("a checked event cannot be encoded: {corrupt}"))
+    })
 }
 
 /// Converts an append condition. It must contain a query.
@@ -123,12 +141,12 @@ fn stream_append(
     let expectation = expectation(&field, append.expectation.as_ref())?;
     let mut derived = Vec::with_capacity(append.events.len());
     for (number, event) in append.events.iter().enumerate() {
-        let place = EventPlace { append: index, event: number };
+        let place = EventPlace { append: Some(index), event: number };
         derived.push(Derived::of(place, event, has_canonical_ids)?);
     }
     let mut drafts = Vec::with_capacity(append.events.len());
     for (number, (event, derived)) in append.events.iter().zip(&derived).enumerate() {
-        let place = EventPlace { append: index, event: number };
+        let place = EventPlace { append: Some(index), event: number };
         let draft = draft(place, event, derived, new_id)?;
         let event_bytes = draft.encoded_len();
         if event_bytes > EVENT_BYTES.maximum {
@@ -190,7 +208,8 @@ pub(super) fn expectation(
 /// Identifies an event in a request.
 #[derive(Debug, Clone, Copy)]
 struct EventPlace {
-    append: usize,
+    /// `None`: the request has one event and no appends.
+    append: Option<usize>,
     event: usize,
 }
 
@@ -202,7 +221,10 @@ impl EventPlace {
 
 impl std::fmt::Display for EventPlace {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "appends[{}].events[{}]", self.append, self.event)
+        match self.append {
+            Some(append) => write!(f, "appends[{append}].events[{}]", self.event),
+            None => f.write_str("event"),
+        }
     }
 }
 

@@ -1,0 +1,22 @@
+//! Compiles registered schemas, validates events, and upcasts them.
+//!
+//! Schemas and events come from clients, so all work is bounded: `shape` limits a JSON Schema before it is compiled,
+//! and `meter` ends a validation that needs too many steps, too much time or too much stack.
+
+mod cache;
+mod compiled;
+mod error;
+mod json_schema;
+mod meter;
+mod metered_json;
+mod registry;
+mod shape;
+#[cfg(test)]
+mod tests;
+pub mod upcast;
+mod validation;
+
+pub use compiled::{Upcasts, normalise_definition, unstored_event};
+pub use error::{DefinitionError, Violation};
+pub use registry::Registry;
+pub use validation::{Rejected, Validation};

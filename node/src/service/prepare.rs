@@ -1,0 +1,317 @@
+//! Prepares the commands of clients on the leader, and proposes them.
+//!
+//! The leader validates the plain events, encrypts them, and stamps the append with the revision of the schemas. If
+//! schemas or keys change before the command is applied, apply refuses it as outdated, and the leader prepares it again.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::channel::oneshot;
+use reckon_api::Reason;
+use tokio::time::{Instant, timeout_at};
+use tonic::Status;
+
+use super::admission::{Admission, read_state};
+use super::forward::deadline_exceeded;
+use super::schemas::violation_status;
+use super::{consistency, not_decided, outcome_or_status};
+use crate::engine::schemas::Schemas;
+use crate::engine::{Command, Outcome, Refusal, with_schema_revision};
+use crate::event::RecordView;
+use crate::raft::Member;
+use crate::raft::proposer::ProposeError;
+use crate::schemas::{Rejected, Validation};
+
+/// The pause before outdated commands are prepared again.
+const OUTDATED_PAUSE: Duration = Duration::from_millis(5);
+
+/// A value or a refusal for each command.
+pub(super) type Results<T> = Vec<Result<T, Status>>;
+
+/// The position of a chunk in its stream of appends. Chunks are prepared concurrently, but proposed in their order.
+#[derive(Debug)]
+pub(super) struct Turn {
+    previous: Option<oneshot::Receiver<()>>,
+    /// Dropped to release the next chunk.
+    next: Option<oneshot::Sender<()>>,
+}
+
+/// Creates the turns of one stream of appends.
+#[derive(Debug, Default)]
+pub(super) struct Turns(Option<oneshot::Receiver<()>>);
+
+impl Turns {
+    pub fn enqueue(&mut self) -> Turn {
+        let (next, released) = oneshot::channel();
+        Turn { previous: self.0.replace(released), next: Some(next) }
+    }
+}
+
+impl Turn {
+    /// Waits for all earlier chunks. The next chunk runs in the same task, so it continues when the caller waits again.
+    pub async fn pass(&mut self) {
+        if let Some(previous) = self.previous.take() {
+            let _ = previous.await;
+        }
+        drop(self.next.take());
+    }
+}
+
+impl Admission {
+    /// Prepares plain commands and proposes them in one group. `turn` is that of a chunk, whose append conditions must
+    /// be cheap. After an error with the reason `NOT_LEADER`, no command was executed.
+    pub(super) async fn prepare_and_propose(
+        &self,
+        member: &Member,
+        plain: &[Bytes],
+        mut turn: Option<&mut Turn>,
+        deadline: Instant,
+    ) -> Result<Results<Outcome>, Status> {
+        let mut results = self.propose_once(member, plain, turn.as_deref_mut(), deadline).await?;
+        while results.iter().any(is_outdated) {
+            let mut again = Vec::new();
+            for (command, result) in plain.iter().zip(&results) {
+                if is_outdated(result) {
+                    again.push(command.clone());
+                }
+            }
+            tokio::time::sleep(OUTDATED_PAUSE).await;
+            self.refresh_schemas_and_keys(member);
+            let repeated = if Instant::now() < deadline {
+                Box::pin(self.propose_once(member, &again, turn.as_deref_mut(), deadline)).await
+            } else {
+                Err(deadline_exceeded())
+            };
+            let repeated = repeated.unwrap_or_else(|status| vec![Err(status); again.len()]);
+            for (result, new) in
+                results.iter_mut().filter(|result| is_outdated(result)).zip(repeated)
+            {
+                *result = new;
+            }
+        }
+        for (command, result) in plain.iter().zip(&mut results) {
+            if may_be_retry(member, result)
+                && let Some(first) = first_result(member, command, deadline).await.transpose()
+            {
+                *result = first;
+            }
+        }
+        Ok(results.into_iter().map(|result| outcome_or_status(Ok(result?))).collect())
+    }
+
+    /// Validates plain records, and counts the violations. Returns the first rejected event of each record.
+    pub(super) async fn validate(
+        &self,
+        member: &Member,
+        schemas: &Schemas,
+        records: &[RecordView],
+        deadline: Instant,
+    ) -> Result<Vec<Rejected>, Status> {
+        if schemas.revision() == 0 {
+            return Ok(Vec::new());
+        }
+        let metrics = self.metrics.schemas();
+        let mut validation = Validation::begin(&self.schemas, schemas, records);
+        if !validation.is_finished() {
+            let finishing = Box::pin(validation.finish(&self.schemas, schemas, member.offload()));
+            validation =
+                timeout_at(deadline, finishing).await.map_err(|_elapsed| deadline_exceeded())?;
+            metrics.count_violations(validation.warned, validation.rejected.len());
+        }
+        metrics.count_validations(validation.events);
+        Ok(validation.rejected)
+    }
+
+    /// Reads the schemas that appends are prepared with. Waits for the engine's lock.
+    pub(super) fn refresh_schemas(&self, member: &Member) -> Schemas {
+        let schemas = member.reader().schemas();
+        self.last_schemas.lock().clone_from(&schemas);
+        schemas
+    }
+
+    fn refresh_schemas_and_keys(&self, member: &Member) {
+        self.refresh_schemas(member);
+        drop(self.node.keys().current(member));
+    }
+
+    /// Reads the schemas and keys once in each term. A new leader with master keys first applies all earlier commands:
+    /// if it missed a rule, it would write plain data to the log.
+    async fn catch_up(&self, member: &Member, deadline: Instant) -> Result<(), Status> {
+        let term = member.leading_term().ok_or_else(|| not_decided(&ProposeError::NotLeader))?;
+        if self.prepared_term.load(Ordering::Acquire) != term {
+            if self.node.environment().keyring.master_keys().current().is_some() {
+                Box::pin(consistency::ensure(member, None, deadline)).await?;
+            }
+            self.refresh_schemas_and_keys(member);
+            self.prepared_term.store(term, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// The newest schemas that are available without waiting for apply.
+    fn recent_schemas(&self, member: &Member) -> Schemas {
+        let mut last = self.last_schemas.lock();
+        if let Some(engine) = member.engine().try_read() {
+            last.clone_from(engine.schemas());
+        }
+        last.clone()
+    }
+
+    async fn propose_once(
+        &self,
+        member: &Member,
+        plain: &[Bytes],
+        turn: Option<&mut Turn>,
+        deadline: Instant,
+    ) -> Result<Results<Outcome>, Status> {
+        self.catch_up(member, deadline).await?;
+        let schemas = self.recent_schemas(member);
+        let mut prepared = self.prepare(member, &schemas, plain, deadline).await?;
+        if prepared.iter().any(Result::is_err) {
+            // Apply never sees these refusals, so they must be based on the state of a confirmed leader.
+            Box::pin(consistency::ensure(member, None, deadline)).await?;
+            let current = self.refresh_schemas(member);
+            if current.revision() != schemas.revision() || prepared.iter().any(is_key_erased) {
+                prepared = self.prepare(member, &current, plain, deadline).await?;
+            }
+        }
+        let mut commands: Vec<Bytes> = prepared.iter_mut().flatten().map(std::mem::take).collect();
+        if let Some(turn) = turn {
+            turn.pass().await;
+        } else {
+            for command in &mut commands {
+                *command =
+                    self.conditions.checked(member, std::mem::take(command), deadline).await?;
+            }
+        }
+        let outcomes = if commands.is_empty() {
+            Vec::new()
+        } else {
+            timeout_at(deadline, member.proposer().propose_all(commands))
+                .await
+                .map_err(|_elapsed| deadline_exceeded())?
+                .map_err(|error| not_decided(&error))?
+        };
+        let mut outcomes = outcomes.into_iter();
+        let results = prepared.into_iter().map(|command| {
+            command.map(|_proposed| outcomes.next().expect("each command has an outcome"))
+        });
+        Ok(results.collect())
+    }
+
+    async fn prepare(
+        &self,
+        member: &Member,
+        schemas: &Schemas,
+        plain: &[Bytes],
+        deadline: Instant,
+    ) -> Result<Results<Bytes>, Status> {
+        let mut prepared: Results<Bytes> = plain.iter().cloned().map(Ok).collect();
+        // For each record: the index of its command, and its index in that command.
+        let mut origins = Vec::new();
+        if schemas.revision() > 0 {
+            let mut records = Vec::with_capacity(plain.len());
+            for (index, command) in plain.iter().enumerate() {
+                let Ok(Command::Append { appends, .. }) = Command::decode(command) else {
+                    continue;
+                };
+                origins.extend((0..appends.len()).map(|stream| (index, stream)));
+                records.extend(appends.into_iter().map(|append| append.record));
+            }
+            // In reverse, so that the first violation of a command remains.
+            for rejected in self.validate(member, schemas, &records, deadline).await?.iter().rev() {
+                let (index, stream) = origins[rejected.record];
+                let field = format!("appends[{stream}].events[{}]", rejected.event);
+                prepared[index] = Err(violation_status(&field, rejected));
+            }
+        }
+        self.encrypt_prepared(member, &mut prepared, deadline).await;
+        for (index, stream) in origins {
+            if let (0, Ok(command)) = (stream, &mut prepared[index]) {
+                *command = with_schema_revision(command, schemas.revision());
+            }
+        }
+        Ok(prepared)
+    }
+
+    /// Encrypts the commands that are not refused. All missing keys are created together.
+    async fn encrypt_prepared(
+        &self,
+        member: &Member,
+        prepared: &mut [Result<Bytes, Status>],
+        deadline: Instant,
+    ) {
+        let (mut indexes, mut keyless) = (Vec::new(), Vec::new());
+        for (index, result) in prepared.iter_mut().enumerate() {
+            let Ok(command) = result else { continue };
+            if let Some(encrypted) = self.encrypt(member, command).transpose() {
+                *result = encrypted;
+            } else {
+                indexes.push(index);
+                keyless.push(command.clone());
+            }
+        }
+        if keyless.is_empty() {
+            return;
+        }
+        let created = Box::pin(self.create_keys(member, &keyless, deadline)).await;
+        for (index, command) in indexes.into_iter().zip(keyless) {
+            prepared[index] = match &created {
+                Ok(()) => Box::pin(self.encrypt_or_create(member, &command, deadline)).await,
+                Err(status) => Err(status.clone()),
+            };
+        }
+    }
+}
+
+fn is_outdated(result: &Result<Outcome, Status>) -> bool {
+    matches!(result, Ok(Outcome::Refused(Refusal::Outdated)))
+}
+
+fn is_key_erased(result: &Result<Bytes, Status>) -> bool {
+    result.as_ref().is_err_and(|status| Reason::of(status) == Some(Reason::KeyErased))
+}
+
+/// Whether a retry of an acknowledged append gets this result after a change of schemas or keys.
+fn may_be_retry(member: &Member, result: &Result<Outcome, Status>) -> bool {
+    match result {
+        Ok(Outcome::Refused(Refusal::EventIdReused { .. })) => {
+            member.engine().read().keys().revision() > 0
+        }
+        Ok(_) => false,
+        Err(status) => {
+            matches!(Reason::of(status), Some(Reason::SchemaViolation | Reason::KeyErased))
+        }
+    }
+}
+
+/// The outcome of the first attempt, if a plain command is the retry of an append.
+async fn first_result(
+    member: &Member,
+    plain: &Bytes,
+    deadline: Instant,
+) -> Result<Option<Outcome>, Status> {
+    let Ok(Command::Append { appends, .. }) = Command::decode(plain) else { return Ok(None) };
+    let first = read_state(member, deadline, move |reader| reader.first_result(&appends)).await?;
+    Ok(first.map(Outcome::Appended))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn chunk_waits_for_all_earlier_chunks() {
+        let mut turns = Turns::default();
+        let (mut first, mut second, mut third) =
+            (turns.enqueue(), turns.enqueue(), turns.enqueue());
+        let mut last = pin!(third.pass());
+        first.pass().await;
+        assert!(futures::poll!(last.as_mut()).is_pending());
+        second.pass().await;
+        assert!(futures::poll!(last.as_mut()).is_ready());
+    }
+}

@@ -1,0 +1,159 @@
+//! `reckon.v1.Schemas`: the schemas of event types. The leader changes them; every node answers the other calls, with
+//! linearizable reads.
+
+mod changes;
+mod examples;
+
+use reckon_api::v1;
+use tokio::time::{Instant, timeout_at};
+use tonic::{Request, Response, Status};
+use v1::schemas_client::SchemasClient;
+
+use super::admission::Admission;
+use super::forward::deadline_exceeded;
+use super::wire::schema as wire;
+pub(super) use super::wire::schema::violation_status;
+use super::{level_too_low, of_older_leader};
+use crate::engine::FeatureLevel;
+use crate::engine::schemas::Schemas;
+use crate::raft::Member;
+use crate::schemas::Registry;
+
+/// The schema service of one node.
+#[derive(Debug, Clone)]
+pub struct SchemasService {
+    admission: Admission,
+}
+
+impl SchemasService {
+    pub const fn new(admission: Admission) -> Self {
+        Self { admission }
+    }
+
+    /// Returns the schemas after all changes that were acknowledged before.
+    async fn read_schemas(&self, deadline: Instant) -> Result<Schemas, Status> {
+        let (_slot, member) = self.admission.admit_read(None, deadline).await?;
+        schemas_of(&member)
+    }
+
+    /// Answers a call that compiles or evaluates schemas.
+    async fn evaluate<M: Send + 'static, T: Send + 'static>(
+        &self,
+        request: Request<M>,
+        answer: fn(&Registry, &Schemas, &M) -> Result<T, Status>,
+    ) -> Result<Response<T>, Status> {
+        let deadline = self.admission.deadline(&request);
+        let message = request.into_inner();
+        let (_slot, member) = self.admission.admit_read(None, deadline).await?;
+        let schemas = schemas_of(&member)?;
+        let running = self
+            .admission
+            .schemas
+            .run(member.offload(), move |registry| answer(registry, &schemas, &message));
+        timeout_at(deadline, running)
+            .await
+            .map_err(|_elapsed| deadline_exceeded())?
+            .map(Response::new)
+    }
+
+    /// Converts an error of the leader, whose version may not have this service.
+    fn of_leader(&self, status: Status) -> Status {
+        let member = self.admission.node.member();
+        let current = member.map_or(FeatureLevel::FIRST, |member| member.levels().current());
+        of_older_leader(status, FeatureLevel::DATA, current)
+    }
+}
+
+/// Returns the applied schemas. Refuses all calls until the store has their feature level.
+fn schemas_of(member: &Member) -> Result<Schemas, Status> {
+    let (needed, current) = (FeatureLevel::DATA, member.levels().current());
+    if current < needed {
+        Err(level_too_low(needed, current))
+    } else {
+        Ok(member.reader().schemas())
+    }
+}
+
+#[tonic::async_trait]
+impl v1::schemas_server::Schemas for SchemasService {
+    async fn register(
+        &self,
+        request: Request<v1::RegisterSchemaRequest>,
+    ) -> Result<Response<v1::RegisterSchemaResponse>, Status> {
+        let answer = self.admission.on_leader(
+            request,
+            |leading, request| self.register_here(leading, request),
+            |leader, request| async move { SchemasClient::new(leader).register(request).await },
+        );
+        self.admission.count_refusal(answer.await.map_err(|status| self.of_leader(status)))
+    }
+
+    async fn unregister(
+        &self,
+        request: Request<v1::UnregisterSchemaRequest>,
+    ) -> Result<Response<v1::UnregisterSchemaResponse>, Status> {
+        let answer = self.admission.on_leader(
+            request,
+            |leading, request| self.unregister_here(leading, request),
+            |leader, request| async move { SchemasClient::new(leader).unregister(request).await },
+        );
+        self.admission.count_refusal(answer.await.map_err(|status| self.of_leader(status)))
+    }
+
+    async fn set_enforcement(
+        &self,
+        request: Request<v1::SetEnforcementRequest>,
+    ) -> Result<Response<v1::SetEnforcementResponse>, Status> {
+        let answer =
+            self.admission.on_leader(
+                request,
+                |leading, request| self.set_enforcement_here(leading, request),
+                |leader, request| async move {
+                    SchemasClient::new(leader).set_enforcement(request).await
+                },
+            );
+        self.admission.count_refusal(answer.await.map_err(|status| self.of_leader(status)))
+    }
+
+    async fn get(
+        &self,
+        request: Request<v1::GetSchemaRequest>,
+    ) -> Result<Response<v1::GetSchemaResponse>, Status> {
+        let schemas = self.read_schemas(self.admission.deadline(&request)).await?;
+        let v1::GetSchemaRequest { event_type, version } = request.into_inner();
+        let schema = Some(wire::find_version(&schemas, event_type, version)?);
+        Ok(Response::new(v1::GetSchemaResponse { schema }))
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListSchemasRequest>,
+    ) -> Result<Response<v1::ListSchemasResponse>, Status> {
+        let schemas = self.read_schemas(self.admission.deadline(&request)).await?;
+        Ok(Response::new(wire::list(&schemas)))
+    }
+
+    async fn get_version(
+        &self,
+        request: Request<v1::GetSchemaVersionRequest>,
+    ) -> Result<Response<v1::GetSchemaVersionResponse>, Status> {
+        let schemas = self.read_schemas(self.admission.deadline(&request)).await?;
+        let v1::Schema { version, registered_at_us, .. } =
+            wire::find_version(&schemas, request.into_inner().event_type, None)?;
+        Ok(Response::new(v1::GetSchemaVersionResponse { version, registered_at_us }))
+    }
+
+    async fn validate(
+        &self,
+        request: Request<v1::ValidateEventRequest>,
+    ) -> Result<Response<v1::ValidateEventResponse>, Status> {
+        self.admission.count_refusal(self.evaluate(request, examples::validate).await)
+    }
+
+    async fn upcast(
+        &self,
+        request: Request<v1::UpcastEventRequest>,
+    ) -> Result<Response<v1::UpcastEventResponse>, Status> {
+        self.admission.count_refusal(self.evaluate(request, examples::upcast).await)
+    }
+}
