@@ -12,7 +12,9 @@ use super::lock::Lock;
 use super::manifest::{FORMAT_VERSION, File, LastLog, Manifest};
 use super::repository::Folder;
 use super::verify::{Thoroughness, verify_files};
+use crate::encryption::Keyring;
 use crate::engine::StateSummary;
+use crate::engine::keys::{Keys, split_keys};
 use crate::limits;
 use crate::storage::{Checkpoint, Identity, Pin, SealedFile, Store};
 
@@ -26,6 +28,9 @@ pub struct Source {
     /// The start time of the backup, in microseconds since 1970 UTC.
     pub created_us: u64,
     pub thoroughness: Thoroughness,
+    /// At least as new as the checkpoint. If there is a key, the location must be registered in the log.
+    pub keys: Keys,
+    pub keyring: Keyring,
 }
 
 /// A completed backup.
@@ -62,8 +67,12 @@ async fn write(
     lock: &Lock,
     job: &mut Job,
 ) -> Result<Created, BackupError> {
-    let encoded = checkpoint.encode();
-    let manifest = create_manifest(source, checkpoint, &encoded)?;
+    let needs_keys = source.keys.has_keys();
+    let encoded = if needs_keys { encode_without_keys(checkpoint)? } else { checkpoint.encode() };
+    let manifest = create_manifest(source, checkpoint, &encoded, needs_keys)?;
+    if needs_keys {
+        folder.write_keys(source.identity.epoch, &source.keys, &source.keyring).await?;
+    }
     let existing = folder.files().await?;
     let is_missing = |file: &File| existing.get(&file.digest) != Some(&file.bytes);
 
@@ -111,13 +120,22 @@ async fn write(
     Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })
 }
 
+fn encode_without_keys(checkpoint: &Checkpoint) -> Result<Bytes, BackupError> {
+    let (state, _table) = split_keys(&checkpoint.state).map_err(unreadable)?;
+    Ok(Checkpoint { state, ..checkpoint.clone() }.encode())
+}
+
+fn unreadable(error: impl std::fmt::Display) -> BackupError {
+    BackupError::damaged("the checkpoint of this node", error.to_string())
+}
+
 fn create_manifest(
     source: &Source,
     checkpoint: &Checkpoint,
     encoded: &[u8],
+    needs_keys: bool,
 ) -> Result<Manifest, BackupError> {
-    let summary = StateSummary::of(&checkpoint.state)
-        .map_err(|error| BackupError::damaged("the checkpoint of this node", error.to_string()))?;
+    let summary = StateSummary::of(&checkpoint.state).map_err(unreadable)?;
     let Identity { cluster_id, epoch, node_id, .. } = source.identity.clone();
     Ok(Manifest {
         format_version: FORMAT_VERSION,
@@ -130,6 +148,7 @@ fn create_manifest(
         position: checkpoint.end_position,
         events: summary.events,
         streams: summary.streams,
+        needs_keys,
         last_log: LastLog { term: checkpoint.applied.term, index: checkpoint.applied.index },
         created_us: source.created_us,
         last_event_us: checkpoint.records.last().map_or(0, |last| *last.epochs_us.end()),

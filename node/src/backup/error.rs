@@ -5,6 +5,7 @@
 use std::error::Error;
 use std::io;
 
+use crate::encryption::KeyUnavailable;
 use crate::engine::FeatureLevel;
 use crate::storage::{CorruptCheckpoint, StoreError};
 
@@ -90,6 +91,9 @@ pub enum BackupError {
         /// The supported format version.
         known: u32,
     },
+    /// This node lacks a master key of the backup.
+    #[error("the backup has encrypted streams, but {0}")]
+    MasterKey(KeyUnavailable),
     /// The volume has too little free space.
     #[error("the backup needs {needed} bytes, and the volume has {available} free bytes")]
     NoSpace {
@@ -118,6 +122,7 @@ impl BackupError {
             | Self::LockLost
             | Self::OwnFile { .. }
             | Self::Empty
+            | Self::MasterKey(_)
             | Self::NoSpace { .. }
             | Self::Cancelled
             | Self::Start(_) => true,

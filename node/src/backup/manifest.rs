@@ -32,6 +32,9 @@ pub struct Manifest {
     pub events: u64,
     /// The number of streams, without internal ones.
     pub streams: u64,
+    /// Whether a restore needs the key table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_keys: bool,
     /// The last log entry that the backup includes.
     pub last_log: LastLog,
     /// The start time of the backup, in microseconds since 1970 UTC.
@@ -143,6 +146,7 @@ mod tests {
             position: 7,
             events: 6,
             streams: 1,
+            needs_keys: false,
             last_log: LastLog { term: 3, index: 9 },
             created_us,
             last_event_us: 5,

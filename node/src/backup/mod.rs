@@ -13,6 +13,7 @@ mod environment;
 mod error;
 mod exclusive;
 mod job;
+mod keys;
 mod lock;
 pub mod manifest;
 mod prune;

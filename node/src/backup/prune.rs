@@ -156,6 +156,7 @@ mod tests {
             position: 0,
             events: 0,
             streams: 0,
+            needs_keys: false,
             last_log: LastLog { term: 1, index: 1 },
             created_us,
             last_event_us: 0,

@@ -4,9 +4,12 @@ use bytes::Bytes;
 
 use super::error::BackupError;
 use super::job::{Job, Phase};
+use super::keys::TABLE;
 use super::manifest::{File, Manifest};
 use super::repository::Folder;
 use super::verify::{label, read};
+use crate::encryption::{KeyUnavailable, Keyring};
+use crate::engine::keys::Keys;
 use crate::engine::{CheckpointState, CorruptState, OpenError};
 use crate::limits;
 use crate::storage::{Checkpoint, FileMeta, Store, StoreError};
@@ -57,10 +60,14 @@ pub async fn fetch(
     folder: &Folder,
     manifest: &Manifest,
     store: &Store,
+    keyring: &Keyring,
     job: &mut Job,
 ) -> Result<Checkpoint, BackupError> {
     job.begin_phase(Phase::Fetching, manifest.bytes());
-    let checkpoint = fetch_checkpoint(folder, manifest, job).await?;
+    let mut checkpoint = fetch_checkpoint(folder, manifest, job).await?;
+    if manifest.needs_keys {
+        add_keys(folder, &checkpoint.state, keyring).await?;
+    }
     let missing = store.missing_files(&checkpoint);
     let missing_bytes: u64 = missing.iter().map(|file| file.bytes).sum();
     check_free_space(store, missing_bytes)?;
@@ -69,11 +76,27 @@ pub async fn fetch(
         fetch_file(folder, &meta, store, job).await?;
     }
     store.check_received(&checkpoint)?;
+    // The table is read again: keys may have been erased while the files were fetched.
+    if manifest.needs_keys {
+        checkpoint.state = add_keys(folder, &checkpoint.state, keyring).await?;
+    }
     Ok(checkpoint)
 }
 
+/// Returns the state with the keys of the newest table. Fails if this node lacks one of their master keys.
+async fn add_keys(folder: &Folder, state: &[u8], keyring: &Keyring) -> Result<Bytes, BackupError> {
+    let state = folder.complete_state(state).await?;
+    let keys =
+        Keys::of_state(&state).map_err(|error| BackupError::damaged(TABLE, error.to_string()))?;
+    let own = keyring.master_keys();
+    match keys.masters().keys().find(|id| own.get(**id).is_none()) {
+        Some(id) => Err(BackupError::MasterKey(KeyUnavailable::MasterKeyMissing(*id))),
+        None => Ok(state),
+    }
+}
+
 /// Fetches the checkpoint in pieces, since its state may be large.
-async fn fetch_checkpoint(
+pub(super) async fn fetch_checkpoint(
     folder: &Folder,
     manifest: &Manifest,
     job: &mut Job,

@@ -5,6 +5,7 @@ use super::error::BackupError;
 use super::job::{Job, Phase};
 use super::manifest::{File, Manifest};
 use super::repository::Folder;
+use super::restore::fetch_checkpoint;
 use crate::limits;
 
 /// How thoroughly files are verified.
@@ -17,7 +18,7 @@ pub enum Thoroughness {
     Sizes,
 }
 
-/// Verifies a backup: its manifest and all its files.
+/// Verifies a backup: its manifest, all its files, and that the key table has its keys.
 pub async fn verify(
     folder: &Folder,
     id: &str,
@@ -28,6 +29,11 @@ pub async fn verify(
     let manifest = folder.manifest(id).await?;
     let objects: Vec<File> = manifest.objects().cloned().collect();
     verify_files(folder, &objects, thoroughness, job).await?;
+    if manifest.needs_keys {
+        job.begin_phase(Phase::Verifying, manifest.checkpoint.bytes);
+        let checkpoint = fetch_checkpoint(folder, &manifest, job).await?;
+        folder.complete_state(&checkpoint.state).await?;
+    }
     Ok(manifest)
 }
 

@@ -18,11 +18,13 @@ use v1::cluster_client::ClusterClient;
 use super::answer::Pages;
 use super::decide::Arrival;
 use super::forward::{Forwarder, Route};
+use super::keys::register_location;
 use super::outcome_or_status;
 use crate::backup::{
     self, BackupError, Created, Folder, Job, Keep, Manifest, Phase, Point, Progress, Removed,
     Repository, Source, Thoroughness, manifest,
 };
+use crate::engine::keys::Keys;
 use crate::engine::{Command, Outcome};
 use crate::limits;
 use crate::metrics::Metrics;
@@ -134,6 +136,18 @@ impl BackupsService {
         }
     }
 
+    /// Registers a location for the key table, and returns the keys to write. The folder is created first: a location
+    /// that cannot be written would make every erasure fail.
+    async fn prepare_location(&self, member: &Member, url: &str) -> Result<Keys, Status> {
+        let cluster_id = member.identity().cluster_id.clone();
+        let claiming =
+            self.run_job(url.to_owned(), watch::Sender::default(), |repository, _job| async move {
+                repository.folder(&cluster_id).claim().await
+            });
+        claiming.await?;
+        register_location(&self.node, member, url).await
+    }
+
     async fn create_backup(
         &self,
         request: v1::CreateBackupRequest,
@@ -143,19 +157,24 @@ impl BackupsService {
         self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
         let begun = Instant::now();
         let options = self.node.options();
-        let source = Source {
+        let mut source = Source {
             store: member.store().clone(),
             identity: member.identity().clone(),
             store_name: self.metrics.store_name().to_owned(),
             node_name: options.name.clone(),
             created_us: (self.node.environment().clock)(),
             thoroughness: thoroughness(request.verification()),
+            keys: Keys::default(),
+            keyring: self.node.environment().keyring.clone(),
         };
         let created_us = source.created_us;
         let created = async {
             // Check before the seal, so that a refused request does not cause one.
             drop(self.start_job()?);
             let pin = self.seal_here(&member).await?;
+            if member.reader().keys().has_keys() {
+                source.keys = self.prepare_location(&member, &request.url).await?;
+            }
             self.run_job(request.url, told, |repository, mut job| async move {
                 let folder = repository.folder(&source.identity.cluster_id);
                 backup::create(&folder, &source, pin, &mut job).await
@@ -224,6 +243,7 @@ impl BackupsService {
             Some(v1::restore_request::Point::BackupId(id)) => id_or_latest(id)?,
         };
         let (store, from) = (self.node.store().clone(), request.from_cluster_id);
+        let keyring = self.node.environment().keyring.clone();
         let new_cluster_id = request.cluster_id.clone();
         let fetched = self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = repository.folder_of(&from).await?;
@@ -232,7 +252,7 @@ impl BackupsService {
             }
             let (id, manifest) = backup::choose(&folder, &point).await?;
             tracing::info!(id, position = manifest.position, "restoring a backup");
-            let checkpoint = backup::fetch(&folder, &manifest, &store, &mut job).await?;
+            let checkpoint = backup::fetch(&folder, &manifest, &store, &keyring, &mut job).await?;
             Ok((id, manifest, checkpoint))
         });
         let (backup_id, manifest, checkpoint) = fetched.await?;
@@ -519,6 +539,7 @@ fn job_error_status(error: &BackupError) -> Status {
         BackupError::Foreign { owner, own, .. } => {
             Reason::BackupForeign.status(message, [("value", owner), ("own", own)])
         }
+        BackupError::MasterKey(_) => Reason::KeyUnavailable.plain(message),
         BackupError::Busy(_) => Reason::BackupBusy.plain(message),
         BackupError::OwnFile { file } => Reason::Damaged.status(message, [("file", file)]),
         BackupError::NoSpace { needed, available } => Reason::DiskFull

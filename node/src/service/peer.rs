@@ -16,6 +16,8 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::checkpoints;
 use super::wire::read_failed;
+use crate::engine::keys::KeyCommand;
+use crate::keys;
 use crate::log::types::{TypeConfig, Vote};
 use crate::node::Node;
 use crate::raft::offers::Offer;
@@ -42,7 +44,7 @@ impl PeerService {
     async fn read_newest_event(&self) -> Result<(), Status> {
         let member = self.member()?;
         self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
-        let reader = member.reader();
+        let reader = member.reader().without_decryption();
         let looking = move || match reader.next_position().checked_sub(1) {
             Some(newest) => reader.event_at(newest).map(drop),
             None => Ok(()),
@@ -294,6 +296,24 @@ impl v1::peer_server::Peer for PeerService {
         let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let index = member.reads().next().await.map_err(super::consistency::read_index_status)?;
         Ok(Response::new(v1::ReadIndexResponse { index }))
+    }
+
+    async fn report_keys(
+        &self,
+        request: Request<v1::ReportKeysRequest>,
+    ) -> Result<Response<v1::ReportKeysResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        Ok(Response::new(keys::reports::own(&self.node, &member)))
+    }
+
+    async fn add_key_location(
+        &self,
+        request: Request<v1::AddKeyLocationRequest>,
+    ) -> Result<Response<v1::Empty>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        keys::propose(&self.node, &member, KeyCommand::AddLocation(request.into_inner().url))
+            .await?;
+        Ok(Response::new(v1::Empty {}))
     }
 
     async fn probe(

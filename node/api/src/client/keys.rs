@@ -1,0 +1,85 @@
+//! The calls of the service `Keys`, and `Streams.Erase`. All of them are safe to send twice.
+
+use futures::stream::BoxStream;
+
+use super::call::calls;
+use super::error::Error;
+use super::{Client, NodeChannel, pages, streams};
+use crate::v1;
+use crate::v1::erase_request::Target;
+use crate::v1::keys_client::KeysClient;
+
+calls! { keys;
+    /// Adds or replaces a rule that says which key encrypts the new events of streams.
+    call_long encrypt = encrypt(EncryptRequest) -> EncryptResponse;
+    /// Removes a rule. Keys and stored events do not change.
+    call remove_encryption_rule = remove_rule(RemoveEncryptionRuleRequest) -> RemoveEncryptionRuleResponse;
+    /// Describes one key.
+    call get_key = get(GetKeyRequest) -> GetKeyResponse;
+    /// Permits appends under the name of an erased key again.
+    call renew_key = renew(RenewKeyRequest) -> RenewKeyResponse;
+    /// Describes the master keys, and the copies of the key table beside backups.
+    call_long key_status = status(KeyStatusRequest) -> KeyStatusResponse;
+    /// Stops updating the key table at a backup location.
+    call forget_key_location = forget_location(ForgetLocationRequest) -> ForgetLocationResponse;
+}
+
+calls! { streams;
+    /// Erases a key in the store and beside its backups. The data that it encrypts can never be read again.
+    call_long erase = erase(EraseRequest) -> EraseResponse;
+}
+
+impl Client {
+    /// Erases the key with this name.
+    pub async fn erase_key(&self, name: &str) -> Result<v1::EraseResponse, Error> {
+        self.erase(v1::EraseRequest { target: Some(Target::Key(name.to_owned())) }).await
+    }
+
+    /// Erases the key of a stream that has its own key.
+    pub async fn erase_stream(&self, stream_id: &str) -> Result<v1::EraseResponse, Error> {
+        self.erase(v1::EraseRequest { target: Some(Target::StreamId(stream_id.to_owned())) }).await
+    }
+
+    /// Lists all rules. An error ends the list.
+    pub fn list_encryption_rules(&self) -> BoxStream<'static, Result<v1::EncryptionRule, Error>> {
+        let client = self.clone();
+        pages::items("rules", String::new(), move |page_token| {
+            let client = client.clone();
+            async move {
+                let request = v1::ListEncryptionRulesRequest { page_token };
+                let page = client
+                    .call(request, |channel, request| async move {
+                        keys(channel).list_rules(request).await
+                    })
+                    .await?;
+                Ok((page.rules, page.next_page_token))
+            }
+        })
+    }
+
+    /// Lists keys in the byte order of their names, from the request's `page_token` on. An error ends the list.
+    pub fn list_keys(
+        &self,
+        request: v1::ListKeysRequest,
+    ) -> BoxStream<'static, Result<v1::EncryptionKey, Error>> {
+        let client = self.clone();
+        let v1::ListKeysRequest { prefix, page_token } = request;
+        pages::items("keys", page_token, move |page_token| {
+            let (client, prefix) = (client.clone(), prefix.clone());
+            async move {
+                let request = v1::ListKeysRequest { prefix, page_token };
+                let page = client
+                    .call(
+                        request,
+                        |channel, request| async move { keys(channel).list(request).await },
+                    )
+                    .await?;
+                Ok((page.keys, page.next_page_token))
+            }
+        })
+    }
+}
+
+fn keys(channel: NodeChannel) -> KeysClient<NodeChannel> {
+    KeysClient::new(channel)
+}

@@ -1,0 +1,72 @@
+//! `reckon erase`: erases a key.
+
+use reckon_api::{Client, v1};
+use serde_json::json;
+
+use crate::failure::Failure;
+use crate::output::{Output, escape_control};
+
+/// Erase a key: the data that it encrypts can never be read again.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon erase --stream user-1 --yes
+  reckon erase --key tenant-7 --yes")]
+pub struct Erase {
+    /// The name of the key.
+    #[arg(
+        long,
+        value_name = "NAME",
+        required_unless_present = "stream",
+        conflicts_with = "stream"
+    )]
+    key: Option<String>,
+    /// A stream that has its own key.
+    #[arg(long)]
+    stream: Option<String>,
+    /// Confirm the erasure. No backup can undo it.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Erase {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        use v1::erase_request::Target;
+        if !self.yes {
+            return Err(Failure::usage("no backup can undo an erasure: confirm it with --yes"));
+        }
+        let names_stream = self.stream.is_some();
+        let target = self.key.map(Target::Key).or(self.stream.map(Target::StreamId));
+        let answer = client.erase(v1::EraseRequest { target }).await?;
+        let key = answer.key.unwrap_or_default();
+        if output.is_json() {
+            return output.json(&json!({
+                "key": key.name,
+                "erased_at_us": key.erased_at_us,
+                "changed": answer.changed,
+                "readable_events": answer.readable_events,
+                "backup_locations": answer.backup_locations,
+                "restored": answer.restored,
+            }));
+        }
+        let backups = match answer.backup_locations {
+            0 => String::new(),
+            1 => ", also at the backup location".to_owned(),
+            count => format!(", also at {count} backup locations"),
+        };
+        output.line(&format!("the key {} is erased{backups}", escape_control(&key.name)))?;
+        match answer.readable_events {
+            Some(true) => output.line(
+                "the stream still has readable events: they are not encrypted, or have another key",
+            )?,
+            None if names_stream => output
+                .line("the stream could not be examined: it may still have readable events")?,
+            _ => {}
+        }
+        if answer.restored {
+            output
+                .line("this store was restored from another one, whose backups keep their keys")?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,169 @@
+//! `reckon key`: the rules and keys by which streams are encrypted.
+
+mod show;
+
+use clap::Subcommand;
+use futures::TryStreamExt as _;
+use reckon_api::{Client, v1};
+use serde_json::json;
+
+use crate::failure::Failure;
+use crate::output::Output;
+
+/// Encrypt streams, and show their keys.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon key encrypt --prefix user-
+  reckon key list
+  reckon key status")]
+pub struct Key {
+    #[command(subcommand)]
+    command: KeyCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum KeyCommand {
+    /// Add a rule that encrypts the new events of streams, so that `reckon erase` can erase them.
+    #[command(after_help = "\
+Examples:
+  reckon key encrypt --prefix user-
+  reckon key encrypt --stream orders-17 --key user-1")]
+    Encrypt {
+        #[command(flatten)]
+        streams: RuleStreams,
+        /// The name of the key. Default: each stream has its own key, with the name of the stream.
+        #[arg(long, value_name = "NAME")]
+        key: Option<String>,
+    },
+    /// List the rules.
+    #[command(after_help = "Examples:\n  reckon key rules")]
+    Rules,
+    /// Remove a rule. Keys and stored events do not change.
+    #[command(after_help = "Examples:\n  reckon key remove-rule --prefix user-")]
+    RemoveRule(RuleStreams),
+    /// List the keys.
+    #[command(after_help = "Examples:\n  reckon key list --prefix user-")]
+    List {
+        /// List only the keys whose names start with this.
+        #[arg(long)]
+        prefix: Option<String>,
+    },
+    /// Show one key.
+    #[command(
+        after_help = "Examples:\n  reckon key show user-1\n  reckon key show --stream orders-17"
+    )]
+    Show {
+        /// The name of the key.
+        #[arg(required_unless_present = "stream", conflicts_with = "stream")]
+        name: Option<String>,
+        /// Show the key of this stream.
+        #[arg(long)]
+        stream: Option<String>,
+    },
+    /// Permit appends under the name of an erased key again. Erased events stay erased.
+    #[command(after_help = "Examples:\n  reckon key renew user-1")]
+    Renew {
+        /// The name of the key.
+        name: String,
+    },
+    /// Show which master keys are needed, and whether erasures have reached all backups.
+    #[command(after_help = "Examples:\n  reckon key status")]
+    Status,
+    /// Stop updating the keys at a backup location. Later erasures do not reach the backups there.
+    #[command(after_help = "Examples:\n  reckon key forget-location s3://backups/orders")]
+    ForgetLocation {
+        /// The location, as `reckon key status` shows it.
+        url: String,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+#[group(required = true, multiple = false)]
+struct RuleStreams {
+    /// One stream.
+    #[arg(long)]
+    stream: Option<String>,
+    /// All streams whose names start with this.
+    #[arg(long)]
+    prefix: Option<String>,
+}
+
+impl Key {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        use v1::get_key_request::Target;
+        match self.command {
+            KeyCommand::Encrypt { streams, key } => {
+                let rule = Some(streams.into_rule(key));
+                let v1::EncryptResponse { changed, plain_events } =
+                    client.encrypt(v1::EncryptRequest { rule }).await?;
+                if output.is_json() {
+                    return output.json(&json!({"changed": changed, "plain_events": plain_events}));
+                }
+                output.line("new events are encrypted")?;
+                if plain_events {
+                    output.line(
+                        "there are earlier events that are not encrypted: no erasure covers them",
+                    )?;
+                }
+                Ok(())
+            }
+            KeyCommand::Rules => {
+                let rules = client.list_encryption_rules().try_collect().await?;
+                show::print_rules(rules, output)
+            }
+            KeyCommand::RemoveRule(streams) => {
+                let request =
+                    v1::RemoveEncryptionRuleRequest { rule: Some(streams.into_rule(None)) };
+                let changed = client.remove_encryption_rule(request).await?.changed;
+                print_change(changed, "the rule is removed", "there is no such rule", output)
+            }
+            KeyCommand::List { prefix } => {
+                let request = v1::ListKeysRequest {
+                    prefix: prefix.unwrap_or_default(),
+                    page_token: String::new(),
+                };
+                let keys: Vec<_> = client.list_keys(request).try_collect().await?;
+                show::print_keys(&keys, output)
+            }
+            KeyCommand::Show { name, stream } => {
+                let target = name.map(Target::Key).or(stream.map(Target::StreamId));
+                let answer = client.get_key(v1::GetKeyRequest { target }).await?;
+                show::print_keys(answer.key.as_slice(), output)
+            }
+            KeyCommand::Renew { name } => {
+                let changed = client.renew_key(v1::RenewKeyRequest { key: name }).await?.changed;
+                print_change(changed, "the key is renewed", "the key is not erased", output)
+            }
+            KeyCommand::Status => {
+                show::print_status(&client.key_status(v1::KeyStatusRequest {}).await?, output)
+            }
+            KeyCommand::ForgetLocation { url } => {
+                let changed =
+                    client.forget_key_location(v1::ForgetLocationRequest { url }).await?.changed;
+                let done = "erasures no longer reach this location";
+                print_change(changed, done, "there is no such location", output)
+            }
+        }
+    }
+}
+
+impl RuleStreams {
+    fn into_rule(self, key: Option<String>) -> v1::EncryptionRule {
+        use v1::encryption_rule::Streams;
+        let streams = self.stream.map(Streams::StreamId).or(self.prefix.map(Streams::Prefix));
+        v1::EncryptionRule { streams, key: key.unwrap_or_default() }
+    }
+}
+
+fn print_change(
+    changed: bool,
+    done: &str,
+    unchanged: &str,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    if output.is_json() {
+        return output.json(&json!({"changed": changed}));
+    }
+    output.line(if changed { done } else { unchanged })
+}
