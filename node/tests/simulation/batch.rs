@@ -12,14 +12,15 @@ use libtest_mimic::Failed;
 use parking_lot::Mutex;
 
 use crate::arguments::Arguments;
+use crate::data::Effect;
 use crate::delivery::Counts;
 use crate::one::{REPORT, print_line};
 use crate::run::Report;
 
 /// The number of seeds in a batch that run twice, to compare their traces.
 const REPEATED_SEEDS: usize = 3;
-/// In a batch with this number of seeds, retention rules must remove events.
-const RETENTION_SEEDS_MIN: usize = 100;
+/// In a batch with this number of seeds, retention rules must remove events, and each [`Effect`] must occur.
+const EFFECT_SEEDS_MIN: usize = 100;
 /// The number of error lines that are printed for a failed seed.
 const ERROR_LINES: usize = 40;
 
@@ -48,8 +49,14 @@ pub fn run(arguments: &Arguments) -> Result<(), Failed> {
     }
     totals.print();
     if totals.failed.is_empty() {
-        if seeds.len() >= RETENTION_SEEDS_MIN && totals.expired == 0 {
+        if seeds.len() >= EFFECT_SEEDS_MIN && totals.expired == 0 {
             return Err("retention rules removed no event in any seed".into());
+        }
+        let missing = Effect::ALL.into_iter().find(|(effect, _)| totals.count_of(*effect) == 0);
+        if seeds.len() >= EFFECT_SEEDS_MIN
+            && let Some((_, name)) = missing
+        {
+            return Err(format!("no seed had {name}").into());
         }
         return Ok(());
     }
@@ -176,6 +183,7 @@ struct Totals {
     expired: u64,
     recovery_ms_max: u64,
     deliveries: Counts,
+    effects: BTreeMap<Effect, usize>,
 }
 
 impl Totals {
@@ -199,6 +207,13 @@ impl Totals {
         self.expired += report.expired;
         self.recovery_ms_max = self.recovery_ms_max.max(report.recovery_ms);
         self.deliveries.add(&report.deliveries);
+        for (effect, count) in &report.effects {
+            *self.effects.entry(*effect).or_default() += count;
+        }
+    }
+
+    fn count_of(&self, effect: Effect) -> usize {
+        self.effects.get(&effect).copied().unwrap_or_default()
     }
 
     fn print(&self) {
@@ -218,6 +233,9 @@ impl Totals {
             self.recovery_ms_max, self.undecided,
         ));
         print_line(format!("retention rules removed {} events", self.expired));
+        for (effect, name) in Effect::ALL {
+            print_line(format!("{} {name}", self.count_of(effect)));
+        }
         let it = &self.deliveries;
         print_line(format!(
             "{} consumer calls received {} events, {} of them redelivered and {} replayed; {} resets; \

@@ -8,6 +8,7 @@ use prost::Message as _;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use reckon_api::{Reason, v1};
+use reckon_node::engine::archives::JOURNAL_STREAM;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 use tonic_types::StatusExt as _;
@@ -15,6 +16,7 @@ use uuid::Uuid;
 use v1::scavenge_client::ScavengeClient;
 use v1::streams_client::StreamsClient;
 
+use crate::data::events::{self, Content};
 use crate::history::{
     Action, Condition, Expected, Freshness, Notice, Outcome, ParkedAt, Part, Removal, Seen,
 };
@@ -50,7 +52,8 @@ impl Client {
         Self { dial, channels: BTreeMap::new(), nodes, rng }
     }
 
-    fn choose_node(&mut self) -> Channel {
+    /// A channel to a random node.
+    pub fn choose_node(&mut self) -> Channel {
         let node = self.nodes[self.rng.random_range(0..self.nodes.len())].clone();
         let dial = &self.dial;
         let channel = self.channels.entry(node).or_insert_with_key(|node| dial.client_port(node));
@@ -123,7 +126,7 @@ async fn send(channel: Channel, action: &Action) -> Answer {
                 expectation: expectation(*expected),
             };
             client.delete(with_timeout(request)).await.map(|answer| {
-                let v1::DeleteResponse { last_version, position } = answer.into_inner();
+                let v1::DeleteResponse { last_version, position, .. } = answer.into_inner();
                 Outcome::Removed { first_version: None, last_version, position }
             })
         }
@@ -178,6 +181,7 @@ async fn scavenge(channel: Channel, stream: &str, before: u64) -> Result<Outcome
         streams: Some(v1::scavenge_request::Streams::StreamId(stream.to_owned())),
         before_version: Some(before),
         require_snapshot: Some(false),
+        archive: stream.starts_with(events::PREFIX),
         ..v1::ScavengeRequest::default()
     };
     let answer = ScavengeClient::new(channel).run(with_timeout(request)).await?.into_inner();
@@ -202,6 +206,8 @@ fn refused(status: &Status) -> Answer {
         | Reason::StreamTombstoned
         | Reason::EventIdReused
         | Reason::FeatureLevel
+        | Reason::SchemaViolation
+        | Reason::KeyErased
         | Reason::InvalidArgument => {
             let details = status.get_details_error_info().map(|info| info.metadata);
             let details = details.unwrap_or_default();
@@ -281,26 +287,36 @@ fn new_event(id: Uuid, tag: Option<&str>) -> v1::NewEvent {
 
 /// The event type, which depends on the id only.
 pub fn type_of(id: Uuid) -> &'static str {
+    if Content::of(id).is_some() {
+        return events::EVENT_TYPE;
+    }
     EVENT_TYPES[usize::from(id.as_bytes()[14].is_multiple_of(3))]
 }
 
 /// The event data, which depend on the id only, also in length.
 fn data(id: Uuid) -> Vec<u8> {
+    if Content::of(id).is_some() {
+        return events::data_of(id).to_string().into_bytes();
+    }
     id.as_bytes().repeat(1 + usize::from(id.as_bytes()[15] % 12))
 }
 
 /// Converts an event of the protocol into one of the history.
 pub fn seen(event: &v1::Event) -> Seen {
     let id = Uuid::parse_str(&event.event_id).unwrap_or_default();
+    let has_its_data = if event.erased { events::is_erased(event) } else { event.data == data(id) };
+    let mut notices = notices(event).unwrap_or_default();
+    // The store removes the entries of this stream without a request.
+    notices.retain(|notice| notice.stream != JOURNAL_STREAM);
     Seen {
         id,
         stream: event.stream_id.clone(),
         version: event.version,
         position: event.position,
         epoch_us: event.epoch_us,
-        intact: event.event_type == type_of(id) && event.data == data(id),
+        intact: event.event_type == type_of(id) && has_its_data,
         tags: event.tags.clone(),
-        notices: notices(event).unwrap_or_default(),
+        notices,
         parked: parked(event),
         created: created(event),
     }

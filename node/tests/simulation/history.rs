@@ -101,6 +101,8 @@ pub enum Outcome {
         last_versions: Vec<u64>,
         epoch_us: u64,
     },
+    /// The events of the append were sent as an import, whose answer has no positions.
+    Imported,
     /// The stream was deleted, tombstoned or truncated by the notice at `position`.
     Removed {
         first_version: Option<u64>,
@@ -139,7 +141,7 @@ pub struct Seen {
     pub version: u64,
     pub position: u64,
     pub epoch_us: u64,
-    /// Whether type and data are those that clients send with this id.
+    /// Whether type and data are those that clients send with this id. An erased event has no data.
     pub intact: bool,
     pub tags: Vec<String>,
     /// The removals that a system event reports, one for each stream.

@@ -10,10 +10,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use reckon_api::v1;
+use reckon_engine::encryption::{Keyring, MasterKey, MasterKeys};
+use reckon_node::backup::Repository;
 use reckon_node::discovery::FixedDiscovery;
 use reckon_node::engine::FeatureLevel;
 use reckon_node::environment::Environment;
@@ -55,6 +59,8 @@ const BLOCK_CACHE_BYTES: u64 = 64 << 10;
 const VERSION_ANSWER_MAX: Duration = Duration::from_secs(6);
 /// How long a stopping node waits for running requests.
 const DRAIN: Duration = Duration::from_secs(1);
+/// The master key of all machines.
+const MASTER_KEY: [u8; 32] = [0x4d; 32];
 /// The delay of each sync with the bug `ack-before-fsync`.
 const LATE_SYNC: Duration = Duration::from_millis(300);
 
@@ -134,6 +140,8 @@ pub struct Machine {
     newest_level: FeatureLevel,
     /// The store's commit index at the start of the node. `None` once the node is ready.
     committed_at_start: Option<u64>,
+    /// `None`: the node has neither archives nor a master key.
+    archives: Option<Repository>,
 }
 
 /// All machines, which the harness and the simulated hosts share.
@@ -146,6 +154,11 @@ pub struct Machines {
     disk_us: (u64, u64),
     small_memory: bool,
     founders: usize,
+    /// The newest feature level that the previous version supports.
+    previous_level: FeatureLevel,
+    /// The object store of all machines.
+    pub objects: Arc<ThrottledStore<InMemory>>,
+    archives: Option<Repository>,
 }
 
 #[derive(Debug, Default)]
@@ -159,9 +172,23 @@ struct Shared {
 impl Machines {
     /// Creates a set without machines.
     pub fn new(expect: Vec<String>, scenario: &Scenario) -> Self {
-        let Scenario { bug, disk_us, small_memory, founders, .. } = *scenario;
+        let Scenario { bug, disk_us, small_memory, founders, data, .. } = *scenario;
         let (shared, expect) = (Rc::default(), Rc::new(expect));
-        Self { shared, expect, bug, disk_us, small_memory, founders }
+        let previous_level =
+            if data.is_some() { FeatureLevel::SCAVENGES } else { FeatureLevel::FIRST };
+        let objects = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
+        let archives = data.is_some().then(|| Repository::of(objects.clone()));
+        Self {
+            shared,
+            expect,
+            bug,
+            disk_us,
+            small_memory,
+            founders,
+            previous_level,
+            objects,
+            archives,
+        }
     }
 
     /// Adds a machine with an empty volume.
@@ -184,6 +211,7 @@ impl Machines {
             small_memory: self.small_memory,
             newest_level: FeatureLevel::NEWEST,
             committed_at_start: None,
+            archives: self.archives.clone(),
         };
         self.shared.borrow_mut().machines.insert(name.to_owned(), machine);
     }
@@ -211,7 +239,7 @@ impl Machines {
 
     /// The next start of the machine uses the previous version.
     pub fn start_with_previous_version(&self, name: &str) {
-        self.with(name, |machine| machine.newest_level = FeatureLevel::FIRST);
+        self.with(name, |machine| machine.newest_level = self.previous_level);
     }
 
     /// Upgrades or downgrades a machine at its next start. Returns false when that is not possible yet. The store must
@@ -220,18 +248,30 @@ impl Machines {
         let mut shared = self.shared.borrow_mut();
         let others = shared.machines.values().filter(|machine| machine.name != name);
         let another =
-            others.filter(|machine| machine.newest_level == FeatureLevel::FIRST).count() > 0;
+            others.filter(|machine| machine.newest_level == self.previous_level).count() > 0;
         let settled = now >= shared.downgraded_at + VERSION_ANSWER_MAX;
         let machine = shared.machines.get_mut(name).expect("the machine was added");
         match machine.newest_level {
-            FeatureLevel::FIRST if settled => machine.newest_level = FeatureLevel::NEWEST,
+            level if level == self.previous_level && settled => {
+                machine.newest_level = FeatureLevel::NEWEST;
+            }
             FeatureLevel::NEWEST if another => {
-                machine.newest_level = FeatureLevel::FIRST;
+                machine.newest_level = self.previous_level;
                 shared.downgraded_at = now;
             }
             _ => return false,
         }
         true
+    }
+
+    /// Whether a founder has the previous version, so that the store cannot have the newest feature level.
+    pub fn has_older_founder(&self) -> bool {
+        let shared = self.shared.borrow();
+        shared
+            .machines
+            .values()
+            .take(self.founders)
+            .any(|it| it.newest_level < FeatureLevel::NEWEST)
     }
 
     /// Upgrades all machines at their next start. Returns the machines that had the previous version.
@@ -451,10 +491,15 @@ impl Machine {
             let now_us = EPOCH_SECONDS * 1_000_000 + elapsed.as_micros() as u64;
             now_us.saturating_add_signed(offset)
         };
+        let secrets = Mutex::new(StdRng::seed_from_u64(seed ^ 0x5ec));
         let ids = Mutex::new(StdRng::seed_from_u64(seed ^ 0x1d5));
+        let secrets = Mutex::new(StdRng::seed_from_u64(seed ^ 0x5ec));
+        let master_key = self.archives.is_some().then(|| MasterKey::new(&MASTER_KEY));
         let disk_delays = Arc::clone(&self.disk_delays);
         Environment {
             clock: Arc::new(clock),
+            random: Arc::new(move |bytes: &mut [u8]| bytes.fill_with(|| secrets.lock().random())),
+            keyring: reckon_node::encryption::Keyring::default(),
             new_id: Arc::new(move || {
                 let millis = clock() / 1000;
                 let random: [u8; 10] = ids.lock().random();
@@ -463,6 +508,9 @@ impl Machine {
             dial: Arc::new(SimulatedDial::new(self.name.clone())),
             offload: Offload::paced(Arc::new(move || disk_delays.lock().random_delay())),
             memory: Arc::new(ConstantMemory),
+            keyring: Keyring::new(MasterKeys::new(master_key.into_iter().collect())),
+            random: Arc::new(move |bytes: &mut [u8]| bytes.fill_with(|| secrets.lock().random())),
+            archives: self.archives.clone(),
         }
     }
 }

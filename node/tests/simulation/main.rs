@@ -12,6 +12,7 @@
 //! - `run` steps the simulation.
 //! - `machine` is a node with its volume, and `network` connects the machines.
 //! - `operator`, `client`, `workload`, `snapshots` and `retention` send requests. `delivery` receives events.
+//! - `data` uses and checks links, schemas, archives, erasure and imports, in a third of the seeds.
 //! - `nemesis` injects the faults of `faults`.
 //! - `history` records the requests and their outcomes, and `checks` verifies them.
 
@@ -20,6 +21,7 @@ mod batch;
 mod bugs;
 mod checks;
 mod client;
+mod data;
 mod delivery;
 mod faults;
 mod history;

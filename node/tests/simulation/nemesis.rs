@@ -25,6 +25,7 @@ enum Scheduled {
     ReleaseMessages(Vec<(String, String)>),
     EndMessageLoss(String, String),
     ResetLatency,
+    UpgradeAll,
     ResetDiskDelays(Vec<String>),
     ResetDiskCapacity(Vec<String>),
     EndDiskErrors(String),
@@ -59,13 +60,14 @@ impl Nemesis {
         spares: Vec<String>,
         start: Duration,
     ) -> Self {
+        let upgrade = scenario.data.map(|plan| (start + plan.upgrade_after, Scheduled::UpgradeAll));
         Self {
             rng: scenario.generator_for(3),
             machines,
             operator,
             scenario: scenario.clone(),
             next: start,
-            scheduled: Vec::new(),
+            scheduled: upgrade.into_iter().collect(),
             down: BTreeSet::new(),
             spares,
             damaged: None,
@@ -91,9 +93,7 @@ impl Nemesis {
         };
         self.scheduled.retain(|(_, action)| !harms(action));
         self.run_due_actions(sim, Duration::MAX);
-        for name in self.machines.upgrade_all() {
-            self.run_scheduled(sim, Duration::MAX, Scheduled::StartNode(name));
-        }
+        self.run_scheduled(sim, Duration::MAX, Scheduled::UpgradeAll);
     }
 
     /// Restarts nodes that have exited, like Kubernetes.
@@ -125,6 +125,14 @@ impl Nemesis {
                     machine.volume = machine.volume.crash(Survival::Process);
                 });
                 sim.bounce(name.as_str());
+            }
+            Scheduled::UpgradeAll => {
+                for name in self.machines.upgrade_all() {
+                    // The start of a machine that is down is scheduled already.
+                    if !self.down.contains(&name) {
+                        self.run_scheduled(sim, now, Scheduled::StartNode(name));
+                    }
+                }
             }
             Scheduled::RepairLinks(pairs) => {
                 for (from, to) in pairs {

@@ -17,6 +17,7 @@ use v1::streams_client::StreamsClient;
 use crate::checks::replicas::{self, Replica};
 use crate::checks::{Violation, consumers, followers, order, retention, scavenges};
 use crate::client::{Client, read_all};
+use crate::data::{Data, Effect};
 use crate::delivery::{Counts, Deliveries};
 use crate::history::{History, Outcome};
 use crate::machine::Machines;
@@ -35,6 +36,8 @@ const TICK: Duration = Duration::from_millis(2);
 const FOUNDING_MAX: Duration = Duration::from_mins(1);
 /// Simulated time within which a store must serve and finish all operator tasks after the last fault.
 const RECOVERY_MAX: Duration = Duration::from_mins(1);
+/// How often the volumes are searched for plaintext during the faults: the files of the log do not last until the end.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The result of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -59,6 +62,7 @@ pub struct Report {
     /// The number of events that retention rules removed.
     pub expired: u64,
     pub deliveries: Counts,
+    pub effects: BTreeMap<Effect, usize>,
 }
 
 /// The parts of a run.
@@ -71,6 +75,7 @@ struct Run<'s> {
     deliveries: Deliveries,
     snapshots: Snapshots,
     retention: Retention,
+    data: Data,
     ending: Rc<Cell<bool>>,
 }
 
@@ -81,6 +86,10 @@ pub fn run(scenario: &Scenario) -> Report {
     if let Err(violation) = run.run_phases(&mut report) {
         report.violations.push((violation.check.to_owned(), violation.what));
     }
+    for violation in run.data.violations() {
+        report.violations.push((violation.check.to_owned(), violation.what));
+    }
+    report.effects = run.data.effects();
     for exit in run.machines.exits() {
         let what = format!("{} exited at {:?}: {}", exit.machine, exit.at, exit.why);
         report.violations.push(("nodes-live".to_owned(), what));
@@ -138,21 +147,26 @@ impl Run<'_> {
         });
         let ending = Rc::new(Cell::new(false));
         sim.client("operator", operator.clone().run(Rc::clone(&ending)));
+        let history = History::default();
+        let data = Data::new(scenario, &machines, &history, &ending);
         Self {
             sim,
             scenario: scenario.clone(),
             machines,
             operator,
-            history: History::default(),
+            history,
             deliveries: Deliveries::default(),
             snapshots: Snapshots::default(),
             retention: Retention::default(),
+            data,
             ending,
         }
     }
 
     fn run_phases(&mut self, report: &mut Report) -> Result<(), Violation> {
         self.step_until(FOUNDING_MAX, "the store is activated", |run| run.operator.is_idle())?;
+        self.data.start(&mut self.sim, &self.operator.nodes.borrow());
+        self.step_until(FOUNDING_MAX, "the encryption rule is set", |run| run.data.is_prepared())?;
         self.start_clients();
         let start = self.sim.elapsed();
         let spares = spare_names(&self.scenario).collect();
@@ -163,8 +177,13 @@ impl Run<'_> {
             spares,
             start,
         );
+        let mut next_search = start + SEARCH_INTERVAL;
         while self.sim.elapsed() < start + self.scenario.duration {
             let now = self.sim.elapsed();
+            if now >= next_search {
+                self.data.search_volumes();
+                next_search += SEARCH_INTERVAL;
+            }
             nemesis.inject_due_faults(&mut self.sim, now);
             self.step()?;
         }
@@ -193,6 +212,10 @@ impl Run<'_> {
     /// The violation of a run that has not recovered in time.
     fn recovery_violation(&self) -> Violation {
         self.deliveries.trace_ledgers();
+        if let Some(pending) = self.data.unmet_condition() {
+            let what = format!("{RECOVERY_MAX:?} after the last fault: {pending}");
+            return Violation::new("links-and-sweeps-finish", what);
+        }
         let pending = self.operator.open_tasks();
         if pending.is_empty() && !self.history.has_open_requests() && !self.deliveries.is_done() {
             let pending = self.deliveries.unmet_conditions().join("; ");
@@ -208,7 +231,7 @@ impl Run<'_> {
     fn check(&self, found: &[Replica], report: &mut Report) {
         let contents = &found[0].events;
         self.deliveries.trace_ledgers();
-        let delivered = self.deliveries.seen();
+        let delivered = [self.deliveries.seen(), self.data.archived()].concat();
         let (mut violations, counts) = order::check(&self.history, contents, &delivered);
         violations.extend(replicas::check(found, &[]));
         violations.extend(self.snapshots.violations());
@@ -290,17 +313,19 @@ impl Run<'_> {
         let (result, operator) = (Rc::clone(&found), self.operator.clone());
         let (history, deliveries) = (self.history.clone(), self.deliveries.clone());
         let (snapshots, streams) = (self.snapshots.clone(), self.scenario.mix.streams);
-        let rules = self.retention.clone();
+        let (rules, data) = (self.retention.clone(), self.data.clone());
         self.sim.client("auditor", async move {
             while !operator.is_idle()
                 || history.has_open_requests()
                 || !deliveries.is_done()
                 || !snapshots.is_done()
                 || !rules.is_done()
+                || !data.is_done()
             {
                 tokio::time::sleep(AUDIT_AGAIN).await;
             }
             let nodes = operator.nodes.borrow().clone();
+            data.audit("auditor", &nodes).await;
             let dial = SimulatedDial::new("auditor");
             let mut replicas = Vec::new();
             for node in nodes {

@@ -6,6 +6,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::bugs::Bug;
+use crate::data::DataPlan;
 use crate::delivery::plan::Plan;
 use crate::workload::Mix;
 
@@ -35,10 +36,13 @@ pub struct Scenario {
     pub deliveries: Plan,
     /// Whether members have low memory limits. They differ, and may be below the size at which another member seals.
     pub small_memory: bool,
-    /// Whether some members start with the previous version, which supports only the first feature level.
+    /// Whether some members start with the previous version. It supports feature level 4 in runs with `data`, and
+    /// otherwise only the first level.
     pub versions: bool,
     /// The number of events that all retention rules keep in a stream. `None`: the run has no rules.
     pub retained_events_min: Option<u64>,
+    /// Links, schemas, archives, erasure and imports. `None`: the run does not use them.
+    pub data: Option<DataPlan>,
     /// The planted bug.
     pub bug: Option<Bug>,
 }
@@ -50,7 +54,7 @@ impl Scenario {
         let founders = if rng.random_ratio(3, 4) { 3 } else { 5 };
         let drawn = Duration::from_secs(rng.random_range(10..=16));
         let streams = rng.random_range(3..=6);
-        Self {
+        let mut scenario = Self {
             seed,
             bug,
             founders,
@@ -76,7 +80,11 @@ impl Scenario {
             small_memory: rng.random() || bug == Some(Bug::SealRefused),
             versions: rng.random(),
             retained_events_min: rng.random_ratio(1, 3).then(|| rng.random_range(1..=6)),
-        }
+            data: (bug.is_none() && rng.random_ratio(1, 3)).then(|| DataPlan::draw(&mut rng)),
+        };
+        // The further clients replace one of the workload, to limit the duration of the run.
+        scenario.clients -= usize::from(scenario.data.is_some());
+        scenario
     }
 
     /// A separate random generator for a part of the run, so that parts do not influence each other.

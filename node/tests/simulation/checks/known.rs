@@ -49,7 +49,7 @@ impl<'h> Order<'h> {
             order.add_seen(seen, "the final contents", violations);
         }
         for seen in delivered {
-            order.add_seen(seen, "a consumer or follower", violations);
+            order.add_seen(seen, "a consumer, follower or archive", violations);
         }
         for operation in operations {
             match (&operation.action, &operation.outcome) {

@@ -261,6 +261,10 @@ fn steps<'h>(
                 parts.iter().zip(versions).map(|(part, last)| append(part, completed, last));
             acknowledged.chain(repeated_appends(order, operation, parts)).collect()
         }
+        (Action::Append { parts, .. }, Outcome::Imported) => {
+            let last = |part: &Part| part.events.last().and_then(|id| order.version_of(id));
+            parts.iter().map(|part| append(part, completed, last(part))).collect()
+        }
         (Action::Append { parts: all, .. }, Outcome::Unknown) => {
             let known = order.first_position(all).is_some();
             let parts = all.iter().filter_map(|part| {

@@ -117,6 +117,7 @@ impl Consumer {
             consumer: format!("{}-{}-{}", self.host, self.number, self.calls),
             key_window: Some(self.own.key_window).filter(|&window| window > 1).unwrap_or_default(),
             pull: self.own.pull,
+            upcast: false,
         };
         self.ledger.note(Note::Opening {
             call: number,
