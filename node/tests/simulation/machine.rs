@@ -491,15 +491,12 @@ impl Machine {
             let now_us = EPOCH_SECONDS * 1_000_000 + elapsed.as_micros() as u64;
             now_us.saturating_add_signed(offset)
         };
-        let secrets = Mutex::new(StdRng::seed_from_u64(seed ^ 0x5ec));
         let ids = Mutex::new(StdRng::seed_from_u64(seed ^ 0x1d5));
         let secrets = Mutex::new(StdRng::seed_from_u64(seed ^ 0x5ec));
         let master_key = self.archives.is_some().then(|| MasterKey::new(&MASTER_KEY));
         let disk_delays = Arc::clone(&self.disk_delays);
         Environment {
             clock: Arc::new(clock),
-            random: Arc::new(move |bytes: &mut [u8]| bytes.fill_with(|| secrets.lock().random())),
-            keyring: reckon_node::encryption::Keyring::default(),
             new_id: Arc::new(move || {
                 let millis = clock() / 1000;
                 let random: [u8; 10] = ids.lock().random();
