@@ -141,6 +141,10 @@ pub struct EventStoreStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<String>,
 
+    /// True while a new store lacks a rule of `spec.encryption`. Its Services for clients select no pod meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaits_encryption: Option<bool>,
+
     /// TLS and access control. Absent until the operator has created the store's certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<SecurityStatus>,

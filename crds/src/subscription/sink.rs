@@ -37,6 +37,11 @@ pub struct Sink {
     #[serde(default)]
     pub mode: SinkMode,
 
+    /// If true, events are converted to the current schema version of their type. Needs version 0.2.1 and feature
+    /// level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upcast: Option<bool>,
+
     /// The most events in one request. Above 1, requests always have the CloudEvents JSON batch format.
     #[serde(default = "batch_max_default")]
     #[schemars(range(min = 1, max = 1000), extend("format" = "int32"))]

@@ -98,6 +98,11 @@ async fn in_cluster(kubernetes: &Kubernetes, kills: u32, progress: Progress) -> 
     let endpoint = kubernetes.endpoint(namespace, &store).await?;
     let login = Login::administrator(kubernetes, namespace, &store).await?;
     let client = login.client([endpoint.address()])?;
+    // The Service of an encrypted store gets its endpoints only when the store becomes ready.
+    wait_until("the Service reaches the store", READY_LIMIT, || async {
+        Ok(Some(client.members().await?))
+    })
+    .await?;
     progress.print(format_args!("clients use TLS and a token of the account {store}-admin"));
     let consuming = RunningConsumer::start(&client, &subscription);
     let ledger = Arc::new(Ledger::default());

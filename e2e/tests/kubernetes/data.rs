@@ -17,6 +17,8 @@ pub async fn definitions_follow_the_specification(fixture: Arc<Fixture>) -> Resu
     for part in [r#""currency":"EUR""#, "(erased)", r#""page":"/cart""#] {
         ensure!(printed.contains(part), "the commands did not print {part}:\n{printed}");
     }
+    let selectors = fixture.kubectl(&["get", "services", "--output=wide"]).await?;
+    ensure!(!selectors.contains("awaits-encryption"), "a Service is closed:\n{selectors}");
     let invalid = "kubectl reckon orders append payments-1 --type Paid --data '{}'";
     check_refusal(reader.run(invalid).await, "SCHEMA_VIOLATION")?;
     let removal = r#"--patch={"spec":{"encryption":null}}"#;

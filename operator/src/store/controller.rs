@@ -161,7 +161,9 @@ async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Erro
     let done = acted.map_err(Error::Act)?;
     let delay = requeue_delay(&plan, done.count > 0 || done.reshaped);
     let is_loading = seen.security.report.as_ref().is_some_and(|report| report.is_loading);
-    Ok(Action::requeue(if is_loading { delay.min(WORKING) } else { delay }))
+    // One refused definition stalls the store, but must not delay the others.
+    let is_defining = seen.definitions.as_ref().is_some_and(|next| !next.changes.is_empty());
+    Ok(Action::requeue(if is_loading || is_defining { delay.min(WORKING) } else { delay }))
 }
 
 /// Plans, but delays the operator's new image for a store while another store is getting it.

@@ -74,6 +74,7 @@ pub async fn report(
         let observed_generation = status.observed_generation;
         status.conditions.push(Condition { observed_generation, ..shown });
         status.links.clone_from(&definitions.links);
+        status.awaits_encryption = definitions.awaits_encryption.then_some(true);
     }
     security::complete_status(&mut status, &old, seen.security.report.as_ref(), seen.observed.now);
     if seen.store.status.as_ref() == Some(&status) {
@@ -126,6 +127,7 @@ pub fn status(
         }),
         retention: plan.retention.as_ref().map(|retention| retention.status.clone()),
         links: latches.links,
+        awaits_encryption: latches.awaits_encryption,
         security: latches.security,
         cluster_id: latches.cluster_id,
         initialisation: latches.initialisation,

@@ -205,6 +205,9 @@ fn container(inputs: Inputs<'_>) -> Container {
         "--probe-listen".to_owned(),
         format!("[::]:{PORT_HTTP}"),
     ];
+    if sink.upcast == Some(true) {
+        args.push("--upcast".to_owned());
+    }
     let mut environment = Vec::new();
     for (index, header) in sink.headers_from.iter().enumerate() {
         let variable = format!("SINK_HEADER_{index}");

@@ -27,6 +27,24 @@ async fn only_the_stores_own_network_policy_is_deleted() {
 }
 
 #[tokio::test]
+async fn services_wait_for_the_first_encryption_rules() {
+    let is_closed = |cluster: &Cluster, name: &str| {
+        let service = cluster.server.get(&format!("/api/v1/namespaces/shop/services/{name}"));
+        service.unwrap()["spec"]["selector"]["reckon.dev/awaits-encryption"] == "true"
+    };
+    let mut spec = three_replicas();
+    spec["encryption"] = json!({ "masterKeySecret": "absent", "streams": [{ "prefix": "a" }] });
+    let cluster = Cluster::with(spec).await;
+    let stalled = |it: &Cluster| it.has_reason("Ready", "MasterKeyMissing");
+    cluster.reconcile_until("only the master key is missing", stalled).await;
+    assert!(is_closed(&cluster, "orders") && is_closed(&cluster, "orders-leader"));
+    assert!(!is_closed(&cluster, "orders-peers"));
+
+    cluster.server.change(STORE, |store| store["spec"]["encryption"]["streams"] = json!([]));
+    cluster.reconcile_until("the Service is open", |it| !is_closed(it, "orders")).await;
+}
+
+#[tokio::test]
 async fn objects_of_applications_are_not_changed() {
     const CORE: &str = "/api/v1/namespaces/shop";
     for (path, kind) in [

@@ -281,6 +281,9 @@ impl State {
             if apply && let Some(Value::Object(annotations)) = annotations {
                 annotations.retain(|name, _| !name.starts_with("reckon.dev/"));
             }
+            if apply && !body["spec"]["selector"].is_null() {
+                object["spec"]["selector"] = Value::Null;
+            }
             merge(&mut object, body);
         }
         (StatusCode::OK, self.store(path, object))

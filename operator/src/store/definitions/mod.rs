@@ -12,4 +12,4 @@ mod tests;
 
 pub(crate) use act::{Attempts, apply};
 pub(crate) use observe::observe;
-pub(crate) use plan::{Plan, plan};
+pub(crate) use plan::{Plan, awaits_encryption, plan};

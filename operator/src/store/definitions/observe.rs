@@ -37,7 +37,11 @@ pub async fn observe(context: &Context, seen: &Observation) -> Result<Option<Obs
         None => Err("the store has no leader".to_owned()),
     };
     let attempts = context.attempts.of(store);
+    // A running store that has lost its status is not new.
+    let mut nodes = seen.observed.pods.iter().filter_map(|pod| pod.node.as_ref());
+    let is_new = seen.observed.status.cluster_id.is_none() && !nodes.any(|node| node.activated);
     Ok(Some(Observed {
+        is_new,
         now: seen.observed.now,
         feature_level,
         missing_secret,

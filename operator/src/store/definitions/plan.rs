@@ -12,6 +12,8 @@ use crate::store::plan::{FEATURE_LEVEL_OF_DATA, Finding, Outcome, Verdict, reaso
 /// The input of the planner, beside the resource.
 #[derive(Debug)]
 pub struct Observed {
+    /// The store has not served clients yet.
+    pub is_new: bool,
     pub now: Timestamp,
     pub feature_level: Option<u32>,
     /// The name of the Secret with the master keys, if it does not exist.
@@ -49,6 +51,8 @@ pub struct Plan {
     pub changes: Vec<Change>,
     /// The links that belong to the specification. The status records them before the changes are made.
     pub links: Vec<String>,
+    /// The Services for clients must select no pod.
+    pub awaits_encryption: bool,
     pub finding: Finding,
 }
 
@@ -88,9 +92,30 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Plan {
         }
         links = planner.plan_links(&spec.links, &links, &current.links);
     }
-    let finding = planner.assess();
+    let is_closed = awaits_encryption(store);
+    let stays_closed = (observed.is_new || is_closed) && lacks_rules(store, observed);
+    if is_closed && !stays_closed {
+        // The Services follow the status, so they change in the next reconcile.
+        planner.pending.push("The operator has still to open the Services.".to_owned());
+    }
+    let mut finding = planner.assess();
+    if stays_closed {
+        finding.message.push_str(" The Services accept no clients without the encryption rules.");
+    }
     let changes = if spec.paused || spec.hibernate { Vec::new() } else { planner.changes };
-    Plan { changes, links, finding }
+    Plan { changes, links, awaits_encryption: stays_closed, finding }
+}
+
+/// Whether the status says that clients must wait for the first encryption rules.
+pub fn awaits_encryption(store: &EventStore) -> bool {
+    store.status.as_ref().is_some_and(|status| status.awaits_encryption == Some(true))
+}
+
+/// Whether streams that the specification encrypts may have no rule in the store.
+fn lacks_rules(store: &EventStore, observed: &Observed) -> bool {
+    let current = observed.stored.as_ref().map(|it| it.rules.as_slice()).unwrap_or_default();
+    let mut wanted = store.spec.encryption.iter().flat_map(|it| &it.streams).map(convert_rule);
+    wanted.any(|rule| current.iter().all(|it| it.streams != rule.streams))
 }
 
 /// The links that the operator has created or adopted.

@@ -31,6 +31,7 @@ impl World {
         spec["storage"] = json!({ "size": "1Gi" });
         let store = EventStore::new("orders", serde_json::from_value(spec).unwrap());
         let observed = Observed {
+            is_new: false,
             now: Timestamp::UNIX_EPOCH,
             feature_level: Some(5),
             missing_secret: None,
@@ -103,6 +104,26 @@ fn store_is_ready_only_with_its_rules() {
     world.stored().rules =
         vec![rule(json!({ "stream": "a", "key": "a" })), rule(json!({ "prefix": "b" }))];
     assert_eq!(outcome(&world.check(&[], APPLIED), reason::READY), Outcome::Settled);
+}
+
+#[test]
+fn only_new_stores_await_their_rules() {
+    let encrypt = ["encrypt prefix `a`"];
+    for (is_new, was_closed, has_rule, expected, is_closed) in [
+        (true, false, false, CHANGING, true),
+        (false, true, false, CHANGING, true),
+        (false, true, true, CHANGING, false),
+        (false, false, true, APPLIED, false),
+        (false, false, false, CHANGING, false),
+    ] {
+        let mut world = World::with_rules(&json!([{ "prefix": "a" }]));
+        world.observed.is_new = is_new;
+        world.store.status.get_or_insert_default().awaits_encryption = Some(was_closed);
+        let rule = convert_rule(&world.store.spec.encryption.as_ref().unwrap().streams[0]);
+        world.stored().rules.extend(has_rule.then_some(rule));
+        let next = world.check(&encrypt[usize::from(has_rule)..], expected);
+        assert_eq!(next.awaits_encryption, is_closed, "{is_new} {was_closed} {has_rule}");
+    }
 }
 
 #[test]

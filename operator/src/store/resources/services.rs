@@ -12,7 +12,11 @@ use kube::ResourceExt;
 use reckon_crds::{EventStore, PlainText};
 
 use super::{LABEL_ROLE, Names, PORT_CLIENT, PORT_HTTP, PORT_PEER, metadata, selector_labels};
+use crate::store::definitions::awaits_encryption;
 use crate::store::plan::Role;
+
+/// No pod has this label, so a Service that selects it has no endpoints.
+const LABEL_AWAITS_ENCRYPTION: &str = "reckon.dev/awaits-encryption";
 
 /// The headless Service by which nodes find each other. It also publishes addresses of unready pods, because a node
 /// becomes ready only after it has found its peers.
@@ -31,17 +35,24 @@ pub fn peers(store: &EventStore) -> Service {
 
 /// The Service for clients: any ready node, because each node accepts all requests.
 pub fn clients(store: &EventStore) -> Service {
-    let name = store.name_any();
-    let labels = selector_labels(&name);
-    service(store, name, labels, &[("client", PORT_CLIENT)])
+    service(store, store.name_any(), selector_for_clients(store), &[("client", PORT_CLIENT)])
 }
 
 /// The Service of the leader, selected by the role label. It only saves clients one hop; nothing depends on it.
 pub fn leader(store: &EventStore) -> Service {
     let name = store.name_any();
-    let mut labels = selector_labels(&name);
+    let mut labels = selector_for_clients(store);
     labels.insert(LABEL_ROLE.to_owned(), Role::Leader.label().to_owned());
     service(store, Names::leader(&name), labels, &[("client", PORT_CLIENT)])
+}
+
+/// Clients must not reach a new store before its encryption rules apply: their events could never be erased.
+fn selector_for_clients(store: &EventStore) -> BTreeMap<String, String> {
+    let mut labels = selector_labels(&store.name_any());
+    if awaits_encryption(store) {
+        labels.insert(LABEL_AWAITS_ENCRYPTION.to_owned(), "true".to_owned());
+    }
+    labels
 }
 
 /// The disruption budget: evictions leave at least this many voters. Learners and nodes that have not joined do not

@@ -57,6 +57,14 @@ fn built(sink: &Value) -> (Value, Value) {
 }
 
 #[test]
+fn upcast_becomes_a_flag() {
+    for (upcast, expected) in [(true, "--upcast"), (false, "--")] {
+        let (_, container) = built(&json!({ "url": "http://a", "upcast": upcast }));
+        assert_eq!(container["args"][5], expected);
+    }
+}
+
+#[test]
 fn pods_run_the_cli_of_the_nodes_image() {
     let (_, container) = built(&json!({ "url": "http://a" }));
     assert_eq!(container["image"], "reckon.dev/node:running");
