@@ -1,8 +1,11 @@
 //! The key table beside the backups of a store. Backups contain no key, so replacing the table erases keys in all of
 //! them.
 //!
-//! A table is named by epoch and revision. Readers use the highest name, and writers delete all lower ones. So writers
-//! need no lock, and a late writer cannot bring an erased key back.
+//! A table is named by epoch, revision, and its number of creations and erasures. Readers use the highest name, and
+//! writers delete all lower ones. So writers need no lock, and a late writer cannot bring an erased key back.
+//!
+//! A store that is restored twice with the same cluster id repeats epoch and revisions. So writers also compare the
+//! contents, and the third number grows when they add to a table with a higher revision.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +23,8 @@ pub(super) const TABLE: &str = "the key table";
 /// How often a reader lists the tables. A writer may replace the table during a listing, or after it.
 const READ_ATTEMPTS: usize = 3;
 
-/// Epoch and revision.
-type Version = (u64, u64);
+/// Epoch, revision, and the number of creations and erasures.
+type Version = (u64, u64, u64);
 
 /// The table with the highest name.
 struct Newest {
@@ -43,7 +46,7 @@ impl Folder {
         keys: &Keys,
         keyring: &Keyring,
     ) -> Result<BTreeSet<MasterKeyId>, BackupError> {
-        let (own, mut table) = ((epoch, keys.revision()), keys.table());
+        let (mut revision, mut table) = (keys.revision(), keys.table());
         if let Some(Newest { version, table: found }) = self.read_newest().await? {
             if version.0 > epoch {
                 return Err(failed(format!(
@@ -51,12 +54,18 @@ impl Folder {
                     version.0
                 )));
             }
+            let is_recent = version >= (epoch, revision, 0);
             match found {
-                Ok(found) if version >= own => {
+                Ok(found) if is_recent && includes(&found, keys) => {
                     return self.delete_tables_below(version).await.map(|()| found.masters());
                 }
-                // A new epoch may have lost keys that older backups need.
-                Ok(found) => table.merge(&found),
+                // A new epoch or a restored store may lack keys that older backups need.
+                Ok(found) => {
+                    table.merge(&found);
+                    if is_recent {
+                        revision = version.1;
+                    }
+                }
                 Err(error @ KeyTableError::UnknownVersion(_)) => return Err(damaged(error)),
                 Err(error) => tracing::warn!(%error, "a damaged key table is replaced"),
             }
@@ -68,11 +77,16 @@ impl Folder {
                 if is_due { keyring.rewrap(id, old, master).ok() } else { None }
             });
         }
+        let changes = table.keys().map(|key| 1 + u64::from(key.is_erased())).sum::<u64>();
+        let own = (epoch, revision, changes);
         self.put(&self.table_path(own), table.encode().into()).await?;
         // The old table is deleted only after the new one was read back.
         let (version, table) = self.require_table().await?;
         if version < own {
             return Err(failed("the repository does not list the new table".to_owned()));
+        }
+        if !includes(&table, keys) {
+            return Err(failed("another store with this cluster id has replaced it".to_owned()));
         }
         self.delete_tables_below(version).await.map(|()| table.masters())
     }
@@ -113,17 +127,28 @@ impl Folder {
     async fn list_tables(&self) -> Result<BTreeSet<Version>, BackupError> {
         let names =
             self.names(&self.path.clone().join(KEYS), "the key tables cannot be listed").await?;
-        let parts = names.keys().filter_map(|name| name.split_once('-'));
-        Ok(parts
-            .filter_map(|(epoch, revision)| {
-                epoch.parse::<u64>().ok().zip(revision.parse::<u64>().ok())
-            })
-            .collect())
+        Ok(names.keys().map(String::as_str).filter_map(parse_name).collect())
     }
 
-    fn table_path(&self, (epoch, revision): Version) -> Path {
-        self.path.clone().join(KEYS).join(format!("{epoch:06}-{revision:012}"))
+    fn table_path(&self, version: Version) -> Path {
+        self.path.clone().join(KEYS).join(name_of(version))
     }
+}
+
+fn name_of((epoch, revision, changes): Version) -> String {
+    format!("{epoch:06}-{revision:012}-{changes:08}")
+}
+
+fn parse_name(name: &str) -> Option<Version> {
+    let mut numbers = name.split('-').map_while(|part| part.parse::<u64>().ok());
+    let version = (numbers.next()?, numbers.next()?, numbers.next()?);
+    (name_of(version) == name).then_some(version)
+}
+
+/// Whether a table has all keys and all erasures of a store.
+fn includes(table: &KeyTable, keys: &Keys) -> bool {
+    let own = keys.table();
+    own.keys().all(|key| table.get(key.id).is_some_and(|it| it.is_erased() || !key.is_erased()))
 }
 
 fn damaged(error: KeyTableError) -> BackupError {
@@ -183,10 +208,35 @@ mod tests {
         let changes = [create(1, &master(1)), KeyCommand::Erase { name: "1".to_owned(), id }];
         folder.write_keys(1, &keys_after(&changes), &keyring).await.unwrap();
         let old = keys_after(&changes[..1]);
-        folder.put(&folder.table_path((1, 1)), old.table().encode().into()).await.unwrap();
+        folder.put(&folder.table_path((1, 1, 1)), old.table().encode().into()).await.unwrap();
         assert!(folder.require_table().await.unwrap().1.get(id).unwrap().is_erased());
         folder.write_keys(1, &old, &keyring).await.unwrap();
-        assert_eq!(folder.list_tables().await.unwrap(), BTreeSet::from([(1, 2)]));
+        assert_eq!(folder.list_tables().await.unwrap(), BTreeSet::from([(1, 2, 2)]));
+    }
+
+    #[tokio::test]
+    async fn reused_cluster_id_writes_keys_and_erasures() {
+        let (folder, keyring, id) = (folder(), Keyring::default(), KeyId([1; 8]));
+        let first = [1, 2, 3].map(|number| create(number, &master(1)));
+        folder.write_keys(2, &keys_after(&first), &keyring).await.unwrap();
+        let erase = KeyCommand::Erase { name: "1".to_owned(), id };
+        let second = [create(1, &master(1)), create(4, &master(1)), erase];
+        // The last writer is late.
+        for (applied, erased) in [(2, false), (3, true), (2, true)] {
+            folder.write_keys(2, &keys_after(&second[..applied]), &keyring).await.unwrap();
+            let (_, table) = folder.require_table().await.unwrap();
+            let found: Vec<_> = table.keys().map(|key| key.is_erased()).collect();
+            assert_eq!(found, [erased, false, false, false]);
+            assert_eq!(folder.list_tables().await.unwrap().len(), 1);
+        }
+    }
+
+    #[test]
+    fn other_files_are_not_tables() {
+        assert_eq!(parse_name(&name_of((1, 2, 3))), Some((1, 2, 3)));
+        for name in ["", "2026-01-31", "000001-000000000002-00000003-copy"] {
+            assert_eq!(parse_name(name), None, "{name}");
+        }
     }
 
     #[tokio::test]

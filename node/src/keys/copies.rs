@@ -3,12 +3,13 @@
 //!
 //! New keys cause no update: the next backup writes them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use reckon_api::v1;
 use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 use super::used_masters;
@@ -45,6 +46,8 @@ pub(super) fn is_local(url: &str) -> bool {
 /// Never returns.
 pub(super) async fn run(node: Node, metrics: Metrics) {
     let local = node.keys();
+    // One task for each location, so that one that does not answer delays no other.
+    let mut running = BTreeMap::<String, AbortOnDropHandle<()>>::new();
     loop {
         // Without a request, the interval begins the next round.
         let _ = timeout(limits::KEYS_LOOK_INTERVAL, local.copies_wanted.notified()).await;
@@ -53,9 +56,17 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
         let mut urls = keys.locations().clone();
         urls.retain(|url| is_local(url) || member.leads());
         local.copies.lock().retain(|url, _| urls.contains(url));
+        running.retain(|url, task| urls.contains(url) && !task.is_finished());
+        urls.retain(|url| !running.contains_key(url));
         for url in urls {
             if local.copies.lock().get(&url).is_none_or(|last| last.is_outdated(&keys)) {
-                update_location(&node, &member, url, &keys).await;
+                let updating = update_location(
+                    node.clone(),
+                    Arc::clone(&member),
+                    url.clone(),
+                    Arc::clone(&keys),
+                );
+                running.insert(url, AbortOnDropHandle::new(tokio::spawn(updating)));
             }
         }
         let failed = local.copies.lock().values().filter(|it| !it.result.error.is_empty()).count();
@@ -63,10 +74,10 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
     }
 }
 
-async fn update_location(node: &Node, member: &Member, url: String, keys: &Arc<Keys>) {
-    let masters = used_masters(keys);
+async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc<Keys>) {
+    let masters = used_masters(&keys);
     let mut result = v1::KeyTableCopy { revision: keys.revision(), ..Default::default() };
-    match write_table(node, member, url.clone(), Arc::clone(keys)).await {
+    match write_table(&node, &member, url.clone(), keys).await {
         Ok(needed) => {
             result.present = needed.is_some();
             // A backup may write another table at any time, with any master key of the store.
@@ -98,15 +109,21 @@ async fn write_table(
 ) -> Result<Option<BTreeSet<MasterKeyId>>, BackupError> {
     let (identity, own_folder) = (member.identity().clone(), PathBuf::from(node.store().folder()));
     let keyring = node.environment().keyring.clone();
-    let writing = backup::run_on_own_thread(member.offload(), move || async move {
+    let write = move || async move {
         let folder = Repository::open(&url, &own_folder)?.folder(&identity.cluster_id);
         if !folder.is_claimed().await? {
             return Ok(None);
         }
         folder.write_keys(identity.epoch, &keys, &keyring).await.map(Some)
+    };
+    // The thread has the timeout, so that it ends before the next attempt begins.
+    let writing = backup::run_on_own_thread(member.offload(), move || async move {
+        timeout(limits::KEY_COPY_TIMEOUT, write()).await.map_err(|elapsed| {
+            BackupError::Repository {
+                what: "the key table cannot be written".to_owned(),
+                why: elapsed.to_string(),
+            }
+        })?
     });
-    timeout(limits::KEY_COPY_TIMEOUT, writing).await.map_err(|elapsed| BackupError::Repository {
-        what: "the key table cannot be written".to_owned(),
-        why: elapsed.to_string(),
-    })?
+    writing.await
 }

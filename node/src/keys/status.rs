@@ -19,7 +19,7 @@ pub enum LocationProblem {
     Unreachable(String),
     #[error("{member} cannot update it: {error}")]
     Failed { member: String, error: String },
-    #[error("it has no folder of this store; if the backups were deleted, forget the location")]
+    #[error("it has no folder of this store")]
     Absent,
 }
 
@@ -75,7 +75,8 @@ pub fn describe(keys: &Keys, reports: &[Report]) -> v1::KeyStatusResponse {
 }
 
 fn describe_master(id: String, keys: &Keys, reports: &[Report]) -> v1::MasterKeyStatus {
-    let current = keys.master().is_some_and(|master| master.to_string() == id);
+    let newest = keys.master().map(|master| master.to_string());
+    let current = newest.as_ref() == Some(&id);
     let wrapped = keys.masters().iter().find(|(master, _)| master.to_string() == id);
     let (mut file, mut missing_on, mut needed_by) = (String::new(), Vec::new(), BTreeSet::new());
     if current || wrapped.is_some() {
@@ -95,7 +96,7 @@ fn describe_master(id: String, keys: &Keys, reports: &[Report]) -> v1::MasterKey
         }
     }
     for url in keys.locations() {
-        if check_location(url, reports, 0).ok().is_none_or(|needed| needed.contains(&id)) {
+        if may_need(url, reports, &id, newest.as_ref()) {
             needed_by.insert(format!("the backups at {url}"));
         }
     }
@@ -104,10 +105,30 @@ fn describe_master(id: String, keys: &Keys, reports: &[Report]) -> v1::MasterKey
     v1::MasterKeyStatus { id, file, current, keys, missing_on, needed_by }
 }
 
+/// Whether a location may need the master key `id`. A report from before the store's `current` master key proves nothing:
+/// a backup may have written a table with any master key since.
+fn may_need(url: &str, reports: &[Report], id: &str, current: Option<&String>) -> bool {
+    let mut copies = reports.iter().filter_map(|report| report.answer.as_ref()?.copies.get(url));
+    current.is_some_and(|current| copies.any(|copy| !copy.needed_master_keys.contains(current)))
+        || check_location(url, reports, 0).ok().is_none_or(|needed| needed.contains(id))
+}
+
 #[cfg(test)]
 mod tests {
     use super::LocationProblem::{Absent, Failed, Pending, Unreachable};
     use super::*;
+
+    #[test]
+    fn outdated_report_releases_no_master_key() {
+        for (reported, needed) in [("first", true), ("third", false)] {
+            let needed_master_keys = vec![reported.to_owned()];
+            let copy = v1::KeyTableCopy { present: true, needed_master_keys, ..Default::default() };
+            let copies = [("s3://b".to_owned(), copy)].into();
+            let answer = Some(v1::ReportKeysResponse { copies, ..Default::default() });
+            let reports = [Report { name: "n".to_owned(), is_leader: true, answer }];
+            assert_eq!(may_need("s3://b", &reports, "second", Some(&"third".to_owned())), needed);
+        }
+    }
 
     #[test]
     fn location_needs_each_member_that_updates_it() {

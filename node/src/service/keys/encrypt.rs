@@ -27,11 +27,9 @@ impl Admission {
         command: &Bytes,
     ) -> Result<Option<Bytes>, Status> {
         let local = self.node.keys();
-        match self.encrypt_with(&local.recent(member), command) {
-            Ok(Some(encrypted)) => Ok(Some(encrypted)),
-            // Apply does not check these results, so they need the current keys.
-            Ok(None) | Err(_) => self.encrypt_with(&local.current(member), command),
-        }
+        // Apply does not check a refusal, so only that waits for the current keys.
+        self.encrypt_with(&local.recent(member), command)
+            .or_else(|_outdated| self.encrypt_with(&local.current(member), command))
     }
 
     /// Creates the keys that these commands lack.

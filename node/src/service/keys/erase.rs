@@ -99,7 +99,8 @@ async fn wait_for_locations(node: &Node, member: &Member, give_up: Instant) -> R
         let Some((url, problem)) = first else { return Ok(keys.locations().len() as u32) };
         if !matches!(problem, LocationProblem::Pending(_)) || Instant::now() >= give_up {
             let message = format!(
-                "the key is erased in the store, but may remain at the backup location {url}: {problem}"
+                "the key is erased in the store, but may remain at the backup location {url}: {problem}; \
+                 if its backups were deleted, use `reckon key forget-location`"
             );
             return Err(Reason::ErasureIncomplete.status(message, [("url", url)]));
         }

@@ -120,6 +120,21 @@ async fn erasure_is_completed_when_location_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mistyped_location_does_not_block_erasures() {
+    let (store, client) = start_with_users(1, &[]).await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let url = format!("file://{}/backups", file.path().display());
+    let request = v1::CreateBackupRequest { url, ..Default::default() };
+    let backing_up = async {
+        let mut messages = store.nodes[0].backups().create(request).await?.into_inner();
+        while messages.message().await?.is_some() {}
+        Ok::<(), Status>(())
+    };
+    assert!(backing_up.await.is_err());
+    assert_eq!(client.erase_stream("user-1").await.unwrap().backup_locations, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_contain_neither_plain_data_nor_keys() {
     let archive = TempDir::new().unwrap();
     let setting = format!("archive.url=file://{}", archive.path().display());
