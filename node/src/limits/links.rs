@@ -14,6 +14,9 @@ pub const LINK_EVENT_BYTES_MAX: usize = EVENT_BYTES_MAX + (4 << 10);
 /// A batch ends with the derived event that reaches this size. Appends of clients wait behind a batch in the log.
 pub const LINK_BATCH_BYTES: usize = 512 << 10;
 
+/// A batch ends after this many steps of expressions, so that a costly link frees its thread for other links.
+pub const LINK_BATCH_STEPS: u64 = 1_000_000;
+
 /// Most derived events in one record. A read of one event loads its whole record.
 pub const LINK_RECORD_EVENTS_MAX: usize = 100;
 

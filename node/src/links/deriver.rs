@@ -27,6 +27,8 @@ pub(super) struct Deriver {
     next: u64,
     tally: LinkTally,
     records: Vec<RecordView>,
+    /// The steps of expressions for the current page.
+    steps: u64,
 }
 
 /// A source event, and the parts in which its derived event differs.
@@ -43,7 +45,7 @@ impl Deriver {
     pub fn new(name: String, run: LinkRun, definition: Arc<Definition>, from: u64) -> Self {
         let source = Source::new(Arc::clone(&definition.source), Start::Position(from));
         let (tally, records) = (LinkTally::default(), Vec::new());
-        Self { name, run, definition, source, from, next: from, tally, records }
+        Self { name, run, definition, source, from, next: from, tally, records, steps: 0 }
     }
 
     /// Processes the next page. Returns whether it has reached the end of the source. After an error, the deriver must
@@ -55,9 +57,10 @@ impl Deriver {
         let mut caught_up = page.caught_up;
         let mut batch = Vec::with_capacity(page.events.len());
         let mut batch_bytes = 0;
+        self.steps = 0;
         for event in &page.events {
-            // A transform can make events much larger.
-            if batch_bytes >= limits::LINK_BATCH_BYTES {
+            // A transform can make events much larger, and can take long.
+            if batch_bytes >= limits::LINK_BATCH_BYTES || self.steps >= limits::LINK_BATCH_STEPS {
                 self.next = event.position;
                 self.source =
                     Source::new(Arc::clone(&self.definition.source), Start::Position(self.next));
@@ -100,8 +103,14 @@ impl Deriver {
 
     /// The derived event and its size in bytes; `None` if the event is skipped.
     fn derive<'a>(&mut self, event: &'a RecordedEvent) -> Option<(Derived<'a>, usize)> {
-        let changes = self.evaluate(event)?;
-        let derived = Derived::new(self.run.creation, event, changes);
+        if event.is_erased() {
+            return None;
+        }
+        let view = event.event();
+        let input = Input::new(event, &view);
+        let changes = self.evaluate(event, &input);
+        self.steps += input.steps();
+        let derived = Derived::new(self.run.creation, event, changes?);
         let (bytes, maximum) = (derived.draft().encoded_len(), limits::LINK_EVENT_BYTES_MAX);
         if bytes > maximum {
             let why = format_args!("the derived event has {bytes} bytes, the maximum is {maximum}");
@@ -112,13 +121,8 @@ impl Deriver {
     }
 
     /// The result of the transform; `None` if the event is skipped.
-    fn evaluate(&mut self, event: &RecordedEvent) -> Option<Transformed> {
-        if event.is_erased() {
-            return None;
-        }
-        let view = event.event();
-        let input = Input::new(event, &view);
-        match self.definition.filter.as_ref().map(|filter| filter.check_input(&input)) {
+    fn evaluate(&mut self, event: &RecordedEvent, input: &Input<'_>) -> Option<Transformed> {
+        match self.definition.filter.as_ref().map(|filter| filter.check_input(input)) {
             None | Some(Ok(true)) => {}
             Some(Ok(false)) => return None,
             Some(Err(error)) => {
@@ -129,7 +133,7 @@ impl Deriver {
         let Some(transform) = &self.definition.transform else {
             return Some(Transformed::default());
         };
-        let changes = transform.apply_input(&input).inspect_err(|error| {
+        let changes = transform.apply_input(input).inspect_err(|error| {
             count_failure(&mut self.tally, event, format_args!("the transform {error}"));
         });
         Some(changes.unwrap_or_default())

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::runner::{Runner, Slots};
@@ -98,6 +99,8 @@ impl Linker {
         let failing = tasks.values().filter(|task| task.runner.error.lock().is_some()).count();
         let stopped = links.iter().filter(|(_, link)| !link.running).count();
         self.metrics.links().set_links(tasks.len() - failing, stopped, failing);
+        let oldest = tasks.values().filter_map(|task| *task.runner.behind_since.lock()).min();
+        self.metrics.links().set_lag(oldest.as_ref().map(Instant::elapsed).unwrap_or_default());
     }
 
     fn spawn(&self, member: &Arc<Member>, name: &str, run: LinkRun) -> Task {
@@ -109,6 +112,7 @@ impl Linker {
             metrics: self.metrics.links().clone(),
             slots: self.slots.clone(),
             error: Mutex::default(),
+            behind_since: Mutex::new(Some(Instant::now())),
         });
         let stop = CancellationToken::new();
         let task = Task { runner: Arc::clone(&runner), _stop: stop.clone().drop_guard() };

@@ -29,6 +29,8 @@ pub(super) struct Runner {
     pub slots: Slots,
     /// Why the link makes no progress.
     pub error: Mutex<Option<String>>,
+    /// Since when the link has events to process. `None`: it waits at the end of its source.
+    pub behind_since: Mutex<Option<Instant>>,
 }
 
 /// Limits the memory and the threads of all links. Links get their slots in the order of their requests.
@@ -101,8 +103,11 @@ impl Runner {
         let mut progress_due = Instant::now();
         let mut batch = None;
         loop {
+            self.behind_since.lock().get_or_insert_with(Instant::now);
             let next = self.read_page(deriver, Instant::now() >= progress_due);
-            let ((), step) = futures::future::try_join(self.write(batch), next).await?;
+            // A page that cannot be read must not cancel the batch before it.
+            let (written, step) = futures::future::join(self.write(batch), next).await;
+            let step = written.and(step)?;
             (deriver, batch) = (step.deriver, step.batch);
             if batch.is_some() {
                 progress_due = Instant::now() + limits::LINK_PROGRESS_INTERVAL;
@@ -114,6 +119,7 @@ impl Runner {
             }
             self.write(batch.take()).await?;
             *self.error.lock() = None;
+            *self.behind_since.lock() = None;
             sleep(limits::LINK_PAUSE).await;
             if deriver.has_progress() {
                 let _ = timeout_at(progress_due, interest.notified()).await;

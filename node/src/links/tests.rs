@@ -163,6 +163,17 @@ fn growing_events_are_split_into_batches() {
 }
 
 #[test]
+fn costly_filter_ends_its_batch_early() {
+    let mut store = Store::new("event.data.replace('a', event.data) == ''", "");
+    // Each event uses all of its 36,000 steps.
+    for _ in 0..40 {
+        store.append("orders-1", &format!("\"{}\"", "a".repeat(2_000)), b"");
+    }
+    assert_eq!(store.catch_up(), 2);
+    assert_eq!(store.counters(), [40, 0, 40]);
+}
+
+#[test]
 fn other_events_cause_no_command_or_lag() {
     let mut store = Store::new("", "");
     let lag = |store: &Store| Lag::count(&store.reader, &store.link()).unwrap().events;

@@ -1,9 +1,11 @@
 //! Metrics of links. No label contains the name of a link.
 
+use std::time::Duration;
+
 use prometheus::Registry;
 
 use super::definition::Definition;
-use super::{CounterFamily, GaugeFamily};
+use super::{CounterFamily, Gauge64, GaugeFamily};
 
 const LINKS: Definition = Definition::gauge(
     "reckon_links",
@@ -16,20 +18,30 @@ const EVENTS: Definition = Definition::counter(
     "Source events that links processed on this node as the leader; outcome is derived, skipped or failed (also counted \
      as derived or skipped)",
 );
+const LAG: Definition = Definition::gauge(
+    "reckon_link_lag_seconds",
+    &[],
+    "The longest time since a started link was last at the end of its source, under this leader; 0 on followers",
+);
 
 /// These metrics in the order of the reference.
-pub(super) const ALL: [&Definition; 2] = [&LINKS, &EVENTS];
+pub(super) const ALL: [&Definition; 3] = [&LINKS, &EVENTS, &LAG];
 
 /// Metrics of links. Cheap to clone; clones share the same metrics.
 #[derive(Debug, Clone)]
 pub struct LinkMetrics {
     links: GaugeFamily<1>,
     events: CounterFamily<1>,
+    lag: Gauge64,
 }
 
 impl LinkMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
-        Self { links: LINKS.register(registry), events: EVENTS.register(registry) }
+        Self {
+            links: LINKS.register(registry),
+            events: EVENTS.register(registry),
+            lag: LAG.register(registry),
+        }
     }
 
     /// Sets the number of links with each status.
@@ -37,6 +49,11 @@ impl LinkMetrics {
         for (status, links) in [("running", running), ("stopped", stopped), ("error", error)] {
             self.links.with([status]).set(links as u64);
         }
+    }
+
+    /// Sets the longest time for which a started link is behind its source.
+    pub fn set_lag(&self, lag: Duration) {
+        self.lag.set(lag.as_secs());
     }
 
     /// Counts the events of a committed batch.

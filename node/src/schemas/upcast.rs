@@ -11,7 +11,7 @@ use super::{Registry, Upcasts};
 use crate::engine::schemas::Schemas;
 use crate::engine::{Page, RecordedEvent};
 use crate::event::{DEFAULT_CONTENT_TYPE, EventDraft, is_json};
-use crate::filter::{Transform, TransformError};
+use crate::filter::{Input, Transform, TransformError};
 use crate::limits;
 use crate::metrics::UpcastMetrics;
 
@@ -48,10 +48,10 @@ impl Upcaster {
     /// unchanged.
     pub fn upcast_first(&self, events: &[RecordedEvent]) -> Vec<RecordedEvent> {
         let mut page = Vec::with_capacity(events.len());
-        let (mut bytes, mut transforms) = (0, 0);
+        let (mut bytes, mut transforms, mut cost) = (0, 0, 0);
         for stored in events {
             let converted = self.chain(stored).and_then(|chain| {
-                let result = upcast_event(stored, chain.current, |version| {
+                let result = upcast_metered(stored, chain.current, &mut cost, |version| {
                     transforms += 1;
                     chain.steps.get(&version).cloned()
                 });
@@ -60,7 +60,10 @@ impl Upcaster {
             let event = converted.unwrap_or_else(|| stored.clone());
             bytes += event.bytes();
             page.push(event);
-            if bytes >= limits::UPCAST_PAGE_BYTES || transforms >= limits::UPCAST_PAGE_TRANSFORMS {
+            if bytes >= limits::UPCAST_PAGE_BYTES
+                || transforms >= limits::UPCAST_PAGE_TRANSFORMS
+                || cost >= limits::UPCAST_PAGE_STEPS
+            {
                 break;
             }
         }
@@ -100,23 +103,47 @@ impl Upcaster {
 pub fn upcast_event<S: Borrow<Transform>>(
     stored: &RecordedEvent,
     current: u32,
+    step: impl FnMut(u32) -> Option<S>,
+) -> Result<Option<RecordedEvent>, UpcastError> {
+    upcast_metered(stored, current, &mut 0, step)
+}
+
+/// Like [`upcast_event`], and adds the steps of its expressions to `cost`.
+fn upcast_metered<S: Borrow<Transform>>(
+    stored: &RecordedEvent,
+    current: u32,
+    cost: &mut u64,
     mut step: impl FnMut(u32) -> Option<S>,
 ) -> Result<Option<RecordedEvent>, UpcastError> {
     if stored.is_erased() {
         return Ok(None);
     }
     let mut converted: Option<RecordedEvent> = None;
+    let (cost_before, steps_max) = (*cost, limits::UPCAST_EVENT_STEPS_MAX);
     for from_version in stored.event().schema_version..current {
         let Some(transform) = step(from_version) else { break };
-        let next = apply_step(converted.as_ref().unwrap_or(stored), transform.borrow());
+        if *cost - cost_before >= steps_max {
+            return Err(UpcastError {
+                from_version,
+                error: TransformError::TooCostly { steps_max },
+            });
+        }
+        let next = apply_step(converted.as_ref().unwrap_or(stored), transform.borrow(), cost);
         converted = Some(next.map_err(|error| UpcastError { from_version, error })?);
     }
     Ok(converted)
 }
 
-fn apply_step(event: &RecordedEvent, step: &Transform) -> Result<RecordedEvent, TransformError> {
-    let parts = step.apply(event)?;
+fn apply_step(
+    event: &RecordedEvent,
+    step: &Transform,
+    cost: &mut u64,
+) -> Result<RecordedEvent, TransformError> {
     let view = event.event();
+    let input = Input::new(event, &view);
+    let parts = step.apply_input(&input);
+    *cost += input.steps();
+    let parts = parts?;
     let mut draft = EventDraft::from(&view);
     draft.schema_version += 1;
     if let Some(data) = &parts.data {

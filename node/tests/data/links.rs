@@ -1,9 +1,22 @@
 //! Links on real nodes.
 
+use std::sync::Arc;
+
 use futures::TryStreamExt as _;
+use openraft::RaftLogReader as _;
+use openraft::storage::{IOFlushed, RaftLogStorage as _};
+use prost::Message as _;
 use reckon_api::v1::link_definition::Source;
 use reckon_api::{Client, Reason, v1};
+use reckon_node::engine::links::LinkCommand;
+use reckon_node::engine::{Command, encode_group};
+use reckon_node::log::files::Directory;
+use reckon_node::log::types::{Entry, Group, Payload};
+use reckon_node::log::{LogStore, Options, entry};
 use serde_json::Value;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use uuid::Uuid;
 
 use crate::processes::{NodeProcess, Store, eventually};
 use crate::store::{append, event, one_node, reckon, reckon_fails, three_nodes};
@@ -134,6 +147,64 @@ async fn links_are_refused_below_their_level() {
     store.ready().await;
     let refused = support::client(&store.nodes).create_link(request(|_| {})).await;
     assert_eq!(refused.unwrap_err().reason(), Some(Reason::FeatureLevel));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn link_of_another_version_stops_nothing_else() {
+    let (mut store, client) = one_node(&[]).await;
+    client.create_link(request(|_| {})).await.unwrap();
+    store.nodes[0].kill();
+    let unknown = request(|link| link.filter = "newer(event.data)".into());
+    let create = LinkCommand::Create {
+        name: "other".to_owned(),
+        definition: unknown.definition.unwrap().encode_to_vec().into(),
+        creation: Uuid::from_u128(1),
+        backfill: true,
+        start: true,
+    };
+    append_to_log(&store.nodes[0], &Command::Link(create)).await;
+    store.nodes[0].start();
+    store.ready().await;
+    append_numbers(&client, 0..2).await;
+    processed(&client, 2).await;
+
+    let node = &store.nodes[0];
+    let error = reckon_fails(node, &["link", "wait", "other"]);
+    assert!(error.contains("this version cannot run the link"), "{error}");
+    let info = client.link_info(v1::LinkInfoRequest { name: "other".to_owned() }).await.unwrap();
+    assert_eq!((info.lag_events, info.link.unwrap().next_position), (2, Some(0)));
+    wait_for_metric(node, "reckon_links{status=\"error\"", |links| links == 1).await;
+    wait_for_metric(node, "reckon_link_lag_seconds", |seconds| seconds > 0).await;
+    reckon(node, &["link", "delete", "other"]);
+    wait_for_metric(node, "reckon_link_lag_seconds", |seconds| seconds == 0).await;
+}
+
+/// Writes a command to the log of a stopped node, as if another version had accepted it.
+async fn append_to_log(node: &NodeProcess, command: &Command) {
+    let disk = Directory::open(&node.data.join("log")).expect("the folder");
+    let mut log = LogStore::open(Arc::new(disk), Options::default()).expect("the log");
+    let vote = log.get_log_reader().await.read_vote().await.expect("a read").expect("a vote");
+    let index = log.last_log_id().expect("an entry").index + 1;
+    let entry = Entry {
+        log_id: entry::log_id(vote.leader_id.term, index),
+        payload: Payload::Normal(Group(encode_group(1, &[command.encode()]))),
+    };
+    log.append([entry], IOFlushed::noop()).await.expect("an append");
+    // Returns when the append before it is durable too.
+    log.save_vote(&vote).await.expect("a sync");
+}
+
+/// Waits until the metric whose line begins with `prefix` has an expected value.
+pub async fn wait_for_metric(node: &NodeProcess, prefix: &str, is_expected: fn(u64) -> bool) {
+    eventually(prefix, || async {
+        let mut stream = TcpStream::connect(("127.0.0.1", node.http)).await.ok()?;
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.ok()?;
+        let mut text = String::new();
+        stream.read_to_string(&mut text).await.ok()?;
+        let (_, value) = text.lines().find(|line| line.starts_with(prefix))?.rsplit_once(' ')?;
+        is_expected(value.parse().ok()?).then_some(())
+    })
+    .await;
 }
 
 /// Creates and starts the link `paid`, with backfill over the streams `orders-*`.

@@ -5,6 +5,7 @@ use reckon_api::client::{Client, Followed, Following};
 use reckon_api::v1;
 use serde_json::{Value, json};
 
+use crate::links::wait_for_metric;
 use crate::store::{append, event, one_node, reckon, reckon_fails, three_nodes};
 use crate::support::{self, TestConsumer};
 
@@ -73,6 +74,19 @@ async fn every_command_upcasts_on_request() {
     assert_eq!(run("aggregate orders-1 --sum amount").trim(), "0");
     let refusal = reckon_fails(follower, &["aggregate", "orders-1", "--from-snapshot", "--upcast"]);
     assert!(refusal.contains("snapshots are not upcast"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_count_converted_and_failed_events() {
+    let (store, client) = one_node(&[]).await;
+    let valid = event("Placed", r#"{"total":5}"#);
+    let events = vec![valid.clone(), valid, event("Placed", "{}"), event("Other", "{}")];
+    append(&client, "orders-1", events).await;
+    register(&client, 2, TO_AMOUNT).await;
+    let node = &store.nodes[0];
+    reckon(node, &["read", "orders-1", "--upcast"]);
+    wait_for_metric(node, "reckon_upcast_events_total", |events| events == 2).await;
+    wait_for_metric(node, "reckon_upcast_failures_total", |events| events == 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

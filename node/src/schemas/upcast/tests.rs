@@ -8,7 +8,8 @@ use uuid::Uuid;
 use super::upcast_event;
 use crate::engine::RecordedEvent;
 use crate::event::{EventDraft, encode_record};
-use crate::filter::Transform;
+use crate::filter::{Transform, TransformError};
+use crate::limits;
 
 /// Appends the version that it sees to the data.
 static APPENDS: LazyLock<Transform> =
@@ -100,6 +101,14 @@ fn oversized_result_fails_the_step() {
     let doubles = compile("{'data': event.data, 'metadata': event.data}");
     let error = upcast_event(&stored, 2, |_| Some(&doubles)).unwrap_err();
     assert!(error.to_string().contains("returns an event of"), "{error}");
+}
+
+#[test]
+fn long_costly_chain_ends_at_a_limit() {
+    let (stored, constant) = (event(1, "1", &"a".repeat(900_000)), compile("{'data': 1}"));
+    assert!(upcast_event(&stored, 20, |_| Some(&constant)).is_ok());
+    let error = upcast_event(&stored, 100, |_| Some(&constant)).unwrap_err().error;
+    assert_eq!(error, TransformError::TooCostly { steps_max: limits::UPCAST_EVENT_STEPS_MAX });
 }
 
 #[test]

@@ -14,7 +14,7 @@ use cel::common::types::{CelBytes, CelInt, CelList, CelMap, CelMapKey, CelNull, 
 use cel::common::value::{CowVal, Val};
 use ring::digest;
 
-use super::environment::{Arguments, Outcome, meter_of, take_arguments};
+use super::environment::{Arguments, CHARGE, Outcome, meter_of, take_arguments};
 use super::meter::text_steps;
 use super::parse::is_ident;
 use super::values::EVENT;
@@ -45,7 +45,7 @@ pub(super) const INTERNAL: [(&str, &[usize], Function); 11] = [
     ("@lastIndexOf", &[3, 4], last_index_of),
 ];
 
-/// Whether an internal function returns only parts of its arguments, which are charged already.
+/// Whether an internal function returns only parts of its arguments.
 pub(super) fn rearranges(name: &str) -> bool {
     matches!(name, "@merge" | "@omit" | "@rename")
 }
@@ -69,7 +69,7 @@ pub(super) fn default_call([(value, of_type), fallback]: [Typed; 2], sees_event:
     let bound = || ident(VALUE.to_owned());
     let null = node(Expr::Literal(LiteralValue::Null));
     let is_null = node(operator(operators::EQUALS.to_owned(), vec![bound(), null]));
-    let branches = vec![is_null, with_charge(fallback), bound()];
+    let branches = vec![is_null, with_charge(fallback), charging_call(CHARGE, vec![bound()])];
     Expr::Comprehension(Box::new(ComprehensionExpr {
         iter_range: node(Expr::List(ListExpr::new(Vec::new()))),
         iter_var: "@unused".to_owned(),
@@ -138,6 +138,8 @@ fn omit<'b, 'v>(arguments: Arguments<'b, 'v>) -> Outcome<'b, 'v> {
     } else {
         map.remove(&map_key("omit", names.as_ref())?);
     }
+    // A copy of the map has the same capacity, but only its entries are charged.
+    map.shrink_to_fit();
     Ok(CowVal::owned(CelMap::from(map)))
 }
 
@@ -275,4 +277,17 @@ fn count_max(count: Option<i64>) -> usize {
 
 fn invalid_argument(function: &str) -> ExecutionError {
     ExecutionError::function_error(function, "invalid argument")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn omit_releases_the_capacity_of_its_map() {
+        let map = CowVal::owned(CelMap::from(Entries::with_capacity(1_000)));
+        let name = CowVal::owned(CelString::from("a"));
+        let result = omit(vec![CowVal::owned(CelNull), map, name]).unwrap();
+        assert_eq!(result.downcast_ref::<CelMap>().unwrap().inner().capacity(), 0);
+    }
 }

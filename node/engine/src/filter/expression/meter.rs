@@ -46,7 +46,7 @@ impl Meter {
 
     /// Charges for one pass over a value, which is what comparing, copying and dropping it cost.
     pub fn charge_for(&self, value: &dyn Val) -> Result<(), ExecutionError> {
-        let most = u64::try_from(self.left()).unwrap_or(0).saturating_add(1);
+        let most = self.unused().saturating_add(1);
         let mut steps = 0;
         count_steps(value, most, &mut steps);
         self.charge(steps)
@@ -55,6 +55,11 @@ impl Meter {
     /// Whether the evaluation needed more steps than it had. Its result is invalid then.
     pub fn exhausted(&self) -> bool {
         self.left() < 0
+    }
+
+    /// The steps that are not charged yet.
+    pub fn unused(&self) -> u64 {
+        u64::try_from(self.left()).unwrap_or(0)
     }
 
     fn left(&self) -> i64 {

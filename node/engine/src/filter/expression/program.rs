@@ -1,5 +1,6 @@
 //! The evaluation that rules and transforms share. Unlike a filter, it reports why it has failed.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use cel::common::value::Val;
@@ -22,14 +23,26 @@ pub const TRANSFORM_STEPS_MAX: u64 = 500_000;
 /// The estimated memory of a node of an expression.
 const NODE_BYTES: usize = 256;
 
+/// Bytes of an event that are parsed in the time of one step.
+const PARSED_BYTES_PER_STEP: usize = 8;
+
 /// One event for several rules and transforms. Its data and metadata are parsed once, on first use.
 #[derive(Debug)]
-pub struct Input<'a>(pub(super) EventValues<'a>);
+pub struct Input<'a> {
+    pub(super) values: EventValues<'a>,
+    steps: Cell<u64>,
+}
 
 impl<'a> Input<'a> {
     /// `view` must be that of the event.
     pub fn new(event: &'a RecordedEvent, view: &'a EventView<'a>) -> Self {
-        Self(EventValues::keeping_numbers(event, view))
+        let steps = Cell::new((event.bytes() / PARSED_BYTES_PER_STEP) as u64);
+        Self { values: EventValues::keeping_numbers(event, view), steps }
+    }
+
+    /// The steps of parsing the event and of all evaluations so far, including failed ones.
+    pub fn steps(&self) -> u64 {
+        self.steps.get()
     }
 }
 
@@ -65,13 +78,14 @@ impl Program {
         input: &Input<'_>,
         convert: impl FnOnce(&dyn Val) -> Result<T, TransformError>,
     ) -> Result<T, TransformError> {
-        let values = &input.0;
+        let values = &input.values;
         let steps_max = values.steps_max().min(TRANSFORM_STEPS_MAX);
         let meter = Meter::new(steps_max.saturating_sub(self.nodes as u64));
         let bindings = Bindings { values, meter, regexes: &self.compiled.regexes };
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         context.set_variable_resolver(&bindings);
         let result = Value::resolve_val(&self.compiled.root, &context);
+        input.steps.set(input.steps() + steps_max - bindings.meter.unused());
         if bindings.meter.exhausted() {
             return Err(TransformError::TooCostly { steps_max });
         }

@@ -56,7 +56,7 @@ impl Transform {
     pub fn apply_input(&self, input: &Input<'_>) -> Result<Transformed, TransformError> {
         let parts = self.program.evaluate(input, |value| self.shape.convert(value))?;
         // Expressions see content that is not JSON as null. A value that is derived from this null must not replace it.
-        let (values, used) = (&input.0, &self.program.compiled.variables);
+        let (values, used) = (&input.values, &self.program.compiled.variables);
         if parts.data.is_some() && used.contains("data") {
             require_json("data", values.view().data, values.data())?;
         }

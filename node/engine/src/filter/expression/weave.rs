@@ -468,7 +468,6 @@ fn is_exempt(expr: &IdedExpr, result_type: StaticType) -> bool {
         || match &expr.expr {
             Expr::Literal(_) | Expr::List(_) | Expr::Map(_) | Expr::Comprehension(_) => true,
             Expr::Ident(name) => name.starts_with('@'),
-            Expr::Call(call) => extended::rearranges(&call.func_name),
             _ => false,
         }
 }

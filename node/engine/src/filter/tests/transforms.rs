@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::Given;
 use crate::filter::expression::{Expression, extended_names};
-use crate::filter::{Rule, TRANSFORM_STEPS_MAX, Transform, TransformError, Transformed};
+use crate::filter::{Input, Rule, TRANSFORM_STEPS_MAX, Transform, TransformError, Transformed};
 
 const PAGE: &str = include_str!("../../../../docs/transforms.md");
 const PAGE_DATA: &str = r#"{"name": "Ada Lovelace", "total": 12.50}"#;
@@ -152,6 +152,18 @@ fn growing_values_end_at_a_limit() {
     let deep = format!("{}{}", "[".repeat(127), "]".repeat(127));
     assert_eq!(value("event.data", &deep).unwrap(), deep);
     assert!(value("[event.data]", &deep).is_err());
+}
+
+#[test]
+fn nested_functions_charge_for_each_copy() {
+    let event = Given::data(&format!(r#"{{"a":[{}0]}}"#, "0,".repeat(1_000)));
+    let view = event.event();
+    for call in ["merge(#, {})", "omit(#, 'b')", "rename(#, 'b', 'c')", "default(#, 1)"] {
+        let nested = (0..5).fold("event.data".to_owned(), |inner, _| call.replace('#', &inner));
+        let input = Input::new(&event, &view);
+        Transform::compile(&format!("{{'data': {nested}}}")).unwrap().apply_input(&input).unwrap();
+        assert!(input.steps() > 5_000, "{call}: {}", input.steps());
+    }
 }
 
 #[test]
