@@ -16,10 +16,14 @@ pub const SCHEMA_NESTING_MAX: usize = 32;
 pub const SCHEMA_BRANCHES_MAX: usize = 2_000;
 /// Most different regular expressions in a JSON Schema.
 pub const SCHEMA_PATTERNS_MAX: usize = 32;
+/// Text of all different regular expressions in a JSON Schema. Classes are expanded before the next limit applies.
+pub const SCHEMA_PATTERN_TEXT_BYTES_MAX: usize = 8 << 10;
 /// Largest compiled regular expression.
 pub const SCHEMA_PATTERN_BYTES_MAX: usize = 512 << 10;
 /// Memory for the states that one regular expression builds while it matches.
 pub const SCHEMA_PATTERN_CACHE_BYTES: usize = 64 << 10;
+/// Estimated memory of one compiled version, or of the upcasts of one type. It must not displace the whole cache.
+pub const SCHEMA_COMPILED_BYTES_MAX: usize = SCHEMA_CACHE_BYTES_MAX / 2;
 /// Estimated memory of all compiled versions. Compiled upcasts may use as much again.
 pub const SCHEMA_CACHE_BYTES_MAX: usize = 16 << 20;
 

@@ -1,6 +1,6 @@
 //! A cache of compiled definitions that is bounded in bytes. The oldest entries leave first.
 //!
-//! One entry may fill most of the cache. A cache with shards would refuse it, and each event would compile it again.
+//! One entry may fill half of the cache. A cache with shards would refuse it, and each event would compile it again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

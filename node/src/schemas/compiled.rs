@@ -6,7 +6,7 @@ use std::sync::Arc;
 use prost::Message as _;
 use reckon_api::v1;
 
-use super::error::{DefinitionError, JSON_SCHEMA, Violation, check_limit};
+use super::error::{DefinitionError, JSON_SCHEMA, Violation, check_limit, check_memory};
 use super::json_schema::{self, JsonSchema};
 use super::meter::Budget;
 use crate::engine::RecordedEvent;
@@ -177,10 +177,6 @@ impl Checks {
 fn has_json(event: &EventView<'_>) -> bool {
     // The comparison saves an allocation for most events.
     event.data_content_type == DEFAULT_CONTENT_TYPE || is_json(event.data_content_type)
-}
-
-fn check_memory(field: &'static str, bytes: usize) -> Result<(), DefinitionError> {
-    check_limit(field, "schema_cache_bytes_max", bytes, limits::SCHEMA_CACHE_BYTES_MAX)
 }
 
 fn decode(definition: &[u8]) -> Result<v1::SchemaDefinition, DefinitionError> {

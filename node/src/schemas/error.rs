@@ -1,7 +1,7 @@
 //! Why a definition or an event is not valid.
 
 use crate::filter::FilterError;
-use crate::limits::VIOLATION_BYTES_MAX;
+use crate::limits::{SCHEMA_COMPILED_BYTES_MAX, VIOLATION_BYTES_MAX};
 
 /// The field of a request that contains the JSON Schema.
 pub(super) const JSON_SCHEMA: &str = "definition.json_schema";
@@ -50,6 +50,10 @@ pub(super) fn check_limit(
         return Err(DefinitionError::Limit { field, limit, value, maximum });
     }
     Ok(())
+}
+
+pub(super) fn check_memory(field: &'static str, bytes: usize) -> Result<(), DefinitionError> {
+    check_limit(field, "schema_compiled_bytes_max", bytes, SCHEMA_COMPILED_BYTES_MAX)
 }
 
 fn shorten(text: &str) -> String {

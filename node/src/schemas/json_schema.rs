@@ -8,7 +8,7 @@ use jsonschema::json::JsonText;
 use jsonschema::{PatternOptions, ValidationError, Validator};
 use serde_json::Value;
 
-use super::error::{DefinitionError, Violation};
+use super::error::{DefinitionError, JSON_SCHEMA, Violation, check_memory};
 use super::meter::{Budget, Prices, charge, text_steps};
 use super::metered_json::{Metered, MeteredJson};
 use super::shape::Shape;
@@ -39,7 +39,16 @@ impl JsonSchema {
 
     fn build(text: &str) -> Result<Self, DefinitionError> {
         let schema = parse(text)?;
-        let Shape { branches, patterns, name_patterns } = Shape::of(&schema)?;
+        let Shape { branches, patterns, name_patterns, copied_bytes } = Shape::of(&schema)?;
+        let pattern_bytes = patterns.iter().map(|(pattern, width)| {
+            // One Unicode class can have hundreds of ranges.
+            let is_large = pattern.contains("\\p") || pattern.contains("\\P");
+            let bytes = if is_large { usize::MAX } else { width.saturating_mul(MEMORY_PER_CLASS) };
+            bytes.min(limits::SCHEMA_PATTERN_BYTES_MAX)
+        });
+        let memory_bytes =
+            text.len() * MEMORY_PER_BYTE + copied_bytes + pattern_bytes.sum::<usize>();
+        check_memory(JSON_SCHEMA, memory_bytes)?;
         // The default engine backtracks.
         let linear = PatternOptions::regex()
             .size_limit(limits::SCHEMA_PATTERN_BYTES_MAX)
@@ -64,13 +73,6 @@ impl JsonSchema {
                 .sum::<usize>(),
             error: text.len() * MEMORY_PER_BYTE,
         };
-        let pattern_bytes = patterns.iter().map(|(pattern, width)| {
-            // One Unicode class can have hundreds of ranges.
-            let is_large = pattern.contains("\\p") || pattern.contains("\\P");
-            let bytes = if is_large { usize::MAX } else { width.saturating_mul(MEMORY_PER_CLASS) };
-            bytes.min(limits::SCHEMA_PATTERN_BYTES_MAX)
-        });
-        let memory_bytes = text.len() * MEMORY_PER_BYTE + pattern_bytes.sum::<usize>();
         Ok(Self { validator, prices, memory_bytes })
     }
 

@@ -7,7 +7,16 @@ use regex_syntax::ast::{Ast, RepetitionKind, RepetitionRange};
 use serde_json::Value;
 
 use super::error::{DefinitionError, JSON_SCHEMA, check_limit};
-use crate::limits::{SCHEMA_BRANCHES_MAX, SCHEMA_NESTING_MAX, SCHEMA_PATTERNS_MAX};
+use crate::limits::{
+    SCHEMA_BRANCHES_MAX, SCHEMA_NESTING_MAX, SCHEMA_PATTERN_TEXT_BYTES_MAX, SCHEMA_PATTERNS_MAX,
+};
+
+/// How often the compiled form may contain the path of one value of the schema.
+const PATH_COPIES: usize = 3;
+/// Memory of a copied name in addition to its text.
+const NAME_BYTES: usize = 64;
+/// Keywords whose compiled form can copy the names and constants of all their branches.
+const MERGING: [&str; 5] = ["allOf", "anyOf", "oneOf", "unevaluatedProperties", "unevaluatedItems"];
 
 /// The measures of a JSON Schema.
 #[derive(Debug, Default)]
@@ -18,6 +27,8 @@ pub(super) struct Shape<'a> {
     pub patterns: BTreeMap<&'a str, usize>,
     /// The regular expressions that apply to names of fields.
     pub name_patterns: BTreeSet<&'a str>,
+    /// Estimated memory for copies of paths and names. It can grow with the square of the schema's size.
+    pub copied_bytes: usize,
 }
 
 impl<'a> Shape<'a> {
@@ -33,7 +44,7 @@ impl<'a> Shape<'a> {
             has_inner_id: any_below(root, &has_id),
             waiting: vec![root],
             visited: BTreeMap::new(),
-            shape: Self::default(),
+            shape: Self { copied_bytes: PATH_COPIES * path_bytes(root, 0), ..Self::default() },
         };
         while let Some(schema) = walk.waiting.pop() {
             walk.visit(schema, 1)?;
@@ -47,6 +58,7 @@ impl<'a> Shape<'a> {
 struct Expansion {
     branches: usize,
     depth: usize,
+    name_bytes: usize,
 }
 
 struct Walk<'a> {
@@ -69,10 +81,11 @@ impl<'a> Walk<'a> {
         }
         check_nesting(level)?;
         self.visited.insert(address, None);
-        let mut whole = Expansion { branches: 1, depth: 1 };
+        let mut whole = Expansion { branches: 1, depth: 1, name_bytes: name_bytes(schema) };
         for branch in self.read_keywords(schema)? {
             let part = self.visit(branch, level + 1)?;
             whole.branches += part.branches;
+            whole.name_bytes += part.name_bytes;
             whole.depth = whole.depth.max(part.depth + 1);
         }
         // Each of these keywords evaluates the branches once more.
@@ -80,6 +93,9 @@ impl<'a> Walk<'a> {
         whole.branches *= 1 + again.into_iter().filter(|name| schema.get(*name).is_some()).count();
         check_nesting(whole.depth)?;
         check_limit(JSON_SCHEMA, "schema_branches_max", whole.branches, SCHEMA_BRANCHES_MAX)?;
+        if MERGING.into_iter().any(|keyword| schema.get(keyword).is_some()) {
+            self.shape.copied_bytes += whole.name_bytes;
+        }
         self.shape.branches = self.shape.branches.max(whole.branches);
         self.visited.insert(address, Some(whole));
         Ok(whole)
@@ -141,6 +157,13 @@ impl<'a> Walk<'a> {
             .parse(pattern)
             .map_err(|error| DefinitionError::in_schema(pattern, &error.kind().to_string()))?;
         self.shape.patterns.insert(pattern, width(&parsed) as usize);
+        let bytes = self.shape.patterns.keys().copied().map(str::len).sum();
+        check_limit(
+            JSON_SCHEMA,
+            "schema_pattern_text_bytes_max",
+            bytes,
+            SCHEMA_PATTERN_TEXT_BYTES_MAX,
+        )?;
         check_limit(
             JSON_SCHEMA,
             "schema_patterns_max",
@@ -161,6 +184,28 @@ fn children(value: &Value) -> impl Iterator<Item = &Value> {
 
 fn nesting(value: &Value) -> usize {
     children(value).map(|child| 1 + nesting(child)).max().unwrap_or_default()
+}
+
+/// The total length of the paths of a value and of all values in it. A path includes the ids above it.
+fn path_bytes(value: &Value, prefix: usize) -> usize {
+    let ids = ["$id", "id"].into_iter().filter_map(|keyword| value[keyword].as_str());
+    let own = prefix + ids.map(str::len).sum::<usize>();
+    let below: usize = match value {
+        Value::Object(fields) => {
+            fields.iter().map(|(name, field)| path_bytes(field, own + 1 + name.len())).sum()
+        }
+        _ => children(value).map(|item| path_bytes(item, own + "/0".len())).sum(),
+    };
+    own + below
+}
+
+/// The memory for one copy of the names and constants of a subschema.
+fn name_bytes(schema: &Value) -> usize {
+    let fields = schema["properties"].as_object().into_iter().flat_map(serde_json::Map::keys);
+    let listed = children(&schema["required"]).chain(children(&schema["enum"]));
+    let lengths =
+        fields.map(String::len).chain(listed.map(|item| item.as_str().map_or(0, str::len)));
+    NAME_BYTES + lengths.map(|length| NAME_BYTES + length).sum::<usize>()
 }
 
 fn any_below(value: &Value, test: &dyn Fn(&Value) -> bool) -> bool {

@@ -81,6 +81,27 @@ fn unbounded_or_invalid_schemas_are_refused() {
 }
 
 #[test]
+fn small_schemas_with_costly_compilation_are_refused() {
+    let long = "a".repeat(20_000);
+    let many = vec![json!({"minimum": 0}); 1_000];
+    let closed = vec![json!({"$ref": "#/$defs/a", "unevaluatedProperties": false}); 500];
+    let fields: Map<_, _> = (0..2_000).map(|number| (format!("f{number}"), json!({}))).collect();
+    for (schema, limit) in [
+        (json!({"properties": {(long.as_str()): {"prefixItems": many}}}), "compiled_bytes_max"),
+        (json!({"$id": format!("urn:a:{long}"), "prefixItems": many}), "compiled_bytes_max"),
+        (
+            json!({"$defs": {"a": {"properties": fields}}, "prefixItems": closed}),
+            "compiled_bytes_max",
+        ),
+        (json!({"pattern": "\\p{L}".repeat(2_000)}), "pattern_text_bytes_max"),
+    ] {
+        let error = JsonSchema::compile(&schema.to_string()).unwrap_err().to_string();
+        assert!(error.contains(limit), "{error}");
+    }
+    compile(&json!({"properties": fields, "unevaluatedProperties": false}));
+}
+
+#[test]
 fn costly_validation_ends_at_its_limit() {
     let mut branching = chain(8, 2);
     branching["items"] = json!({"minimum": 0});

@@ -2,7 +2,7 @@
 //! the request, and waits until this node has applied the state that a read requires.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -54,8 +54,10 @@ pub struct Admission {
     pub(super) reads: InFlight,
     pub(super) conditions: Conditions,
     pub(super) schemas: Registry,
-    /// The schemas that were read last. Appends use them while apply holds the engine's lock.
+    /// The schemas that were read last. Appends use them, and so do not need the engine's lock.
     pub(super) last_schemas: Arc<Mutex<Schemas>>,
+    /// Whether the revision of `last_schemas` is above 0.
+    pub(super) needs_stamps: Arc<AtomicBool>,
     /// The last term in which this node, as the leader, was ready to prepare appends.
     pub(super) prepared_term: Arc<AtomicU64>,
 }
@@ -72,6 +74,7 @@ impl Admission {
             conditions: Conditions::new(options.condition_work_max),
             schemas: Registry::default(),
             last_schemas: Arc::default(),
+            needs_stamps: Arc::default(),
             prepared_term: Arc::default(),
         }
     }

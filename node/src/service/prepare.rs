@@ -19,6 +19,7 @@ use super::{consistency, not_decided, outcome_or_status};
 use crate::engine::schemas::Schemas;
 use crate::engine::{Command, Outcome, Refusal, with_schema_revision};
 use crate::event::RecordView;
+use crate::keys::LocalKeys;
 use crate::raft::Member;
 use crate::raft::proposer::ProposeError;
 use crate::schemas::{Rejected, Validation};
@@ -51,10 +52,15 @@ impl Turns {
 impl Turn {
     /// Waits for all earlier chunks. The next chunk runs in the same task, so it continues when the caller waits again.
     pub async fn pass(&mut self) {
+        self.wait().await;
+        drop(self.next.take());
+    }
+
+    /// Waits for all earlier chunks, and keeps the next one waiting.
+    async fn wait(&mut self) {
         if let Some(previous) = self.previous.take() {
             let _ = previous.await;
         }
-        drop(self.next.take());
     }
 }
 
@@ -91,8 +97,9 @@ impl Admission {
             }
         }
         for (command, result) in plain.iter().zip(&mut results) {
-            if may_be_retry(member, result)
-                && let Some(first) = first_result(member, command, deadline).await.transpose()
+            if may_be_retry(self.node.keys(), member, result)
+                && let Some(first) =
+                    Box::pin(first_result(member, command, deadline)).await.transpose()
             {
                 *result = first;
             }
@@ -111,8 +118,18 @@ impl Admission {
         if schemas.revision() == 0 {
             return Ok(Vec::new());
         }
+        let validation = Validation::begin(&self.schemas, schemas, records);
+        self.finish_validation(member, schemas, validation, deadline).await
+    }
+
+    async fn finish_validation(
+        &self,
+        member: &Member,
+        schemas: &Schemas,
+        mut validation: Validation,
+        deadline: Instant,
+    ) -> Result<Vec<Rejected>, Status> {
         let metrics = self.metrics.schemas();
-        let mut validation = Validation::begin(&self.schemas, schemas, records);
         if !validation.is_finished() {
             let finishing = Box::pin(validation.finish(&self.schemas, schemas, member.offload()));
             validation =
@@ -125,8 +142,11 @@ impl Admission {
 
     /// Reads the schemas that appends are prepared with. Waits for the engine's lock.
     pub(super) fn refresh_schemas(&self, member: &Member) -> Schemas {
-        let schemas = member.reader().schemas();
+        // The lock is held to the end, so that older schemas never replace newer ones.
+        let engine = member.engine().read();
+        let schemas = engine.schemas().clone();
         self.last_schemas.lock().clone_from(&schemas);
+        self.needs_stamps.store(schemas.revision() > 0, Ordering::Release);
         schemas
     }
 
@@ -149,34 +169,41 @@ impl Admission {
         Ok(())
     }
 
-    /// The newest schemas that are available without waiting for apply.
-    fn recent_schemas(&self, member: &Member) -> Schemas {
-        let mut last = self.last_schemas.lock();
-        if let Some(engine) = member.engine().try_read() {
-            last.clone_from(engine.schemas());
-        }
-        last.clone()
-    }
-
     async fn propose_once(
         &self,
         member: &Member,
         plain: &[Bytes],
-        turn: Option<&mut Turn>,
+        mut turn: Option<&mut Turn>,
         deadline: Instant,
     ) -> Result<Results<Outcome>, Status> {
         self.catch_up(member, deadline).await?;
-        let schemas = self.recent_schemas(member);
-        let mut prepared = self.prepare(member, &schemas, plain, deadline).await?;
-        if prepared.iter().any(Result::is_err) {
-            // Apply never sees these refusals, so they must be based on the state of a confirmed leader.
-            Box::pin(consistency::ensure(member, None, deadline)).await?;
-            let current = self.refresh_schemas(member);
-            if current.revision() != schemas.revision() || prepared.iter().any(is_key_erased) {
-                prepared = self.prepare(member, &current, plain, deadline).await?;
-            }
+        if self.is_plain(member) {
+            let outcomes = self.propose_prepared(member, plain.to_vec(), turn, deadline).await?;
+            return Ok(outcomes.into_iter().map(Ok).collect());
         }
-        let mut commands: Vec<Bytes> = prepared.iter_mut().flatten().map(std::mem::take).collect();
+        let preparing = self.prepare_and_confirm(member, plain, turn.as_deref_mut(), deadline);
+        let mut prepared = Box::pin(preparing).await?;
+        let commands = prepared.iter_mut().flatten().map(std::mem::take).collect();
+        let mut outcomes =
+            self.propose_prepared(member, commands, turn, deadline).await?.into_iter();
+        let results = prepared.into_iter().map(|command| {
+            command.map(|_proposed| outcomes.next().expect("each command has an outcome"))
+        });
+        Ok(results.collect())
+    }
+
+    /// Whether commands need no validation, no stamp and no encryption.
+    fn is_plain(&self, member: &Member) -> bool {
+        !self.needs_stamps.load(Ordering::Acquire) && !self.node.keys().recent(member).has_rules()
+    }
+
+    async fn propose_prepared(
+        &self,
+        member: &Member,
+        mut commands: Vec<Bytes>,
+        turn: Option<&mut Turn>,
+        deadline: Instant,
+    ) -> Result<Vec<Outcome>, Status> {
         if let Some(turn) = turn {
             turn.pass().await;
         } else {
@@ -185,19 +212,33 @@ impl Admission {
                     self.conditions.checked(member, std::mem::take(command), deadline).await?;
             }
         }
-        let outcomes = if commands.is_empty() {
-            Vec::new()
-        } else {
-            timeout_at(deadline, member.proposer().propose_all(commands))
-                .await
-                .map_err(|_elapsed| deadline_exceeded())?
-                .map_err(|error| not_decided(&error))?
-        };
-        let mut outcomes = outcomes.into_iter();
-        let results = prepared.into_iter().map(|command| {
-            command.map(|_proposed| outcomes.next().expect("each command has an outcome"))
-        });
-        Ok(results.collect())
+        if commands.is_empty() {
+            return Ok(Vec::new());
+        }
+        timeout_at(deadline, member.proposer().propose_all(commands))
+            .await
+            .map_err(|_elapsed| deadline_exceeded())?
+            .map_err(|error| not_decided(&error))
+    }
+
+    /// Apply never sees the refusals of a preparation, so they must be based on the state of a confirmed leader.
+    async fn prepare_and_confirm(
+        &self,
+        member: &Member,
+        plain: &[Bytes],
+        mut turn: Option<&mut Turn>,
+        deadline: Instant,
+    ) -> Result<Results<Bytes>, Status> {
+        let schemas = self.last_schemas.lock().clone();
+        let prepared = self.prepare(member, &schemas, plain, turn.as_deref_mut(), deadline).await?;
+        if prepared.iter().any(Result::is_err) {
+            Box::pin(consistency::ensure(member, None, deadline)).await?;
+            let current = self.refresh_schemas(member);
+            if current.revision() != schemas.revision() || prepared.iter().any(is_key_erased) {
+                return self.prepare(member, &current, plain, turn, deadline).await;
+            }
+        }
+        Ok(prepared)
     }
 
     async fn prepare(
@@ -205,6 +246,7 @@ impl Admission {
         member: &Member,
         schemas: &Schemas,
         plain: &[Bytes],
+        turn: Option<&mut Turn>,
         deadline: Instant,
     ) -> Result<Results<Bytes>, Status> {
         let mut prepared: Results<Bytes> = plain.iter().cloned().map(Ok).collect();
@@ -219,8 +261,16 @@ impl Admission {
                 origins.extend((0..appends.len()).map(|stream| (index, stream)));
                 records.extend(appends.into_iter().map(|append| append.record));
             }
+            let validation = Validation::begin(&self.schemas, schemas, &records);
+            if !validation.is_finished()
+                && let Some(turn) = turn
+            {
+                // Otherwise the chunks of one stream could fill the queue of costly validations.
+                turn.wait().await;
+            }
+            let violations = self.finish_validation(member, schemas, validation, deadline).await?;
             // In reverse, so that the first violation of a command remains.
-            for rejected in self.validate(member, schemas, &records, deadline).await?.iter().rev() {
+            for rejected in violations.iter().rev() {
                 let (index, stream) = origins[rejected.record];
                 let field = format!("appends[{stream}].events[{}]", rejected.event);
                 prepared[index] = Err(violation_status(&field, rejected));
@@ -242,6 +292,9 @@ impl Admission {
         prepared: &mut [Result<Bytes, Status>],
         deadline: Instant,
     ) {
+        if !self.node.keys().recent(member).has_rules() {
+            return;
+        }
         let (mut indexes, mut keyless) = (Vec::new(), Vec::new());
         for (index, result) in prepared.iter_mut().enumerate() {
             let Ok(command) = result else { continue };
@@ -274,11 +327,9 @@ fn is_key_erased(result: &Result<Bytes, Status>) -> bool {
 }
 
 /// Whether a retry of an acknowledged append gets this result after a change of schemas or keys.
-fn may_be_retry(member: &Member, result: &Result<Outcome, Status>) -> bool {
+fn may_be_retry(keys: &LocalKeys, member: &Member, result: &Result<Outcome, Status>) -> bool {
     match result {
-        Ok(Outcome::Refused(Refusal::EventIdReused { .. })) => {
-            member.engine().read().keys().revision() > 0
-        }
+        Ok(Outcome::Refused(Refusal::EventIdReused { .. })) => keys.recent(member).revision() > 0,
         Ok(_) => false,
         Err(status) => {
             matches!(Reason::of(status), Some(Reason::SchemaViolation | Reason::KeyErased))
@@ -310,6 +361,7 @@ mod tests {
             (turns.enqueue(), turns.enqueue(), turns.enqueue());
         let mut last = pin!(third.pass());
         first.pass().await;
+        second.wait().await;
         assert!(futures::poll!(last.as_mut()).is_pending());
         second.pass().await;
         assert!(futures::poll!(last.as_mut()).is_ready());

@@ -6,6 +6,7 @@ use reckon_api::v1::append_batch_response::Outcome;
 use reckon_api::{Reason, v1};
 use uuid::Uuid;
 
+use crate::links::wait_for_metric;
 use crate::store::{
     append, at_newest_level, client_of, event, one_node, reckon, reckon_fails, three_nodes,
 };
@@ -84,8 +85,24 @@ async fn event_is_validated_by_its_own_version() {
     ] {
         assert_eq!(violation(&client, event.clone()).await.as_deref(), path, "{event:?}");
     }
-    client.set_enforcement("Placed", v1::Enforcement::Warn).await.unwrap();
-    assert_eq!(violation(&client, placed(1, "{}")).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn warn_stores_and_counts_invalid_events() {
+    let (store, client) = one_node(&[]).await;
+    client.register_schema(registration(1, TOTAL, &[])).await.unwrap();
+    assert!(violation(&client, placed(1, "{}")).await.is_some());
+    for enforcement in [v1::Enforcement::None, v1::Enforcement::Warn] {
+        client.set_enforcement("Placed", enforcement).await.unwrap();
+        let events =
+            vec![placed(1, "{}"), placed(1, VALID), placed(2, VALID), event("Other", "{}")];
+        append(&client, "orders-1", events).await;
+    }
+    let node = &store.nodes[0];
+    let violations = |name: &str| format!("reckon_schema_violations_total{{enforcement={name:?}");
+    wait_for_metric(node, "reckon_schema_validations_total", |count| count == 4).await;
+    wait_for_metric(node, &violations("warn"), |count| count == 2).await;
+    wait_for_metric(node, &violations("reject"), |count| count == 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

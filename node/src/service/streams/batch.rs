@@ -4,10 +4,11 @@
 //! appends in flight are limited: at the limit no further request is read, and the connection's flow control makes the
 //! caller wait. These appends also count towards the node's limit of concurrent appends, and are refused above it.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures::stream::{self, FuturesOrdered};
-use futures::{FutureExt as _, StreamExt as _};
+use futures::{FutureExt as _, Stream, StreamExt as _};
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_security::right::Action;
@@ -52,6 +53,9 @@ impl StreamsService {
 
 type Answers = Vec<Result<v1::AppendBatchResponse, Status>>;
 
+/// The answers to a chunk, and the size of its requests in bytes.
+type Finished = (Vec<v1::AppendBatchResponse>, usize);
+
 /// One stream of appends.
 struct Batch {
     service: StreamsService,
@@ -82,11 +86,8 @@ impl Batch {
         while self.open || !chunks.is_empty() {
             tokio::select! {
                 biased;
-                Some((answers, bytes)) = chunks.next(), if !chunks.is_empty() => {
-                    let answers: Vec<_> = answers;
-                    self.in_flight -= answers.len();
-                    self.in_flight_bytes -= bytes;
-                    if !self.send_answers(answers.into_iter().map(Ok).collect()).await {
+                Some(finished) = chunks.next(), if !chunks.is_empty() => {
+                    if !self.send_finished(finished, &mut chunks).await {
                         // The appends in flight may still take effect. A retry with the same event ids returns their
                         // results.
                         return;
@@ -180,8 +181,58 @@ impl Batch {
         Arrival { forwarded: self.forwarded, deadline: now + timeout }
     }
 
+    /// Sends the answers to a chunk. While the caller does not read, the other chunks continue: a suspended chunk could
+    /// keep a slot that other callers need.
+    async fn send_finished(
+        &mut self,
+        first: Finished,
+        chunks: &mut (impl Stream<Item = Finished> + Unpin),
+    ) -> bool {
+        let (mut next, mut later) = (Some(first), VecDeque::new());
+        while let Some((answers, bytes)) = next {
+            self.in_flight -= answers.len();
+            self.in_flight_bytes -= bytes;
+            let sending = self.send_answers(answers.into_iter().map(Ok).collect());
+            if !collect_during(sending, chunks, &mut later).await {
+                return false;
+            }
+            next = later.pop_front();
+        }
+        true
+    }
+
     /// Sends answers. Returns false if the caller does not read them.
     async fn send_answers(&self, answers: Answers) -> bool {
         self.answers.send_timeout(answers, limits::READ_STALL_MAX).await.is_ok()
+    }
+}
+
+/// Waits for `work`, and collects the items that arrive meanwhile.
+async fn collect_during<T, I>(
+    work: impl Future<Output = T>,
+    items: &mut (impl Stream<Item = I> + Unpin),
+    collected: &mut VecDeque<I>,
+) -> T {
+    tokio::pin!(work);
+    loop {
+        tokio::select! {
+            biased;
+            result = &mut work => return result,
+            Some(item) = items.next() => collected.push_back(item),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn chunks_continue_while_answers_wait() {
+        let mut finished = VecDeque::new();
+        let mut chunks = stream::iter([1, 2]);
+        let stalled = collect_during(std::future::pending::<()>(), &mut chunks, &mut finished);
+        assert!(stalled.now_or_never().is_none());
+        assert_eq!(finished, [1, 2]);
     }
 }
