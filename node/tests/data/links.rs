@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
-use openraft::RaftLogReader as _;
-use openraft::storage::{IOFlushed, RaftLogStorage as _};
+use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 use prost::Message as _;
 use reckon_api::v1::link_definition::Source;
 use reckon_api::{Client, Reason, v1};
