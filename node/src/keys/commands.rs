@@ -1,5 +1,9 @@
 //! Proposes commands about keys. Only the leader calls this.
 
+use std::time::Duration;
+
+use tokio::time::sleep;
+
 use super::require_master;
 use crate::encryption::{KeyId, KeyUnavailable};
 use crate::engine::keys::{KeyCommand, KeyOutcome, NewKey};
@@ -8,6 +12,9 @@ use crate::limits;
 use crate::node::Node;
 use crate::raft::Member;
 use crate::raft::proposer::ProposeError;
+
+/// The pause before keys are wrapped again with a new master key.
+const OUTDATED_PAUSE: Duration = Duration::from_millis(5);
 
 /// Why the keys were not changed.
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +54,7 @@ pub async fn propose(
     }
 }
 
-/// Creates a key for each name that has none.
+/// Creates a key for each name that has none. The caller sets the deadline.
 pub async fn create(node: &Node, member: &Member, names: &[String]) -> Result<(), KeyError> {
     for names in names.chunks(limits::KEY_COMMAND_KEYS_MAX) {
         loop {
@@ -60,7 +67,7 @@ pub async fn create(node: &Node, member: &Member, names: &[String]) -> Result<()
             match propose(node, member, command).await {
                 Ok(_) => break,
                 // The master key was replaced meanwhile.
-                Err(KeyError::Refused(Refusal::Outdated)) => {}
+                Err(KeyError::Refused(Refusal::Outdated)) => sleep(OUTDATED_PAUSE).await,
                 Err(error) => return Err(error),
             }
         }
