@@ -89,6 +89,9 @@ struct Printed {
     first_version: Option<u64>,
     last_version: i64,
     position: u64,
+    /// The number of archives that a deleted stream still has, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    archives: Option<u64>,
 }
 
 impl Stream {
@@ -101,9 +104,17 @@ impl Stream {
                     stream_id: stream.clone(),
                     expectation: Some(expect.to_message()),
                 };
-                let v1::DeleteResponse { last_version, position } = client.delete(request).await?;
-                let left = Printed { stream, first_version: None, last_version, position };
-                print(&left, "deleted", output)
+                let v1::DeleteResponse { last_version, position, archives } =
+                    client.delete(request).await?;
+                let left = Printed {
+                    stream,
+                    first_version: None,
+                    last_version,
+                    position,
+                    archives: (archives > 0).then_some(archives),
+                };
+                print(&left, "deleted", output)?;
+                crate::archive::print_remaining(archives, output)
             }
             (Some(StreamCommand::Tombstone(tombstone)), _) => {
                 let StreamArgs { stream, expect } = tombstone.target;
@@ -113,7 +124,8 @@ impl Stream {
                 };
                 let v1::TombstoneResponse { last_version, position } =
                     client.tombstone(request).await?;
-                let left = Printed { stream, first_version: None, last_version, position };
+                let left =
+                    Printed { stream, first_version: None, last_version, position, archives: None };
                 print(&left, "tombstoned", output)
             }
             (Some(StreamCommand::Truncate(truncate)), _) => {
@@ -126,7 +138,8 @@ impl Stream {
                 let v1::TruncateResponse { first_version, last_version, position } =
                     client.truncate(request).await?;
                 let first_version = Some(first_version);
-                let left = Printed { stream, first_version, last_version, position };
+                let left =
+                    Printed { stream, first_version, last_version, position, archives: None };
                 print(&left, "truncated", output)
             }
             (None, Some(stream)) => Show::of(stream).run(client, output).await,

@@ -91,7 +91,7 @@ impl List {
             Err(error) => return Err(error.1.into()),
         };
         loop {
-            print(&chunk, output)?;
+            print(&chunk, &[], output)?;
             chunk = match streams.try_next().await {
                 Ok(Some(next)) => next,
                 Ok(None) => return Ok(()),
@@ -112,7 +112,9 @@ impl Show {
             stream_id: self.stream,
             consistency: self.consistency.to_message(),
         };
-        print(&[client.get_stream(request).await?], output)
+        let answer = client.get_stream_with_archives(request).await?;
+        print(answer.stream.as_slice(), &answer.archived, output)?;
+        crate::archive::print_ranges(&answer.archived, output)
     }
 }
 
@@ -152,11 +154,28 @@ struct Printed<'a> {
     last_epoch_us: u64,
     deleted: bool,
     tombstoned: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    archived: Vec<PrintedRange>,
 }
 
-fn print(streams: &[v1::StreamInfo], output: &mut Output) -> Result<(), Failure> {
+#[derive(Debug, Serialize)]
+struct PrintedRange {
+    first_version: u64,
+    last_version: u64,
+}
+
+/// `archived` is known only for a single stream.
+fn print(
+    streams: &[v1::StreamInfo],
+    archived: &[v1::ArchivedRange],
+    output: &mut Output,
+) -> Result<(), Failure> {
     if output.is_json() {
         return streams.iter().try_for_each(|stream| {
+            let ranges = archived.iter().map(|range| PrintedRange {
+                first_version: range.first_version,
+                last_version: range.last_version,
+            });
             output.json(&Printed {
                 stream: &stream.stream_id,
                 exists: stream.exists,
@@ -167,6 +186,7 @@ fn print(streams: &[v1::StreamInfo], output: &mut Output) -> Result<(), Failure>
                 last_epoch_us: stream.last_epoch_us,
                 deleted: stream.deleted,
                 tombstoned: stream.tombstoned,
+                archived: ranges.collect(),
             })
         });
     }
@@ -215,7 +235,7 @@ mod tests {
 
     fn shown(stream: v1::StreamInfo, format: Format) -> String {
         let (mut output, written) = Output::to_memory(format);
-        print(&[stream], &mut output).unwrap();
+        print(&[stream], &[], &mut output).unwrap();
         written.text()
     }
 

@@ -6,6 +6,7 @@
 //! {prefix}/{cluster id}/manifests/{id}.json      one manifest for each backup; the backup exists once it does
 //! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
+//! {prefix}/{cluster id}/keys/{epoch}-{revision}  the key table; see `keys.rs`
 //! ```
 //!
 //! This module does not depend on the sealed state of a store.
@@ -51,7 +52,7 @@ pub struct Repository {
 #[derive(Debug, Clone)]
 pub struct Folder {
     pub(super) objects: Arc<dyn ObjectStore>,
-    path: Path,
+    pub(super) path: Path,
     cluster_id: String,
     /// Whether the repository has turned out to have no conditional writes.
     pub(super) lacks_conditions: Arc<AtomicBool>,
@@ -275,7 +276,11 @@ impl Folder {
         }
     }
 
-    async fn names(&self, folder: &Path, what: &str) -> Result<BTreeMap<String, u64>, BackupError> {
+    pub(super) async fn names(
+        &self,
+        folder: &Path,
+        what: &str,
+    ) -> Result<BTreeMap<String, u64>, BackupError> {
         let listing = self.objects.list(Some(folder));
         let named = listing.try_filter_map(|object| async move {
             Ok(object.location.filename().map(|name| (name.to_owned(), object.size)))
@@ -293,7 +298,10 @@ async fn get(objects: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>, Ba
     }
 }
 
-async fn owner_of(objects: &dyn ObjectStore, folder: &Path) -> Result<Option<String>, BackupError> {
+pub(super) async fn owner_of(
+    objects: &dyn ObjectStore,
+    folder: &Path,
+) -> Result<Option<String>, BackupError> {
     let path = folder.clone().join(OWNER);
     let Some(object) = get(objects, &path).await? else { return Ok(None) };
     let owner: Owner = serde_json::from_slice(&object)

@@ -1,4 +1,4 @@
-//! Archives in a folder. `tests/backup/archives.rs` tests S3 and restored stores.
+//! Archives in a folder. `tests/backup/archives.rs` tests S3, crashes, new epochs and restored stores.
 
 use std::fs;
 use std::path::Path;
@@ -7,10 +7,11 @@ use futures::TryStreamExt as _;
 use reckon_api::client::{Client, Error};
 use reckon_api::v1::scavenge_client::ScavengeClient;
 use reckon_api::{Reason, v1};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::processes::eventually;
-use crate::store::{append, client_of, event, one_node, three_nodes};
+use crate::store::{append, client_of, event, one_node, reckon, three_nodes};
 use crate::support::{self, read_stream};
 
 fn setting(folder: &Path) -> String {
@@ -184,4 +185,33 @@ async fn failed_object_store_stops_only_archiving() {
     wait_for_events(&client, "a", 1).await;
     assert_eq!(read(&client, "a", "").await.unwrap().len(), 1);
     assert!(list(&client, "b").await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn json_output_has_ranges_and_remaining_archives() {
+    let folder = TempDir::new().unwrap();
+    let (store, client) = one_node(&[&setting(folder.path())]).await;
+    let run = |command| -> Value {
+        let printed = reckon(&store.nodes[0], &["stream", command, "a", "--output", "json"]);
+        serde_json::from_str(&printed).unwrap()
+    };
+    support::append(&client, &["a"; 3]).await;
+    assert_eq!(run("show").get("archived"), None);
+    archive(&client, 1).await.unwrap();
+    archive(&client, 2).await.unwrap();
+    assert_eq!(run("show")["archived"], json!([{"first_version": 0, "last_version": 1}]));
+    assert_eq!(run("delete")["archives"], 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stream_with_longest_name_is_archived() {
+    let folder = TempDir::new().unwrap();
+    let (store, client) = one_node(&[&setting(folder.path())]).await;
+    let name = "a".repeat(reckon_node::limits::STREAM_ID_BYTES_MAX);
+    append(&client, &name, vec![event("Named", "{}")]).await;
+    archive(&client, 1).await.unwrap();
+    store.nodes[0].cluster().checkpoint(v1::CheckpointRequest { wait: true }).await.unwrap();
+    assert_eq!(read(&client, &name, "").await.unwrap().len(), 1);
+    let request = v1::DeleteArchivesRequest { stream_id: name, before_version: 1 };
+    assert_eq!(client.delete_archives(request).await.unwrap().archives.len(), 1);
 }

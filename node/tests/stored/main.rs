@@ -3,6 +3,7 @@
 //! Each stored format has a folder, which `make` creates with the programs of the first release that writes it. It has
 //! `data.tar.zst` and `backup.tar.zst`, and for each of them the answers of that release: one file for each command in
 //! its `asked`. A release with a new format adds its folder. Existing folders are never changed or removed.
+//! Since 0.2.1, `external.tar.zst` has the archive objects and the master key for both.
 
 #[path = "../processes/mod.rs"]
 mod processes;
@@ -35,6 +36,19 @@ fn unpack(archive: &Path, into: &Path) {
     let file = File::open(archive).expect("an archive");
     let plain = zstd::Decoder::new(file).expect("zstd");
     tar::Archive::new(plain).unpack(into).expect("the archive can be unpacked");
+}
+
+/// Prepares one node, with the archive objects and the master key of a release that has them.
+fn prepare(release: &Path, settings: &[&str]) -> Store {
+    let mut store = Store::prepare(1, 1, settings);
+    let (packed, node) = (release.join("external.tar.zst"), &mut store.nodes[0]);
+    if packed.exists() {
+        let folder = node.data.with_extension("external");
+        unpack(&packed, &folder);
+        node.set(&format!("archive.url=file://{}/archives", folder.display()));
+        node.set(&format!("encryption.master_keys_dir={}/master-keys", folder.display()));
+    }
+    store
 }
 
 /// Runs a command of the command line on a node. Returns the lines of its output.
@@ -87,7 +101,7 @@ async fn append(node: &NodeProcess) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stored_data_opens_and_accepts_new_events() {
     for release in releases() {
-        let mut store = Store::prepare(1, 1, &[]);
+        let mut store = prepare(&release, &[]);
         unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
         store.nodes[0].start();
         store.ready().await;
@@ -108,7 +122,7 @@ async fn stored_data_opens_and_accepts_new_events() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stored_data_can_be_scavenged() {
     for release in releases() {
-        let mut store = Store::prepare(1, 1, &[]);
+        let mut store = prepare(&release, &[]);
         unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
         store.nodes[0].start();
         store.ready().await;
@@ -141,7 +155,7 @@ async fn stored_backup_is_restored_completely() {
     for release in releases() {
         let backup_folder = TempDir::new().expect("a folder");
         unpack(&release.join("backup.tar.zst"), backup_folder.path());
-        let mut store = Store::prepare(1, 1, &["formation.mode=operator"]);
+        let mut store = prepare(&release, &["formation.mode=operator"]);
         store.nodes[0].start();
         eventually("the node answers", || async { store.nodes[0].status().await.ok() }).await;
         let from = format!("restore --from file://{}", backup_folder.path().display());
