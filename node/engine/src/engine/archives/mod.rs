@@ -18,8 +18,10 @@ pub use entry::{Archive, ArchiveObject, Frame, Indexed, JournalEntry};
 
 /// The system stream of objects that may be unused.
 pub const JOURNAL_STREAM: &str = "$archives";
+/// The prefix of the names of index streams.
+pub const INDEX_PREFIX: &str = "$archive:";
 
 /// The system stream that lists the archives of a stream.
 pub fn index_stream(stream_id: &str) -> String {
-    format!("$archive:{stream_id}")
+    format!("{INDEX_PREFIX}{stream_id}")
 }
