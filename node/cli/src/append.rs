@@ -46,6 +46,10 @@ pub struct Append {
     #[arg(long, value_name = "JSON|@FILE", default_value = "", hide_default_value = true)]
     metadata: String,
 
+    /// The schema version of the data. Default: `schema_version` in the metadata, or 1.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    schema_version: Option<u32>,
+
     /// The required state of the stream: any, none (it has no events), exists, or its last version.
     #[arg(long, value_name = "any|none|exists|N", default_value = "any")]
     expect: Expectation,
@@ -83,7 +87,7 @@ pub struct Append {
         long,
         short,
         value_name = "FILE|-",
-        conflicts_with_all = ["stream", "event_type", "data", "content_type", "metadata", "expect", "id", "tags", "cause", "correlation", "if_none", "after"]
+        conflicts_with_all = ["stream", "event_type", "data", "content_type", "metadata", "schema_version", "expect", "id", "tags", "cause", "correlation", "if_none", "after"]
     )]
     file: Option<String>,
 
@@ -169,6 +173,7 @@ impl Append {
             tags: self.tags.clone(),
             causation_id: self.cause.clone(),
             correlation_id: self.correlation.clone(),
+            schema_version: self.schema_version,
             ..Default::default()
         };
         Ok((stream, event))
@@ -287,11 +292,14 @@ mod tests {
             "command-1",
             "--correlation",
             "order-17",
+            "--schema-version",
+            "2",
         ]);
         let (stream, event) = append.event().unwrap();
         assert_eq!(stream, "orders-1");
         assert_eq!(append.expect.0, Expect::NoStream);
         assert_eq!(event.data, "{\"total\": 12}".as_bytes());
+        assert_eq!(event.schema_version, Some(2));
         assert_eq!(event.tags, ["a", "b"]);
         assert_eq!(event.event_id(), "0190163d-8694-739b-aea5-966c26f8ad91");
         assert_eq!((event.causation_id(), event.correlation_id()), ("command-1", "order-17"));

@@ -2,6 +2,7 @@
 
 mod archives;
 mod erasure;
+mod levels;
 mod links;
 #[path = "../processes/mod.rs"]
 mod processes;

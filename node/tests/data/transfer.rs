@@ -212,3 +212,36 @@ async fn import_follows_encryption_rules_and_erasures() {
     let events = read_stream(&client, "user-1").await;
     assert_eq!(events.iter().map(|event| event.erased).collect::<Vec<_>>(), [true, true]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn high_versions_are_preserved_or_refused() {
+    let (store, client) = one_node(&[]).await;
+    let (node, (_folder, file)) = (&store.nodes[0], new_file());
+    let from = |first: u64| {
+        let at = |version| v1::Event {
+            version,
+            event_id: Uuid::from_u64_pair(0, version).to_string(),
+            ..recorded(0, &first.to_string())
+        };
+        request(vec![at(first), at(first + 1)], true)
+    };
+    for first in [(1 << 62) + 1, u64::MAX - 1] {
+        let error = client.import(from(first)).await.unwrap_err();
+        assert_eq!(error.value("field"), Some("version"), "{error}");
+    }
+    let starts = [999_999, u64::from(u32::MAX), 999_999_999_999, 1 << 62];
+    for first in starts {
+        client.import(from(first)).await.unwrap();
+    }
+    client.checkpoint(true).await.unwrap();
+    for first in starts {
+        let (stream, last) = (first.to_string(), (first + 1).to_string());
+        reckon(node, &["append", &stream, "--type", "T", "--expect", &last]);
+        let events = read_stream(&client, &stream).await;
+        let versions: Vec<_> = events.iter().map(|event| event.version).collect();
+        assert_eq!(versions, [first, first + 1, first + 2]);
+    }
+    // With `--preserve`, an event is skipped only if its line has the exact version.
+    reckon(node, &["export", &file]);
+    assert_eq!(reckon(node, &["import", &file, "--preserve"]), "0 imported, 12 already stored\n");
+}

@@ -119,6 +119,7 @@ impl RecordedEvent {
 
     /// Whether the event is erased now. If its key was erased after the read, [`Self::event`] still has the data, and
     /// they must not be sent.
+    #[inline]
     pub fn is_erased(&self) -> bool {
         match &self.encrypted {
             Some(encrypted) => encrypted.key.is_erased(),
@@ -127,6 +128,7 @@ impl RecordedEvent {
     }
 
     /// The key id of the stored event; `None` if it is stored plain.
+    #[inline]
     pub fn key_id(&self) -> Option<KeyId> {
         match &self.encrypted {
             Some(encrypted) => Some(encrypted.key.key.id),
@@ -135,6 +137,7 @@ impl RecordedEvent {
     }
 
     /// The name of the event's key, live or erased. An event that was copied as erased has none.
+    #[inline]
     pub fn key_name(&self) -> Option<&str> {
         self.encrypted.as_ref().map(|encrypted| encrypted.key.key.name.as_str())
     }
@@ -243,7 +246,8 @@ impl PageBuilder {
     /// Adds an event. Returns false if the page is full; the event is not added then.
     pub fn offer(&mut self, event: RecordedEvent) -> bool {
         // The stored size counts, because an erased event keeps its ciphertext in memory.
-        let bytes = self.bytes + event.stored().len();
+        let bytes =
+            self.bytes + event.encrypted.as_ref().map_or(event.span, |stored| stored.span).bytes();
         let full = self.events.len() >= self.events_max || bytes > self.bytes_max;
         if full && !self.events.is_empty() {
             return false;

@@ -17,6 +17,11 @@ pub trait Select: Debug + Send + Sync {
         false
     }
 
+    /// Whether certainly no event of the stream is selected. Its events are then not decrypted, and need no key.
+    fn rules_out_stream(&self, _stream_id: &str) -> bool {
+        false
+    }
+
     /// Whether the event is selected. It is called for every candidate, because the indexes refer to records, not
     /// events, and may return too many.
     fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError>;

@@ -42,6 +42,16 @@ fn append_needs_each_stream_and_its_condition() {
 }
 
 #[test]
+fn preserving_import_also_needs_cluster_admin() {
+    let event = |name: &str| v1::Event { stream_id: name.into(), ..Default::default() };
+    let mut import =
+        v1::ImportRequest { events: vec![event("a"), event("b")], ..Default::default() };
+    check(&import, &["stream/append stream/a", "stream/append stream/b"]);
+    import.preserve = true;
+    check(&import, &["cluster/admin store", "stream/append stream/a", "stream/append stream/b"]);
+}
+
+#[test]
 fn only_prefixes_and_patterns_narrow_a_read() {
     let read = |kind, negate| v1::ReadAllRequest {
         filter: Some(filter(kind, negate)),
@@ -65,6 +75,21 @@ fn filter_does_not_open_a_system_stream() {
         ..Default::default()
     };
     check(&follow, &["stream/subscribe stream/$revocations"]);
+}
+
+#[test]
+fn link_needs_its_source_and_deleted_stream() {
+    use v1::link_definition::Source;
+    for (source, streams) in [
+        (Source::StreamId("a".into()), "stream/read stream/a"),
+        (Source::Pattern("a-*".into()), "stream/read stream/a-*"),
+        (Source::All(true), "stream/read stream/*"),
+    ] {
+        let definition = Some(v1::LinkDefinition { source: Some(source), ..Default::default() });
+        check(&v1::CreateLinkRequest { definition, start: false }, &["link/write store", streams]);
+    }
+    let delete = v1::DeleteLinkRequest { name: "a".into(), delete_stream: true };
+    check(&delete, &["link/write store", "stream/delete stream/$link:a"]);
 }
 
 #[test]

@@ -14,6 +14,13 @@ use crate::event::{EventView, RecordView};
 /// The most events in one import. Apply looks up the id and the stream of each. Part of the log's format.
 pub const IMPORT_EVENTS_MAX: usize = 1_000;
 
+const _: () = {
+    use crate::limits::{APPEND_BYTES_MAX, COMMAND_BYTES_MAX, ENCRYPTED_EVENT_EXTRA_BYTES};
+    // Version, time and length of a record take less than 32 bytes.
+    let extra = IMPORT_EVENTS_MAX * (ENCRYPTED_EVENT_EXTRA_BYTES + 32);
+    assert!(APPEND_BYTES_MAX + extra <= COMMAND_BYTES_MAX);
+};
+
 /// Appends the events that are not stored yet, all or nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportCommand {

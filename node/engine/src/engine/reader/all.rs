@@ -191,6 +191,12 @@ impl StateReader {
                     }
                     let mut event = RecordedEvent::new(stored, index, span);
                     if !plain {
+                        if read
+                            .select
+                            .is_some_and(|select| select.rules_out_stream(event.stream_id()))
+                        {
+                            break;
+                        }
                         event = decrypter.decrypt(event)?;
                         if rules_out(event.encoded()) {
                             continue;

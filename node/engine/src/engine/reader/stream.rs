@@ -69,7 +69,9 @@ impl StateReader {
                     if direction.before(at, version) || direction.before(to, at) {
                         continue;
                     }
-                    if !page.offer(decrypter.decrypt(event)?) {
+                    let event =
+                        if event.key_id().is_none() { event } else { decrypter.decrypt(event)? };
+                    if !page.offer(event) {
                         return Ok(page.finish(Some(at)));
                     }
                 }

@@ -61,11 +61,11 @@ pub(super) fn secret(stream: &str, id: u128, key: u64) -> Vec<StreamAppend> {
     vec![StreamAppend { record: data_key(key).encrypt_record(&plain.record), ..plain }]
 }
 
-fn data_key(number: u64) -> DataKey {
+pub(super) fn data_key(number: u64) -> DataKey {
     DataKey::new(key_id(number), &[number as u8; 32])
 }
 
-fn has_secret(bytes: &[u8]) -> bool {
+pub(super) fn has_secret(bytes: &[u8]) -> bool {
     memchr::memmem::find(bytes, b"secret").is_some()
 }
 
@@ -75,6 +75,10 @@ struct Secrets;
 impl Select for Secrets {
     fn candidates(&self) -> Option<&[QueryItem]> {
         None
+    }
+
+    fn rules_out_stream(&self, stream_id: &str) -> bool {
+        stream_id == "user-2"
     }
 
     fn rules_out(&self, event: &[u8]) -> bool {
@@ -110,6 +114,16 @@ fn missing_master_key_is_no_damage() {
     let error = reader.event_at(0).unwrap_err();
     assert!(matches!(error, ReadError::KeyUnavailable(_)) && error.damaged_file().is_none());
     assert_eq!(reader.any(&AllRead::default()).unwrap().position, Some(0));
+}
+
+#[test]
+fn excluded_streams_need_no_master_key() {
+    let mut tested = Tested::encrypting();
+    tested.change_keys(KeyCommand::Create(vec![new_key("user-2", 1, &master(0))]));
+    assert_eq!(tested.append(secret("user-2", 1, 1)), appended(&[0], 0, 0));
+    tested.append(vec![part(Expectation::Any, "plain", &[(2, "secret")])]);
+    let read = AllRead { select: Some(&Secrets), ..AllRead::default() };
+    assert_eq!(ids(&StateReader::new(tested.shared).read_all(&read).unwrap()), [2]);
 }
 
 #[test]

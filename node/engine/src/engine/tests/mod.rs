@@ -10,6 +10,7 @@ mod key_life;
 mod levels;
 mod lifecycle;
 mod reads;
+mod rewritten;
 mod scavenging;
 mod sealing;
 mod snapshots;
