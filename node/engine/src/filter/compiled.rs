@@ -89,6 +89,10 @@ impl Select for Filter {
         self.candidates.as_deref()
     }
 
+    fn rules_out_stream(&self, stream_id: &str) -> bool {
+        self.selects_stream(stream_id) == Some(false)
+    }
+
     fn rules_out(&self, event: &[u8]) -> bool {
         let lacks = |needle: &memmem::Finder<'_>| needle.find(event).is_none();
         self.needle.as_ref().is_some_and(lacks)

@@ -147,6 +147,10 @@ impl Select for Selector {
         self.filter.candidates()
     }
 
+    fn rules_out_stream(&self, stream_id: &str) -> bool {
+        self.selects_stream(stream_id) == Some(false)
+    }
+
     fn rules_out(&self, event: &[u8]) -> bool {
         self.filter.rules_out(event)
     }
