@@ -10,6 +10,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = PathBuf::from("../proto");
     let files = [
         "aggregates",
+        "archives",
         "event",
         "filter",
         "subscription",
@@ -17,14 +18,18 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "causation",
         "subscriptions",
         "snapshots",
+        "schemas",
         "scavenge",
+        "keys",
         "cluster",
         "backup",
         "health",
+        "links",
         "memory",
         "peer",
         "rights",
         "security",
+        "transfer",
     ]
     .map(|name| root.join(format!("reckon/v1/{name}.proto")));
     println!("cargo::rerun-if-changed={}", root.display());

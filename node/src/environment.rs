@@ -13,11 +13,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use reckon_api::connect::{Connector, Resolver};
+use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
 use uuid::Uuid;
 
+use crate::backup::Repository;
+use crate::encryption::Keyring;
 use crate::limits;
 use crate::memory::{MemorySource, SystemMemory};
 use crate::offload::Offload;
@@ -27,6 +30,9 @@ pub type Clock = Arc<dyn Fn() -> u64 + Send + Sync>;
 
 /// Creates a unique id. Later ids sort behind earlier ones (`UUIDv7`).
 pub type NewId = Arc<dyn Fn() -> Uuid + Send + Sync>;
+
+/// Fills bytes with random values that are suitable for secret keys.
+pub type Random = Arc<dyn Fn(&mut [u8]) + Send + Sync>;
 
 /// Makes connections to other nodes.
 pub trait Dial: fmt::Debug + Send + Sync {
@@ -48,11 +54,16 @@ pub trait Dial: fmt::Debug + Send + Sync {
 pub struct Environment {
     pub clock: Clock,
     pub new_id: NewId,
+    pub random: Random,
+    /// The master keys of this node.
+    pub keyring: Keyring,
     pub dial: Arc<dyn Dial>,
     /// Runs work that may read files.
     pub offload: Offload,
     /// Reads the memory usage.
     pub memory: Arc<dyn MemorySource>,
+    /// The object store for archived events; `None`: the node has no archive URL.
+    pub archives: Option<Repository>,
 }
 
 impl Environment {
@@ -61,9 +72,12 @@ impl Environment {
         Self {
             clock: Arc::new(now_us),
             new_id: Arc::new(Uuid::now_v7),
+            random: Arc::new(fill_random),
+            keyring: Keyring::default(),
             dial: Arc::new(Tcp),
             offload: Offload::pool(),
             memory: Arc::new(SystemMemory::default()),
+            archives: None,
         }
     }
 }
@@ -76,6 +90,10 @@ impl fmt::Debug for Environment {
             .field("memory", &self.memory)
             .finish_non_exhaustive()
     }
+}
+
+pub(crate) fn fill_random(bytes: &mut [u8]) {
+    SystemRandom::new().fill(bytes).expect("the kernel provides random bytes");
 }
 
 /// Reads the wall clock. A time before 1970 counts as 1970.

@@ -7,9 +7,10 @@
 #[cfg(test)]
 extern crate self as reckon_node;
 
-pub use reckon_engine::{compaction, engine, event, filter, open_files, storage};
+pub use reckon_engine::{compaction, encryption, engine, event, filter, open_files, storage};
 
 pub mod aggregate;
+pub mod archive;
 pub mod backup;
 pub mod causation;
 pub mod command;
@@ -22,7 +23,9 @@ pub mod formation;
 #[cfg(test)]
 mod generated;
 pub mod health;
+pub mod keys;
 pub mod limits;
+pub mod links;
 pub mod log;
 pub mod logging;
 pub mod memory;
@@ -36,6 +39,7 @@ pub mod port;
 pub mod raft;
 pub mod recovery;
 pub mod scavenge;
+pub mod schemas;
 pub mod security;
 pub mod serve;
 pub mod service;

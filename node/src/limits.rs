@@ -2,9 +2,23 @@
 //!
 //! Conditions between limits are checked at compile time, at the end of each section.
 
+mod upcasts;
+
+mod archives;
+
+mod keys;
+mod links;
+
+mod schemas;
+
 use std::time::Duration;
 
+pub use archives::*;
+pub use keys::*;
+pub use links::*;
 pub use reckon_engine::limits::*;
+pub use schemas::*;
+pub use upcasts::*;
 
 // ---- Client connections ----
 

@@ -4,10 +4,11 @@ mod allocator;
 
 use std::process::ExitCode;
 
+use anyhow::Context as _;
 use clap::Parser as _;
 use reckon_node::command::{Cli, Command, check_local};
 use reckon_node::config::Config;
-use reckon_node::{logging, serve};
+use reckon_node::{keys, logging, serve};
 use tikv_jemallocator::Jemalloc;
 
 #[global_allocator]
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
 fn run() -> anyhow::Result<()> {
     let command = Cli::parse().command;
     let stays_local = command.stays_local();
+    let is_dev = matches!(command, Command::Dev(_));
     let args = match command {
         Command::Run(args) => args.config,
         Command::Dev(args) => args.into_config_args(),
@@ -39,7 +41,7 @@ fn run() -> anyhow::Result<()> {
         println!("{}", Config::json_schema());
         return Ok(());
     }
-    let config = Config::load(&args)?;
+    let mut config = Config::load(&args)?;
     if args.dump_config {
         print!("{}", config.dump()?);
         return Ok(());
@@ -48,6 +50,10 @@ fn run() -> anyhow::Result<()> {
         check_local(&config)?;
     }
     logging::init(&config.logging)?;
+    if is_dev {
+        keys::folder::provide_for_development(&mut config)
+            .with_context(|| format!("{} cannot be written", config.node.data_dir.display()))?;
+    }
     allocator::start_background_threads();
     serve::until_signalled(config, allocator::release)
 }

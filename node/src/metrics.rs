@@ -7,17 +7,23 @@
 //! [`Metrics`].
 
 mod aggregates;
+mod archives;
 mod connections;
 mod definition;
 mod discovery;
 mod health;
+mod imports;
+mod keys;
+mod links;
 mod memory;
 mod observed;
 mod process;
 mod scavenges;
+mod schemas;
 mod security;
 mod snapshots;
 mod subscriptions;
+mod upcasts;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,16 +38,22 @@ use reckon_api::{Reason, v1};
 use tonic::{Code, Status};
 
 pub use aggregates::AggregateMetrics;
+pub use archives::ArchiveMetrics;
 pub use connections::ConnectionMetrics;
 use definition::{Definition, Family};
 pub use discovery::DiscoveryMetrics;
 pub use health::HealthMetrics;
+pub use imports::ImportMetrics;
+pub use keys::KeyMetrics;
+pub use links::LinkMetrics;
 pub use memory::MemoryMetrics;
 pub use observed::{AppendObserved, ReadConsistency, ReadKind, ReadObserved};
 pub use scavenges::{ScavengeCause, ScavengeMetrics};
+pub use schemas::SchemaMetrics;
 pub use security::SecurityMetrics;
 pub use snapshots::{SnapshotMetrics, SnapshotObserved, SnapshotOperation};
 pub use subscriptions::{FollowerObserved, SubscriptionMetrics, SubscriptionsView};
+pub use upcasts::UpcastMetrics;
 
 const BUILD_INFO: Definition = Definition::gauge(
     "reckon_build_info",
@@ -312,10 +324,16 @@ struct Inner {
     backup_failures: CounterFamily<1>,
     task_restarts: CounterFamily<1>,
     aggregates: AggregateMetrics,
+    upcasts: UpcastMetrics,
     connections: ConnectionMetrics,
     discovery: DiscoveryMetrics,
+    imports: ImportMetrics,
     health: HealthMetrics,
+    keys: KeyMetrics,
+    links: LinkMetrics,
     memory: MemoryMetrics,
+    archives: ArchiveMetrics,
+    schemas: SchemaMetrics,
     scavenges: ScavengeMetrics,
     security: SecurityMetrics,
     snapshots: SnapshotMetrics,
@@ -370,10 +388,16 @@ impl Metrics {
             backup_failures: BACKUP_FAILURES.register(&registry),
             task_restarts: TASK_RESTARTS.register(&registry),
             aggregates: AggregateMetrics::new(&registry),
+            upcasts: UpcastMetrics::new(&registry),
             connections: ConnectionMetrics::new(&registry),
             discovery: DiscoveryMetrics::new(&registry),
+            imports: ImportMetrics::new(&registry),
             health: HealthMetrics::new(&registry),
+            keys: KeyMetrics::new(&registry),
+            links: LinkMetrics::new(&registry),
             memory: MemoryMetrics::new(&registry),
+            archives: ArchiveMetrics::new(&registry),
+            schemas: SchemaMetrics::new(&registry),
             scavenges: ScavengeMetrics::new(&registry),
             security: SecurityMetrics::new(&registry),
             snapshots: SnapshotMetrics::new(&registry),
@@ -391,14 +415,20 @@ impl Metrics {
 
     /// The reference page of all metrics, as Markdown.
     pub fn reference() -> String {
-        let parts: [&[_]; 11] = [
+        let parts: [&[_]; _] = [
             ALL,
             &aggregates::ALL,
+            &archives::ALL,
+            &upcasts::ALL,
             &connections::ALL,
             &discovery::ALL,
             &health::ALL,
+            &imports::ALL,
+            &keys::ALL,
+            &links::ALL,
             &memory::ALL,
             &scavenges::ALL,
+            &schemas::ALL,
             &security::ALL,
             &snapshots::ALL,
             &subscriptions::ALL,
@@ -475,9 +505,19 @@ impl Metrics {
         self.0.task_restarts.with([task]).inc();
     }
 
+    /// The metrics of imports.
+    pub fn imports(&self) -> &ImportMetrics {
+        &self.0.imports
+    }
+
     /// The metrics of aggregations.
     pub fn aggregates(&self) -> &AggregateMetrics {
         &self.0.aggregates
+    }
+
+    /// The metrics of upcasts.
+    pub fn upcasts(&self) -> &UpcastMetrics {
+        &self.0.upcasts
     }
 
     /// The metrics of connections and open files.
@@ -505,9 +545,29 @@ impl Metrics {
         &self.0.security
     }
 
+    /// The metrics of archives.
+    pub fn archives(&self) -> &ArchiveMetrics {
+        &self.0.archives
+    }
+
+    /// The metrics of encryption keys.
+    pub fn keys(&self) -> &KeyMetrics {
+        &self.0.keys
+    }
+
+    /// The metrics of links.
+    pub fn links(&self) -> &LinkMetrics {
+        &self.0.links
+    }
+
     /// The metrics of scavenges.
     pub fn scavenges(&self) -> &ScavengeMetrics {
         &self.0.scavenges
+    }
+
+    /// The metrics of the validation of events.
+    pub fn schemas(&self) -> &SchemaMetrics {
+        &self.0.schemas
     }
 
     /// The metrics of snapshots that clients save.

@@ -20,6 +20,7 @@ pub use error::NodeError;
 
 use crate::discovery::Discovery;
 use crate::environment::Environment;
+use crate::keys::LocalKeys;
 use crate::limits;
 use crate::log::{self, LogStore};
 use crate::raft::member::{self, StartError};
@@ -81,6 +82,7 @@ pub(crate) struct Shared {
     pub(crate) caught_up: AtomicBool,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) expects: parking_lot::Mutex<Vec<String>>,
+    keys: LocalKeys,
 }
 
 /// The backup that a store is restored from. All its files are received.
@@ -130,6 +132,7 @@ impl Node {
                 caught_up: AtomicBool::new(false),
                 draining: watch::Sender::new(false),
                 expects: parking_lot::Mutex::default(),
+                keys: LocalKeys::default(),
             }),
         };
         if let Some(identity) = known {
@@ -159,6 +162,11 @@ impl Node {
     /// The policy and the certificates of this node.
     pub fn security(&self) -> &Security {
         &self.shared.options.security
+    }
+
+    /// This node's own state about encryption keys.
+    pub fn keys(&self) -> &LocalKeys {
+        &self.shared.keys
     }
 
     /// The running member, if this node has an identity.

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 
+use crate::backup::{BackupError, Repository};
 use crate::config::{Config, FormationMode, HealthConfig, ProbeType};
 use crate::discovery::Discovery;
 use crate::engine::FeatureLevel;
@@ -96,6 +97,7 @@ async fn serve(
     let environment = Environment {
         dial: Arc::new(security.clone()),
         memory: Arc::new(memory),
+        archives: open_archives(&config)?,
         ..Environment::system()
     };
     let secret = std::env::var_os(discovery::SECRET_VARIABLE).map(OsString::into_encoded_bytes);
@@ -123,6 +125,7 @@ async fn serve(
         closed.clone(),
     ));
     let peers = consensus.spawn(server::peers(peer_port, node.clone(), closed.clone()));
+    crate::keys::folder::watch(&config, &node, &metrics).await;
     let (health, health_service) = tonic_health::server::health_reporter();
     let clients = tokio::spawn(server::clients(
         client_port,
@@ -210,6 +213,17 @@ async fn open_volume(config: &Config, memory: u64) -> anyhow::Result<(Store, Arc
 }
 
 const VOLUME_RETRY: Duration = Duration::from_millis(100);
+
+/// Checks the archive URL. Does not connect yet.
+fn open_archives(config: &Config) -> anyhow::Result<Option<Repository>> {
+    if config.archive.url.is_empty() {
+        return Ok(None);
+    }
+    match Repository::open(&config.archive.url, &config.node.data_dir) {
+        Err(BackupError::Url(why)) => anyhow::bail!("archive.url is not valid: {why}"),
+        opened => Ok(Some(opened?)),
+    }
+}
 
 fn bind(field: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
     reckon_api::listen(address)
@@ -337,21 +351,6 @@ fn health_settings(config: &HealthConfig) -> health::settings::Settings {
     }
 }
 
-/// The services whose health `grpc.health.v1` reports; the empty name is the whole node.
-const SERVICES: [&str; 11] = [
-    "",
-    "reckon.v1.Aggregates",
-    "reckon.v1.Causation",
-    "reckon.v1.Scavenge",
-    "reckon.v1.Security",
-    "reckon.v1.Snapshots",
-    "reckon.v1.Streams",
-    "reckon.v1.Subscriptions",
-    "reckon.v1.Cluster",
-    "reckon.v1.Backups",
-    "reckon.v1.Health",
-];
-
 /// Reports the node's readiness as the health of each service.
 async fn report_health(node: Node, health: HealthReporter) {
     let mut shown = None;
@@ -363,7 +362,8 @@ async fn report_health(node: Node, health: HealthReporter) {
             } else {
                 tonic_health::ServingStatus::NotServing
             };
-            for service in SERVICES {
+            // The empty name is the whole node.
+            for service in [""].iter().chain(server::SERVICES) {
                 health.set_service_status(service, status).await;
             }
             shown = Some(ready);

@@ -128,6 +128,20 @@ impl Peer for OldNode {
         unanswered()
     }
 
+    async fn report_keys(
+        &self,
+        _request: Request<v1::ReportKeysRequest>,
+    ) -> Result<Response<v1::ReportKeysResponse>, Status> {
+        unanswered()
+    }
+
+    async fn add_key_location(
+        &self,
+        _request: Request<v1::AddKeyLocationRequest>,
+    ) -> Result<Response<v1::Empty>, Status> {
+        unanswered()
+    }
+
     async fn read_index(
         &self,
         _request: Request<v1::ReadIndexRequest>,

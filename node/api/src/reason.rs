@@ -52,6 +52,8 @@ reasons! {
     /// An event id of the append is already stored, but the append is not a retry of the stored one: its events differ,
     /// or only some of its ids are stored.
     EventIdReused = "EVENT_ID_REUSED", AlreadyExists;
+    /// An import cannot preserve versions and times, because the store has other events; `position` is the first one.
+    StoreNotEmpty = "STORE_NOT_EMPTY", FailedPrecondition;
     /// The stream has never had an event.
     StreamNotFound = "STREAM_NOT_FOUND", NotFound;
     /// The stream is deleted; an append opens it again.
@@ -74,6 +76,18 @@ reasons! {
     SnapshotNotFound = "SNAPSHOT_NOT_FOUND", NotFound;
     /// Events of the stream are removed, and the snapshot is the last one that includes them; delete it with `force`.
     SnapshotRequired = "SNAPSHOT_REQUIRED", FailedPrecondition;
+    /// No link has this name.
+    LinkNotFound = "LINK_NOT_FOUND", NotFound;
+    /// A link with this name exists with another definition; delete it first, or use another name.
+    LinkExists = "LINK_EXISTS", AlreadyExists;
+    /// The event type has no schema, or not this version.
+    SchemaNotFound = "SCHEMA_NOT_FOUND", NotFound;
+    /// The version of the schema exists with another definition; register a higher version.
+    SchemaExists = "SCHEMA_EXISTS", AlreadyExists;
+    /// A new version of a schema must be at least 1 and above the current one.
+    InvalidSchemaVersion = "INVALID_SCHEMA_VERSION", FailedPrecondition;
+    /// An event violates the schema of its type and version. `field` names the event, and `path` the field in its data.
+    SchemaViolation = "SCHEMA_VIOLATION", FailedPrecondition;
     /// No subscription has this name or key, or it has another type than the request names.
     SubscriptionNotFound = "SUBSCRIPTION_NOT_FOUND", NotFound;
     /// A subscription with this name exists with another definition, or an update changes a `field` that cannot be
@@ -159,6 +173,24 @@ reasons! {
     BackupDamaged = "BACKUP_DAMAGED", DataLoss;
     /// The backup folder belongs to another store; nothing was changed.
     BackupForeign = "BACKUP_FOREIGN", FailedPrecondition;
+    /// No encryption key has this name; `key` is the name.
+    KeyNotFound = "KEY_NOT_FOUND", NotFound;
+    /// The encryption key of the stream is erased; `key` is its name. Appends are accepted again after it is renewed.
+    KeyErased = "KEY_ERASED", FailedPrecondition;
+    /// A node does not have a master key that the request needs.
+    KeyUnavailable = "KEY_UNAVAILABLE", Unavailable;
+    /// The key is erased in the store, but may remain at a backup location. The store keeps trying; repeat the request
+    /// until it succeeds.
+    ErasureIncomplete = "ERASURE_INCOMPLETE", Unavailable;
+    /// The node has no archive URL; set `archive.url` on all members. No event was removed.
+    ArchiveNotConfigured = "ARCHIVE_NOT_CONFIGURED", FailedPrecondition;
+    /// The object store of the archives refused a request or did not answer, or a new archive failed its verification.
+    /// No event was removed without an archive.
+    ArchiveFailed = "ARCHIVE_FAILED", Unavailable;
+    /// The stream has no archive, or none with this key.
+    ArchiveNotFound = "ARCHIVE_NOT_FOUND", NotFound;
+    /// An object with archived events is missing or damaged; `object` is its path below the archive URL.
+    ArchiveDamaged = "ARCHIVE_DAMAGED", DataLoss;
     /// The store refuses connections in plain text; connect with TLS.
     TlsRequired = "TLS_REQUIRED", Unauthenticated;
     /// The call has neither a token nor a client certificate.

@@ -11,6 +11,7 @@ use reckon_api::client::Options;
 
 use crate::aggregate::Aggregate;
 use crate::append::Append;
+use crate::archive::Archive;
 use crate::aside::Aside;
 use crate::backup::{Backup, Restore};
 use crate::bench::Bench;
@@ -21,12 +22,17 @@ use crate::consume::Consume;
 use crate::count::{Any, Count, HasEvents};
 use crate::credentials::CredentialArgs;
 use crate::discover::Discover;
+use crate::erase::Erase;
 use crate::event::Event;
+use crate::export::Export;
 use crate::expression::CheckExpression;
 use crate::failure::Failure;
 use crate::follow::Follow;
 use crate::health::Health;
+use crate::import::Import;
+use crate::key::Key;
 use crate::life::Stream;
+use crate::link::Link;
 use crate::memory::Memory;
 use crate::output::Output;
 use crate::raise_feature_level::RaiseFeatureLevel;
@@ -34,6 +40,7 @@ use crate::read::{Read, ReadAll};
 use crate::recover::{Fence, Recover};
 use crate::retention::Retention;
 use crate::scavenge::Scavenge;
+use crate::schema::Schema;
 use crate::security::Security;
 use crate::sink::Sink;
 use crate::snapshot::Snapshot;
@@ -145,6 +152,20 @@ pub enum Command {
     Scavenge(Box<Scavenge>),
     /// Show or change the rules by which old events are removed in the background.
     Retention(Retention),
+    /// Register, show and try the schemas of event types.
+    Schema(Box<Schema>),
+    /// Derive streams from other streams, with a filter and a transform.
+    Link(Link),
+    /// List, read, verify, restore and delete archived events.
+    Archive(Archive),
+    /// Write events with all their fields as JSON lines, for `reckon import`.
+    Export(Box<Export>),
+    /// Import the events of an export. Events that are already stored are skipped.
+    Import(Import),
+    /// Encrypt streams, and show their keys.
+    Key(Key),
+    /// Erase a key: the data that it encrypts can never be read again.
+    Erase(Erase),
     /// Create, change, show, reset and delete subscriptions.
     #[command(visible_alias = "sub")]
     Subscription(Subscription),
@@ -430,6 +451,8 @@ mod tests {
             "reckon scavenge s",
             "reckon scavenge --before 3",
             "reckon scavenge s --pattern a --before 3",
+            "reckon link create a",
+            "reckon link create a --all --stream s",
             "reckon retention set",
             "reckon completions notashell",
             "reckon members --timeout 0s",

@@ -35,7 +35,7 @@ pub enum Failure {
     #[error("the store is not {wanted} after {} ms: {last}", waited.as_millis())]
     WaitTimeout { wanted: &'static str, waited: Duration, last: String },
     /// A decision about a member was not carried out: the member is in the wrong state, or its state has changed since
-    /// it was shown.
+    /// it was shown. Also an event that fails its validation or its upcast.
     #[error("{message}")]
     DecisionRefused { message: String, hint: &'static str },
     /// The API server refused the request or is unavailable.
@@ -257,8 +257,15 @@ fn hint_for(error: &Error) -> Option<String> {
             Reason::StreamDeleted => "`reckon streams --include-deleted` lists such streams",
             Reason::StreamTombstoned => "the name cannot be used again: choose another one",
             Reason::InvalidExpression => "test it with `reckon check-expression`",
+            Reason::SchemaNotFound | Reason::InvalidSchemaVersion => {
+                "`reckon schema list` shows the registered types and versions"
+            }
+            Reason::SchemaExists | Reason::SchemaViolation => {
+                "`reckon schema get` shows the definition of a version"
+            }
             Reason::SnapshotNotFound => "`reckon snapshot list` shows the snapshots of a stream",
             Reason::SnapshotRequired => "save a newer snapshot first, or set `--force`",
+            Reason::LinkNotFound => "`reckon link list` shows all links",
             Reason::SubscriptionNotFound => "`reckon subscription list` shows all subscriptions",
             Reason::SubscriptionExists => {
                 "`reckon subscription update` changes it, except for its selector"
@@ -271,6 +278,11 @@ fn hint_for(error: &Error) -> Option<String> {
                 "set --ca-file to the CA certificates of the store, or set --tls"
             }
             Reason::CredentialsRequired => "set --token-file, RECKON_TOKEN or --certificate-file",
+            Reason::KeyNotFound => "`reckon key list` shows all keys",
+            Reason::KeyErased => "`reckon key renew` permits appends again",
+            Reason::KeyUnavailable | Reason::ErasureIncomplete => {
+                "`reckon key status` shows the master keys and the backup locations"
+            }
             Reason::StreamNotFound => "`reckon streams` lists all streams",
             Reason::NoQuorum | Reason::NotLeader => {
                 "too few voters answer, or an election is in progress: `reckon status` shows which nodes answer"

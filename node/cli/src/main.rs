@@ -2,6 +2,8 @@
 
 mod aggregate;
 mod append;
+mod append_file;
+mod archive;
 mod args;
 mod aside;
 mod backup;
@@ -15,24 +17,30 @@ mod count;
 mod credentials;
 mod decision;
 mod discover;
+mod erase;
 mod event;
 mod event_json;
 mod events;
 mod exec;
+mod export;
 mod expression;
 mod failure;
 mod filter;
 mod follow;
 mod health;
 mod import;
+mod key;
 #[cfg(feature = "kubectl")]
 mod kubectl;
 mod life;
+mod lines;
+mod link;
 mod logging;
 #[cfg(test)]
 mod manual;
 mod memory;
 mod output;
+mod progress;
 mod query;
 mod raise_feature_level;
 mod read;
@@ -40,6 +48,7 @@ mod recover;
 mod retention;
 mod run;
 mod scavenge;
+mod schema;
 mod security;
 mod selector;
 mod signal;

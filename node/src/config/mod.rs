@@ -56,6 +56,8 @@ pub struct Config {
     pub advertise: AdvertiseConfig,
     /// TLS and the rights of callers; see `security.md`.
     pub security: SecurityConfig,
+    /// The master keys of encrypted streams; see `erasure.md`.
+    pub encryption: EncryptionConfig,
     /// How the first nodes form a store.
     pub formation: FormationConfig,
     /// How the node finds the other nodes of its store.
@@ -66,6 +68,8 @@ pub struct Config {
     pub log: LogConfig,
     /// Sealed files: immutable files that hold the events and their indexes.
     pub storage: StorageConfig,
+    /// The object store for archived events; see `archives.md`.
+    pub archive: ArchiveConfig,
     /// The load that the node accepts. Requests beyond a limit are refused with a reason code.
     pub limits: LimitsConfig,
     /// The monitoring of subscriptions.
@@ -164,6 +168,15 @@ impl Default for SecurityConfig {
     fn default() -> Self {
         Self { dir: PathBuf::new(), reload_interval_ms: 2_000 }
     }
+}
+
+/// The master keys of encrypted streams.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct EncryptionConfig {
+    /// The folder with one file for each master key. Changed files take effect without a restart. Empty:
+    /// `/var/run/reckon/master-keys` if it exists. Without a folder, no stream can be encrypted.
+    pub master_keys_dir: PathBuf,
 }
 
 /// What forms a store from empty nodes.
@@ -509,6 +522,15 @@ pub struct UpdatesConfig {
     /// does not raise it. Until the level is raised, members can go back to the previous version. If the
     /// operator manages the store, this setting has no effect: set `spec.updates.holdFeatureLevel` instead.
     pub hold_feature_level: bool,
+}
+
+/// The object store for archived events.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ArchiveConfig {
+    /// A URL like those of backups, such as `s3://bucket/prefix`; the credentials come from the environment. Use the
+    /// same value on all nodes of a store. All of them must share a `file://` folder. Empty: no event is archived.
+    pub url: String,
 }
 
 /// The format of log lines.

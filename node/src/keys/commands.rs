@@ -38,6 +38,10 @@ pub async fn propose(
     member: &Member,
     command: KeyCommand,
 ) -> Result<KeyOutcome, KeyError> {
+    if matches!(command, KeyCommand::SetRule(_)) {
+        // The rule can take effect after the caller has given up.
+        node.keys().note_rule();
+    }
     let uses_space = matches!(command, KeyCommand::Create(_) | KeyCommand::Rewrap(_));
     let (proposer, command) = (member.proposer(), Command::Key(command).encode());
     let outcome = if uses_space {

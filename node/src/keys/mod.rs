@@ -14,6 +14,7 @@ pub mod status;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -32,6 +33,7 @@ use crate::supervise::supervise;
 #[derive(Debug, Default)]
 pub struct LocalKeys {
     recent: Mutex<Arc<Keys>>,
+    rule_seen: AtomicBool,
     /// Locked while the master keys of the keyring are replaced.
     files: Mutex<folder::Files>,
     /// By the URLs of the locations.
@@ -40,6 +42,15 @@ pub struct LocalKeys {
 }
 
 impl LocalKeys {
+    /// Whether this node has ever read or proposed a rule. Takes no lock.
+    pub fn has_seen_rule(&self) -> bool {
+        self.rule_seen.load(Ordering::Acquire)
+    }
+
+    fn note_rule(&self) {
+        self.rule_seen.store(true, Ordering::Release);
+    }
+
     /// The keys of the store. Does not wait for apply, so they may be outdated.
     pub fn recent(&self, member: &Member) -> Arc<Keys> {
         match member.engine().try_read() {
@@ -57,6 +68,9 @@ impl LocalKeys {
         let mut recent = self.recent.lock();
         if recent.revision() != keys.revision() {
             *recent = Arc::new(keys.clone());
+            if keys.has_rules() {
+                self.note_rule();
+            }
         }
         Arc::clone(&recent)
     }

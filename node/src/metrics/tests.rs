@@ -55,6 +55,7 @@ fn metrics_with_all_values() -> Metrics {
     metrics.count_restart("recorder");
     metrics.aggregates().count_events(5);
     metrics.aggregates().count_restart();
+    metrics.imports().count_events(2, 1);
     let discovery = metrics.discovery();
     discovery.set_peers(2);
     discovery.count_announcement(true);
@@ -74,6 +75,8 @@ fn metrics_with_all_values() -> Metrics {
         Duration::from_millis(90_500),
     );
     health.count_split_brain();
+    metrics.links().set_links(3, 2, 1);
+    metrics.links().count_events(3, 2, 1);
     let scavenges = metrics.scavenges();
     let tally = Tally { events: 5, streams: 2, ..Tally::default() };
     scavenges.count(ScavengeCause::Request, &tally);
@@ -103,10 +106,20 @@ fn metrics_with_all_values() -> Metrics {
 }
 
 fn all_definitions() -> impl Iterator<Item = &'static &'static Definition> {
-    let own = ALL.iter().chain(&aggregates::ALL).chain(&connections::ALL);
-    let own = own.chain(&discovery::ALL).chain(&health::ALL).chain(&memory::ALL);
-    let own = own.chain(&scavenges::ALL).chain(&security::ALL).chain(&snapshots::ALL);
-    own.chain(&subscriptions::ALL).chain(&process::ALL)
+    let own = ALL.iter().chain(&aggregates::ALL).chain(&archives::ALL).chain(&connections::ALL);
+    let own = own
+        .chain(&discovery::ALL)
+        .chain(&health::ALL)
+        .chain(&imports::ALL)
+        .chain(&keys::ALL)
+        .chain(&links::ALL)
+        .chain(&memory::ALL);
+    let own = own
+        .chain(&scavenges::ALL)
+        .chain(&schemas::ALL)
+        .chain(&security::ALL)
+        .chain(&snapshots::ALL);
+    own.chain(&subscriptions::ALL).chain(&upcasts::ALL).chain(&process::ALL)
 }
 
 #[test]

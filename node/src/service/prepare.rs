@@ -177,7 +177,7 @@ impl Admission {
         deadline: Instant,
     ) -> Result<Results<Outcome>, Status> {
         self.catch_up(member, deadline).await?;
-        if self.is_plain(member) {
+        if self.is_plain() {
             let outcomes = self.propose_prepared(member, plain.to_vec(), turn, deadline).await?;
             return Ok(outcomes.into_iter().map(Ok).collect());
         }
@@ -193,8 +193,8 @@ impl Admission {
     }
 
     /// Whether commands need no validation, no stamp and no encryption.
-    fn is_plain(&self, member: &Member) -> bool {
-        !self.needs_stamps.load(Ordering::Acquire) && !self.node.keys().recent(member).has_rules()
+    fn is_plain(&self) -> bool {
+        !self.needs_stamps.load(Ordering::Acquire) && !self.node.keys().has_seen_rule()
     }
 
     async fn propose_prepared(

@@ -72,6 +72,7 @@ impl From<ScavengeError> for Status {
             ScavengeError::Read(error) | ScavengeError::Needs(NeedsError::Read(error)) => {
                 read_failed(error)
             }
+            ScavengeError::Archive(error) => error.into(),
             ScavengeError::Propose(error) => not_decided(&error),
             ScavengeError::SubscriptionsChanged => subscriptions_changed(),
             ScavengeError::Needs(NeedsError::Definition { .. })

@@ -12,6 +12,7 @@ use tonic_health::pb::health_server as grpc_health;
 
 use super::admission::{self, Admission};
 use super::aggregates::AggregatesService;
+use super::archives::ArchivesService;
 use super::backups::BackupsService;
 use super::causation::CausationService;
 use super::cluster::ClusterService;
@@ -19,18 +20,41 @@ use super::connection_limit::ConnectionLimit;
 use super::forward::Forwarder;
 use super::guard::Guard;
 use super::health::HealthService;
+use super::keys::KeysService;
+use super::links::LinksService;
 use super::peer::PeerService;
 use super::scavenge::ScavengeService;
+use super::schemas::SchemasService;
 use super::security::SecurityService;
 use super::snapshots::SnapshotsService;
 use super::streams::StreamsService;
 use super::subscriptions::SubscriptionsService;
+use super::transfer::TransferService;
 use crate::health::Health;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::security::callers::Callers;
 use crate::security::revocations::Revocations;
+
+/// The services of Reckon on the client port.
+pub const SERVICES: &[&str] = &[
+    "reckon.v1.Aggregates",
+    "reckon.v1.Archives",
+    "reckon.v1.Backups",
+    "reckon.v1.Causation",
+    "reckon.v1.Cluster",
+    "reckon.v1.Health",
+    "reckon.v1.Keys",
+    "reckon.v1.Links",
+    "reckon.v1.Scavenge",
+    "reckon.v1.Schemas",
+    "reckon.v1.Security",
+    "reckon.v1.Snapshots",
+    "reckon.v1.Streams",
+    "reckon.v1.Subscriptions",
+    "reckon.v1.Transfer",
+];
 
 /// Serves peers until `stop` is cancelled and all requests are answered.
 pub async fn peers<C>(
@@ -59,20 +83,10 @@ where
 /// Creates the reflection service for the services on the client port. They must be listed, because the descriptors
 /// also contain the service for peers.
 fn reflection() -> tonic_reflection::server::Builder<'static> {
-    let names = [
+    let standard = [
         "grpc.health.v1.Health",
         "grpc.reflection.v1.ServerReflection",
         "grpc.reflection.v1alpha.ServerReflection",
-        "reckon.v1.Aggregates",
-        "reckon.v1.Backups",
-        "reckon.v1.Causation",
-        "reckon.v1.Cluster",
-        "reckon.v1.Health",
-        "reckon.v1.Scavenge",
-        "reckon.v1.Security",
-        "reckon.v1.Snapshots",
-        "reckon.v1.Streams",
-        "reckon.v1.Subscriptions",
     ];
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(v1::FILE_DESCRIPTOR_SET)
@@ -80,7 +94,8 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET)
         .include_reflection_service(false);
-    names.into_iter().fold(reflection, tonic_reflection::server::Builder::with_service_name)
+    let names = standard.iter().chain(SERVICES).copied();
+    names.fold(reflection, tonic_reflection::server::Builder::with_service_name)
 }
 
 /// Serves clients until `stop` is cancelled and all requests are answered.
@@ -107,10 +122,32 @@ where
     let aggregates = AggregatesService::new(admission.clone());
     let causation = CausationService::new(admission.clone());
     let scavenge = ScavengeService::new(admission.clone(), options.retention_interval);
+    let archives =
+        ArchivesService::new(admission.clone(), scavenge.archiver(), options.retention_interval);
+    let schemas = SchemasService::new(admission.clone());
     let security = SecurityService::new(admission.clone(), callers, revocations);
+    let keys = KeysService::new(admission.clone());
     let snapshots = SnapshotsService::new(admission.clone());
+    let transfer = TransferService::new(admission.clone());
     let streams = StreamsService::new(admission.clone());
-    let subscriptions = SubscriptionsService::new(admission, options.subscription_health_interval);
+    let subscriptions =
+        SubscriptionsService::new(admission.clone(), options.subscription_health_interval);
+    let links = LinksService::new(admission, subscriptions.interests());
+    // A service with small messages, which also answers above the limit of connections.
+    macro_rules! control {
+        ($server:ty, $service:expr) => {
+            guard.authenticate(<$server>::new(guard.protect($service)))
+        };
+    }
+    // A service whose messages may contain events.
+    macro_rules! data {
+        ($server:ty, $service:expr) => {{
+            let server = <$server>::new(guard.protect($service))
+                .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX);
+            guard.authenticate(ConnectionLimit::new(server, &metrics))
+        }};
+    }
     Server::builder()
         .tcp_nodelay(true)
         .http2_keepalive_interval(Some(limits::CLIENT_KEEP_ALIVE_INTERVAL))
@@ -119,64 +156,21 @@ where
         .add_service(reflection().build_v1()?)
         // Postman and grpcui use this version.
         .add_service(reflection().build_v1alpha()?)
-        .add_service(
-            guard.authenticate(v1::cluster_server::ClusterServer::new(guard.protect(cluster))),
-        )
-        .add_service(
-            guard.authenticate(v1::backups_server::BackupsServer::new(guard.protect(backups))),
-        )
-        .add_service(
-            guard.authenticate(v1::health_server::HealthServer::new(guard.protect(looking))),
-        )
-        .add_service(
-            guard.authenticate(v1::security_server::SecurityServer::new(guard.protect(security))),
-        )
-        .add_service(
-            guard.authenticate(ConnectionLimit::new(
-                v1::aggregates_server::AggregatesServer::new(guard.protect(aggregates))
-                    .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-                &metrics,
-            )),
-        )
-        .add_service(
-            guard.authenticate(ConnectionLimit::new(
-                v1::causation_server::CausationServer::new(guard.protect(causation))
-                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-                &metrics,
-            )),
-        )
-        .add_service(
-            guard.authenticate(ConnectionLimit::new(
-                v1::scavenge_server::ScavengeServer::new(guard.protect(scavenge))
-                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-                &metrics,
-            )),
-        )
-        .add_service(
-            guard.authenticate(ConnectionLimit::new(
-                v1::snapshots_server::SnapshotsServer::new(guard.protect(snapshots))
-                    .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-                &metrics,
-            )),
-        )
-        .add_service(
-            guard.authenticate(ConnectionLimit::new(
-                v1::streams_server::StreamsServer::new(guard.protect(streams))
-                    .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-                &metrics,
-            )),
-        )
-        .add_service(
-            guard.authenticate(ConnectionLimit::new(
-                v1::subscriptions_server::SubscriptionsServer::new(guard.protect(subscriptions))
-                    .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                    .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX),
-                &metrics,
-            )),
-        )
+        .add_service(control!(v1::backups_server::BackupsServer<_>, backups))
+        .add_service(control!(v1::cluster_server::ClusterServer<_>, cluster))
+        .add_service(control!(v1::health_server::HealthServer<_>, looking))
+        .add_service(control!(v1::keys_server::KeysServer<_>, keys))
+        .add_service(control!(v1::links_server::LinksServer<_>, links))
+        .add_service(control!(v1::security_server::SecurityServer<_>, security))
+        .add_service(data!(v1::aggregates_server::AggregatesServer<_>, aggregates))
+        .add_service(data!(v1::archives_server::ArchivesServer<_>, archives))
+        .add_service(data!(v1::causation_server::CausationServer<_>, causation))
+        .add_service(data!(v1::scavenge_server::ScavengeServer<_>, scavenge))
+        .add_service(data!(v1::schemas_server::SchemasServer<_>, schemas))
+        .add_service(data!(v1::snapshots_server::SnapshotsServer<_>, snapshots))
+        .add_service(data!(v1::streams_server::StreamsServer<_>, streams))
+        .add_service(data!(v1::subscriptions_server::SubscriptionsServer<_>, subscriptions))
+        .add_service(data!(v1::transfer_server::TransferServer<_>, transfer))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await?;
     Ok(())

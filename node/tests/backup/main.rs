@@ -3,6 +3,7 @@
 #[path = "../processes/mod.rs"]
 mod processes;
 
+mod archives;
 mod folder;
 mod refusals;
 mod s3;

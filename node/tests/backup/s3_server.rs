@@ -23,7 +23,7 @@ const BUCKET: &str = "bucket";
 pub struct S3Server {
     folder: TempDir,
     port: u16,
-    /// Requests with this method for sealed files are delayed.
+    /// Requests with this method for sealed files and archives are delayed.
     delayed_method: watch::Sender<Option<http::Method>>,
     /// The number of requests that were delayed so far.
     delayed_count: watch::Receiver<usize>,
@@ -66,7 +66,8 @@ impl S3Server {
                                 *refusal.status_mut() = http::StatusCode::BAD_REQUEST;
                                 return Ok(refusal);
                             }
-                            let is_file = request.uri().path().contains("/files/");
+                            let path = request.uri().path();
+                            let is_file = path.contains("/files/") || path.contains("/archives/");
                             let method = request.method().clone();
                             let waits = |delayed_method: &Option<http::Method>| {
                                 is_file && delayed_method.as_ref() == Some(&method)
@@ -106,7 +107,7 @@ impl S3Server {
         node.set_variable("AWS_SECRET_ACCESS_KEY", &format!("{SECRET}\n"));
     }
 
-    /// Delays requests with this method for sealed files until [`Self::release`].
+    /// Delays requests with this method for sealed files and archives until [`Self::release`].
     pub fn delay(&self, method: http::Method) {
         self.delayed_method.send_replace(Some(method));
     }
@@ -126,6 +127,11 @@ impl S3Server {
     pub fn manifests(&self) -> Vec<PathBuf> {
         let prefix = self.folder.path().join(BUCKET).join("some/prefix");
         sorted_entries(&only_folder(&prefix).join("manifests"))
+    }
+
+    pub fn archive_objects(&self, epoch: u64) -> Vec<PathBuf> {
+        let prefix = self.folder.path().join(BUCKET).join("some/prefix");
+        sorted_entries(&only_folder(&prefix).join(format!("archives/{epoch}")))
     }
 
     /// The secret key, which must not appear in logs.

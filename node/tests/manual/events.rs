@@ -27,10 +27,26 @@ async fn causation_commands_print_the_documented_graph() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn link_commands_derive_a_stream() {
+    let (_store, mut page) = open_with_store("node/docs/links.md").await;
+    let expected = ["link large has caught up", "LargeOrder", "120.5", "deleted with its stream"];
+    assert_contains(&page.run_rest().await, &expected);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_commands_succeed() {
     let (_store, mut page) = open_with_store("node/docs/snapshots.md").await;
     let expected = ["{\"total\": 42}", "is saved", "yes\n", "1 deleted\n"];
     assert_contains(&page.run_rest().await, &expected);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn schema_commands_print_the_documented_output() {
+    let (_store, mut page) = open_with_store("node/docs/schemas.md").await;
+    fs::write(page.folder().join("order.json"), page.blocks("json").concat()).expect("a file");
+    page.change("\"twelve\"}'", "\"twelve\"}' 2>&1 || true");
+    let printed = page.run_rest().await;
+    assert_contains(&printed, &page.blocks("text"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

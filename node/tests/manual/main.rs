@@ -4,8 +4,11 @@
 #[path = "../processes/mod.rs"]
 mod processes;
 
+mod archives;
 mod demo;
+mod erasure;
 mod events;
+mod export;
 mod first_steps;
 mod lost_quorum;
 mod operations;

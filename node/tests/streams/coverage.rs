@@ -123,6 +123,8 @@ fn methods() -> BTreeSet<String> {
     services
         .filter(|service| service.name() == "Streams")
         .flat_map(|service| &service.method)
+        // It needs a store with a master key; `data/erasure` tests it.
+        .filter(|method| method.name() != "Erase")
         .map(|method| method.name().to_owned())
         .collect()
 }

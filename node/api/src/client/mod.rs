@@ -13,6 +13,7 @@
 mod aggregates;
 mod append;
 mod appender;
+mod archives;
 mod backoff;
 mod backups;
 mod breaker;
@@ -25,6 +26,8 @@ mod endpoints;
 mod error;
 mod follow;
 mod health;
+mod keys;
+mod links;
 mod memory;
 mod node;
 mod notices;
@@ -33,11 +36,13 @@ mod pages;
 mod read;
 mod reopen;
 mod scavenge;
+mod schemas;
 mod security;
 mod snapshots;
 mod streams;
 mod subscriptions;
 mod token;
+mod transfer;
 mod watch;
 
 pub use append::Expect;
@@ -70,6 +75,7 @@ use crate::v1::backups_client::BackupsClient;
 use crate::v1::causation_client::CausationClient;
 use crate::v1::cluster_client::ClusterClient;
 use crate::v1::health_client::HealthClient;
+use crate::v1::links_client::LinksClient;
 use crate::v1::scavenge_client::ScavengeClient;
 use crate::v1::security_client::SecurityClient;
 use crate::v1::snapshots_client::SnapshotsClient;
@@ -245,6 +251,10 @@ fn cluster(channel: NodeChannel) -> ClusterClient<NodeChannel> {
 
 fn health(channel: NodeChannel) -> HealthClient<NodeChannel> {
     HealthClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+fn links(channel: NodeChannel) -> LinksClient<NodeChannel> {
+    LinksClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 fn scavenge(channel: NodeChannel) -> ScavengeClient<NodeChannel> {

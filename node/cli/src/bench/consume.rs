@@ -84,6 +84,7 @@ impl Consumes {
                     consumer: format!("bench-{client}"),
                     key_window: self.args.key_window.get(),
                     pull: true,
+                    upcast: false,
                 };
                 let consumption = pick(&self.clients, client).consume(open).await?;
                 consumption.demand(v1::demand::Kind::Add(self.args.window.get().into()));

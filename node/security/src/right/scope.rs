@@ -84,7 +84,9 @@ impl Scope {
         let group = action.group();
         match self {
             Self::All => true,
-            Self::Store => matches!(group, "cluster" | "backup" | "security"),
+            Self::Store => {
+                matches!(group, "cluster" | "backup" | "security" | "schema" | "link" | "key")
+            }
             Self::Stream(_) | Self::StreamPrefix(_) => matches!(group, "stream" | "snapshot"),
             Self::Subscription(_) | Self::SubscriptionPrefix(_) => group == "subscription",
         }

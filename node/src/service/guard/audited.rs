@@ -34,13 +34,20 @@ macro_rules! field {
 audited! {
     DeleteRequest {}
     TombstoneRequest {}
+    ImportRequest { preserve, allow_plain }
     TruncateRequest { before_version }
     DeleteSnapshotsRequest { which: as_text, force }
     ScavengeRequest {
         streams: as_text, before_time_us, before_version, keep_versions, require_snapshot,
-        ignore_subscriptions, dry_run
+        ignore_subscriptions, dry_run, archive
     }
     SetRetentionRequest { retention: as_text }
+    DeleteArchivesRequest { before_version }
+    RestoreArchiveRequest { stream_id, key, target_stream_id }
+
+    RegisterSchemaRequest { event_type, version, enforcement }
+    UnregisterSchemaRequest { event_type }
+    SetEnforcementRequest { event_type, enforcement }
 
     CreateSubscriptionRequest { definition: without_sink_secrets }
     UpdateSubscriptionRequest { definition: without_sink_secrets }
@@ -48,6 +55,11 @@ audited! {
     ResetSubscriptionRequest { subscription: as_text, to }
     ReplayParkedRequest { subscription: as_text }
     DiscardParkedRequest { subscription: as_text, all }
+
+    CreateLinkRequest { definition: without_expressions, start }
+    StartLinkRequest { name }
+    StopLinkRequest { name }
+    DeleteLinkRequest { name, delete_stream }
 
     InitialiseRequest { cluster_id, volume_id }
     ActivateRequest { cluster_id }
@@ -67,6 +79,12 @@ audited! {
         probe_interval_ms, probe_timeout_ms, probe_failures, probe_type, consistency_interval_ms,
         memory_interval_ms, memory_elevated_percent, memory_critical_percent
     }
+
+    EncryptRequest { rule: as_text }
+    RemoveEncryptionRuleRequest { rule: as_text }
+    RenewKeyRequest { key }
+    EraseRequest { target: as_text }
+    ForgetLocationRequest { url: without_credentials }
 
     CreateBackupRequest { url: without_credentials }
     VerifyBackupRequest { url: without_credentials, backup_id }
@@ -91,6 +109,12 @@ fn without_credentials(url: &str) -> Value {
     // `user:password@host` parses as a scheme and a path.
     let path = if url.cannot_be_a_base() { "" } else { url.path() };
     format!("{}://{}{path}", url.scheme(), url.host_str().unwrap_or_default()).into()
+}
+
+/// The filter and the transform of a link can contain values of events.
+fn without_expressions(definition: Option<&v1::LinkDefinition>) -> Value {
+    let Some(definition) = definition else { return Value::Null };
+    json!({"name": definition.name, "source": as_text(definition.source.as_ref())})
 }
 
 /// The headers of a sink, and the path of its URL, often contain a secret.

@@ -10,6 +10,8 @@ use reckon_security::right::Resource::{Store, Stream, Subscription, Subscription
 use tonic::Streaming;
 
 use super::holder::{Checked, Holder};
+use crate::engine::links::link_stream;
+use crate::links::definition::source_selector;
 
 /// A request that needs rights. A method whose request does not implement this cannot be served.
 pub trait Demand {
@@ -56,6 +58,15 @@ demands! {
     WatchHealthRequest
         => |request, holder| if request.client { Ok(()) } else { holder.require(ClusterRead, Store) };
 
+    ImportRequest => |request, holder| {
+        if request.preserve {
+            holder.require(ClusterAdmin, Store)?;
+        }
+        if request.events.is_empty() {
+            holder.require_prefix(StreamAppend, "", false)?;
+        }
+        request.events.iter().try_for_each(|event| holder.require(StreamAppend, Stream(&event.stream_id)))
+    };
     AppendRequest => |request, holder| {
         for append in &request.appends {
             holder.require(StreamAppend, Stream(&append.stream_id))?;
@@ -95,10 +106,29 @@ demands! {
     // The request replaces the rules of all streams.
     SetRetentionRequest => |_, holder| holder.require_prefix(StreamDelete, "", false);
 
+    CheckArchiveSupportRequest => |_, _| Ok(());
+    ListArchivesRequest, ExistsArchiveRequest, ReadArchiveRequest, VerifyArchivesRequest
+        => |request, holder| holder.require(StreamRead, Stream(&request.stream_id));
+    DeleteArchivesRequest => |request, holder| holder.require(StreamDelete, Stream(&request.stream_id));
+    RestoreArchiveRequest => |request, holder| {
+        holder.require(StreamAppend, Stream(&request.target_stream_id))?;
+        // The service refuses an empty name.
+        if !request.stream_id.is_empty() {
+            holder.require(StreamRead, Stream(&request.stream_id))?;
+        }
+        Ok(())
+    };
+
     LoadSnapshotRequest, ListSnapshotsRequest, ExistsSnapshotRequest
         => |request, holder| holder.require(SnapshotRead, Stream(&request.stream_id));
     SaveSnapshotRequest, DeleteSnapshotsRequest
         => |request, holder| holder.require(SnapshotWrite, Stream(&request.stream_id));
+
+    // The events are those in the requests: no stream is read.
+    GetSchemaRequest, ListSchemasRequest, GetSchemaVersionRequest, ValidateEventRequest, UpcastEventRequest
+        => |_, holder| holder.require(Action::SchemaRead, Store);
+    RegisterSchemaRequest, UnregisterSchemaRequest, SetEnforcementRequest
+        => |_, holder| holder.require(Action::SchemaWrite, Store);
 
     FollowRequest => |request, holder| {
         let (selector, filter) = (request.selector.as_ref(), request.filter.as_ref());
@@ -140,6 +170,31 @@ demands! {
     SetAsideRequest, DeleteSetAsideRequest, ConfigureHealthRequest, RestoreRequest
         => |_, holder| holder.require(ClusterAdmin, Store);
     AllocateNodeIdRequest => |_, holder| holder.require_member();
+
+    GetLinkRequest, ListLinksRequest, LinkInfoRequest => |_, holder| holder.require(Action::LinkRead, Store);
+    StartLinkRequest, StopLinkRequest => |_, holder| holder.require(Action::LinkWrite, Store);
+    CreateLinkRequest => |request, holder| {
+        holder.require(Action::LinkWrite, Store)?;
+        // The service refuses a link without a source.
+        if let Some(source) = request.definition.as_ref().and_then(|link| link.source.as_ref()) {
+            holder.require_selected(StreamRead, Some(&source_selector(source)), None, false)?;
+        }
+        Ok(())
+    };
+    DeleteLinkRequest => |request, holder| {
+        holder.require(Action::LinkWrite, Store)?;
+        if request.delete_stream {
+            holder.require(StreamDelete, Stream(&link_stream(&request.name)))?;
+        }
+        Ok(())
+    };
+
+    ListEncryptionRulesRequest, GetKeyRequest, ListKeysRequest, KeyStatusRequest
+        => |_, holder| holder.require(Action::KeyRead, Store);
+    EncryptRequest, RemoveEncryptionRuleRequest, RenewKeyRequest
+        => |_, holder| holder.require(Action::KeyWrite, Store);
+    // Erasures do not reach a forgotten location.
+    EraseRequest, ForgetLocationRequest => |_, holder| holder.require(Action::KeyErase, Store);
 
     ListBackupsRequest, VerifyBackupRequest => |_, holder| holder.require(BackupRead, Store);
     CreateBackupRequest => |_, holder| holder.require(BackupCreate, Store);

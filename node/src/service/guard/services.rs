@@ -9,15 +9,20 @@ use super::job::limit_job;
 use super::permit::{finish_act, limit_answer};
 use crate::service::aggregates::AggregatesService;
 use crate::service::answer::Pages;
+use crate::service::archives::ArchivesService;
 use crate::service::backups::BackupsService;
 use crate::service::causation::CausationService;
 use crate::service::cluster::ClusterService;
 use crate::service::health::HealthService;
+use crate::service::keys::KeysService;
+use crate::service::links::LinksService;
 use crate::service::scavenge::ScavengeService;
+use crate::service::schemas::SchemasService;
 use crate::service::security::SecurityService;
 use crate::service::snapshots::SnapshotsService;
 use crate::service::streams::StreamsService;
 use crate::service::subscriptions::SubscriptionsService;
+use crate::service::transfer::TransferService;
 
 /// Executes a permitted call, by the kind of its method.
 macro_rules! execute {
@@ -80,6 +85,17 @@ guarded! {
 }
 
 guarded! {
+    archives_server::Archives for ArchivesService;
+    call CheckSupport check_support(v1::CheckArchiveSupportRequest) -> v1::CheckArchiveSupportResponse;
+    call List list(v1::ListArchivesRequest) -> v1::ListArchivesResponse;
+    call Exists exists(v1::ExistsArchiveRequest) -> v1::ExistsArchiveResponse;
+    stream Read read(v1::ReadArchiveRequest) -> Pages<v1::ReadArchiveResponse> as ReadStream;
+    call Verify verify(v1::VerifyArchivesRequest) -> v1::VerifyArchivesResponse;
+    act Delete delete(v1::DeleteArchivesRequest) -> v1::DeleteArchivesResponse;
+    act Restore restore(v1::RestoreArchiveRequest) -> v1::RestoreArchiveResponse;
+}
+
+guarded! {
     backups_server::Backups for BackupsService;
     job Create create(v1::CreateBackupRequest) -> Pages<v1::CreateBackupResponse> as CreateStream;
     call List list(v1::ListBackupsRequest) -> v1::ListBackupsResponse;
@@ -136,10 +152,45 @@ guarded! {
 }
 
 guarded! {
+    links_server::Links for LinksService;
+    act Create create(v1::CreateLinkRequest) -> v1::CreateLinkResponse;
+    call Get get(v1::GetLinkRequest) -> v1::GetLinkResponse;
+    call List list(v1::ListLinksRequest) -> v1::ListLinksResponse;
+    act Start start(v1::StartLinkRequest) -> v1::StartLinkResponse;
+    act Stop stop(v1::StopLinkRequest) -> v1::StopLinkResponse;
+    act Delete delete(v1::DeleteLinkRequest) -> v1::DeleteLinkResponse;
+    call Info info(v1::LinkInfoRequest) -> v1::LinkInfoResponse;
+}
+
+guarded! {
+    keys_server::Keys for KeysService;
+    act Encrypt encrypt(v1::EncryptRequest) -> v1::EncryptResponse;
+    act RemoveRule remove_rule(v1::RemoveEncryptionRuleRequest) -> v1::RemoveEncryptionRuleResponse;
+    call ListRules list_rules(v1::ListEncryptionRulesRequest) -> v1::ListEncryptionRulesResponse;
+    call Get get(v1::GetKeyRequest) -> v1::GetKeyResponse;
+    call List list(v1::ListKeysRequest) -> v1::ListKeysResponse;
+    act Renew renew(v1::RenewKeyRequest) -> v1::RenewKeyResponse;
+    call Status status(v1::KeyStatusRequest) -> v1::KeyStatusResponse;
+    act ForgetLocation forget_location(v1::ForgetLocationRequest) -> v1::ForgetLocationResponse;
+}
+
+guarded! {
     scavenge_server::Scavenge for ScavengeService;
     act Run run(v1::ScavengeRequest) -> v1::ScavengeResponse;
     act SetRetention set_retention(v1::SetRetentionRequest) -> v1::SetRetentionResponse;
     call GetRetention get_retention(v1::GetRetentionRequest) -> v1::GetRetentionResponse;
+}
+
+guarded! {
+    schemas_server::Schemas for SchemasService;
+    act Register register(v1::RegisterSchemaRequest) -> v1::RegisterSchemaResponse;
+    act Unregister unregister(v1::UnregisterSchemaRequest) -> v1::UnregisterSchemaResponse;
+    act SetEnforcement set_enforcement(v1::SetEnforcementRequest) -> v1::SetEnforcementResponse;
+    call Get get(v1::GetSchemaRequest) -> v1::GetSchemaResponse;
+    call List list(v1::ListSchemasRequest) -> v1::ListSchemasResponse;
+    call GetVersion get_version(v1::GetSchemaVersionRequest) -> v1::GetSchemaVersionResponse;
+    call Validate validate(v1::ValidateEventRequest) -> v1::ValidateEventResponse;
+    call Upcast upcast(v1::UpcastEventRequest) -> v1::UpcastEventResponse;
 }
 
 guarded! {
@@ -178,6 +229,7 @@ guarded! {
     act Delete delete(v1::DeleteRequest) -> v1::DeleteResponse;
     act Tombstone tombstone(v1::TombstoneRequest) -> v1::TombstoneResponse;
     act Truncate truncate(v1::TruncateRequest) -> v1::TruncateResponse;
+    act Erase erase(v1::EraseRequest) -> v1::EraseResponse;
     stream Watch watch(v1::WatchRequest) -> Pages<v1::WatchResponse> as WatchStream;
 }
 
@@ -197,4 +249,9 @@ guarded! {
     act ReplayParked replay_parked(v1::ReplayParkedRequest) -> v1::ReplayParkedResponse;
     act DiscardParked discard_parked(v1::DiscardParkedRequest) -> v1::DiscardParkedResponse;
     call Health health(v1::SubscriptionHealthRequest) -> v1::SubscriptionHealthResponse;
+}
+
+guarded! {
+    transfer_server::Transfer for TransferService;
+    act Import import(v1::ImportRequest) -> v1::ImportResponse;
 }

@@ -16,19 +16,23 @@ impl StreamsService {
         arrival: Arrival,
     ) -> Result<v1::DeleteResponse, Status> {
         let command = wire::delete_command(&request)?;
+        let stream_id = request.stream_id.clone();
         let answer = self.admission.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
             |leader, request| async move { super::client(leader).delete(request).await },
             |_request, outcome| match outcome {
                 Outcome::Deleted(removed) => Some(v1::DeleteResponse {
+                    archives: 0,
                     last_version: last_version(removed),
                     position: removed.position,
                 }),
                 _ => None,
             },
         );
-        self.admission.count_refusal(answer.await)
+        let deleted = self.admission.count_refusal(answer.await)?;
+        let archives = self.admission.remaining_archives(stream_id, arrival.deadline).await;
+        Ok(v1::DeleteResponse { archives: archives.unwrap_or(deleted.archives), ..deleted })
     }
 
     pub(super) async fn tombstone_stream(

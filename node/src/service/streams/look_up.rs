@@ -17,6 +17,7 @@ use crate::metrics::ReadKind;
 use crate::raft::Member;
 use crate::security::callers::Caller;
 use crate::service::admission;
+use crate::service::archives::archived_ranges;
 use crate::service::wire;
 
 impl StreamsService {
@@ -30,7 +31,8 @@ impl StreamsService {
         self.look_up(ReadKind::StreamInfo, consistency, deadline, move |reader| {
             let state = reader.stream(&stream_id).map_err(wire::read_failed)?;
             let stream = Some(wire::stream_info(&stream_id, &state));
-            Ok(v1::GetStreamResponse { stream })
+            let archived = archived_ranges(reader, &stream_id)?;
+            Ok(v1::GetStreamResponse { stream, archived })
         })
         .await
     }

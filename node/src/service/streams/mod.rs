@@ -179,6 +179,13 @@ impl v1::streams_server::Streams for StreamsService {
         self.truncate_stream(request.into_inner(), arrival).await.map(Response::new)
     }
 
+    async fn erase(
+        &self,
+        request: Request<v1::EraseRequest>,
+    ) -> Result<Response<v1::EraseResponse>, Status> {
+        self.admission.erase(request).await
+    }
+
     type WatchStream = Pages<v1::WatchResponse>;
 
     async fn watch(

@@ -63,7 +63,7 @@ async fn position(leading: &Leading, upto: Option<v1::ack_request::Upto>) -> Res
                 if let Err(status) = wire::require_live_stream(&stream_id, &state) {
                     return Ok(Err(status));
                 }
-                let page = reader.read_stream(&StreamRead {
+                let page = reader.without_decryption().read_stream(&StreamRead {
                     from: version,
                     direction: Direction::Backward,
                     events_max: 1,

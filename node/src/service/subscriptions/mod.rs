@@ -52,6 +52,11 @@ impl SubscriptionsService {
         service
     }
 
+    /// The registry of the tasks that wait for new events. Links share it, so that a node has one dispatcher.
+    pub(super) fn interests(&self) -> Interests {
+        self.interests.clone()
+    }
+
     /// Returns the emitters of the member on this node. A process runs at most one member, so they are created only
     /// once.
     fn emitters(&self, member: &Arc<Member>) -> &Emitters {

@@ -69,6 +69,11 @@ pub fn check_fold_from_snapshot(request: &v1::AggregateRequest) -> Result<(), St
     if !request.from_snapshot && schema_version.is_some() {
         return Err(invalid_field("from_snapshot", "false", "excludes snapshot_schema_version"));
     }
+    let is_upcast = request.events.as_ref().is_some_and(|events| events.upcast);
+    if request.from_snapshot && is_upcast && schema_version.is_none() {
+        let what = "needs snapshot_schema_version with upcast, because snapshots are not upcast";
+        return Err(invalid_field("from_snapshot", "true", what));
+    }
     let events = request.events.as_ref().filter(|events| events.since_us.is_none());
     let begins_with_stream = matches!(
         events.and_then(|events| events.source.as_ref()),

@@ -1,5 +1,6 @@
 //! Converts the engine's results to answers of the protocol.
 
+use bytes::Bytes;
 use prost::Message as _;
 use reckon_api::{Reason, v1};
 use tonic::Status;
@@ -37,13 +38,14 @@ pub fn outcome_mismatch() -> Status {
 pub fn event(recorded: &RecordedEvent) -> v1::Event {
     let event = recorded.event();
     let shared = |part: &[u8]| recorded.record().bytes().slice_ref(part);
+    let erased = recorded.is_erased();
     v1::Event {
         event_id: event.event_id.to_string(),
         stream_id: recorded.stream_id().to_owned(),
         version: recorded.version,
         position: recorded.position,
         event_type: event.event_type.to_owned(),
-        data: shared(event.data),
+        data: if erased { Bytes::new() } else { shared(event.data) },
         data_content_type: event.data_content_type.to_owned(),
         metadata: shared(event.metadata),
         metadata_content_type: event.metadata_content_type.to_owned(),
@@ -54,6 +56,8 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
         schema_version: event.schema_version,
         occurred_at_us: event.occurred_at_us,
         epoch_us: recorded.epoch_us,
+        erased,
+        encryption_key: recorded.key_name().unwrap_or_default().to_owned(),
     }
 }
 

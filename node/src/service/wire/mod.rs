@@ -4,14 +4,19 @@
 mod aggregate;
 mod answer;
 mod append;
+mod archive;
 mod causation;
 mod filter;
+mod import;
+mod key;
 mod life;
+mod link;
 mod metadata;
 mod range;
 mod refusal;
 mod retention;
 mod scavenge;
+pub mod schema;
 mod selector;
 mod snapshot;
 mod subscription;
@@ -29,12 +34,21 @@ pub use aggregate::{
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};
 pub use append::{append_command, no_append};
+pub use archive::{
+    archive, archive_not_found, archive_page_token, check_archive_deletion, check_archive_target,
+};
 pub use causation::{
     GraphFormat, cause_not_in_store, check_reference_id, detached_event, event_page, graph_format,
     graph_nodes_max, graph_response, graph_start, no_cause, unknown_event,
 };
 pub use filter::{checked_expression, filter, stream_names};
+pub use import::{import_events, not_encrypted, restored_event};
+pub use key::{
+    check_key_location, check_key_name, encryption_key, key_erased, key_refusal, key_rule,
+    key_rules_page, key_to_erase, keys_page, requested_key,
+};
 pub use life::{delete_command, tombstone_command, truncate_command};
+pub use link::{check_link_name, create_link_command, link, link_refusal};
 pub use range::{
     Positions, Start, Times, Versions, ambiguous, direction, limit, positions, start, times,
     versions,
@@ -44,7 +58,7 @@ pub use refusal::{
     subscriptions_changed,
 };
 pub use retention::{checked_retention, retention_status};
-pub use scavenge::{scavenge_job, scavenge_response};
+pub use scavenge::{scavenge_job, scavenge_page_token, scavenge_response};
 pub use selector::{key_refused, selector_refused};
 pub use snapshot::{
     delete_snapshots_command, no_snapshot, save_snapshot_command, snapshot, snapshot_at,
@@ -67,7 +81,9 @@ pub fn check_stream_id(stream_id: &str) -> Result<(), Status> {
 
 /// Returns the name after which a list continues. `None`: it begins with the first page.
 pub fn page_token(token: &str) -> Result<Option<String>, Status> {
-    check_text(|| "page_token".to_owned(), token, STREAM_ID)?;
+    // The name of an archive index can exceed the limit by its prefix.
+    let name = token.strip_prefix(crate::engine::archives::INDEX_PREFIX).unwrap_or(token);
+    check_text(|| "page_token".to_owned(), name, STREAM_ID)?;
     Ok((!token.is_empty()).then(|| token.to_owned()))
 }
 

@@ -6,6 +6,7 @@ use reckon_api::Reason;
 use tonic::Status;
 use uuid::Uuid;
 
+use super::import::import_refusal;
 use super::snapshot::snapshot_refusal;
 use crate::engine::{Expectation, ReadError, Refusal, SelectError, StreamState, StreamSummary};
 
@@ -105,6 +106,12 @@ pub fn refusal_status(refusal: &Refusal) -> Status {
             [("limit", "subscriptions_max".to_owned()), ("maximum", maximum.to_string())],
         ),
         Refusal::SubscriptionsChanged => subscriptions_changed(),
+        Refusal::Import(refusal) => import_refusal(refusal),
+        Refusal::Link(refusal) => super::link_refusal(refusal),
+        Refusal::Schema(refusal) => super::schema::schema_refusal(refusal),
+        Refusal::Outdated => Reason::TooManyRequests
+            .plain("schemas or keys changed during the request; it was not executed, retry"),
+        Refusal::Key(refusal) => super::key_refusal(refusal),
         Refusal::Snapshot(refusal) => snapshot_refusal(refusal),
         Refusal::InvalidVolumeId { bytes } => Reason::InvalidArgument.status(
             format!("volume_id has {bytes} bytes, must have 1 to 256"),
@@ -181,6 +188,7 @@ pub fn read_failed(error: impl Borrow<ReadError>) -> Status {
                     ("position", position.to_string()),
                 ],
             ),
+        ReadError::KeyUnavailable(_) => Reason::KeyUnavailable.plain(message),
         ReadError::VersionMissing { .. } => Reason::Damaged.plain(message),
         ReadError::File(_) | ReadError::Index { .. } => Reason::Internal.plain(message),
     }

@@ -329,7 +329,7 @@ impl Streams for Scripted {
         let count = store.events.iter().filter(|event| event.stream_id == stream_id).count();
         let last_version = i64::try_from(count).unwrap() - 1;
         let stream = v1::StreamInfo { stream_id, last_version, ..Default::default() };
-        Ok(Response::new(v1::GetStreamResponse { stream: Some(stream) }))
+        Ok(Response::new(v1::GetStreamResponse { stream: Some(stream), archived: Vec::new() }))
     }
 
     /// Returns pages of two streams. The token is the last name of the previous page.
@@ -446,6 +446,13 @@ impl Streams for Scripted {
         &self,
         _: Request<v1::TombstoneRequest>,
     ) -> Result<Response<v1::TombstoneResponse>, Status> {
+        Err(Status::unimplemented("no test calls this"))
+    }
+
+    async fn erase(
+        &self,
+        _: Request<v1::EraseRequest>,
+    ) -> Result<Response<v1::EraseResponse>, Status> {
         Err(Status::unimplemented("no test calls this"))
     }
 

@@ -24,6 +24,8 @@ fn all_fields_of_an_event_are_stored() {
         occurred_at_us: Some(-5),
     };
     let expected = v1::Event {
+        erased: false,
+        encryption_key: String::new(),
         event_id: "67e55044-10b1-426f-9247-bb680e5fe0c8".into(),
         stream_id: "orders-1".into(),
         version: 0,

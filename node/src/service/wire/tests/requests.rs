@@ -93,6 +93,8 @@ fn other_fields_are_checked_too() {
     check(event_id("no"), Reason::InvalidArgument, &[("field", "event_id"), ("value", "no")]);
     assert_eq!(event_id(&NEW_ID.to_string()).unwrap(), NEW_ID);
     assert_eq!(page_token("").unwrap(), None);
+    let index = format!("$archive:{}", "a".repeat(512));
+    assert_eq!(page_token(&index).unwrap(), Some(index));
     assert_eq!(page_token("a").unwrap().as_deref(), Some("a"));
     check(page_token("a\0"), Reason::InvalidArgument, &[("field", "page_token")]);
     check_features(&[]).unwrap();
