@@ -161,7 +161,10 @@ fn install_commands_have_the_workspace_version() {
 fn every_page_with_commands_is_run() {
     let mut tests = read(Path::new("e2e/src/manual.rs"));
     for entry in fs::read_dir(root().join("node/tests/manual")).unwrap() {
-        tests.push_str(&read(&entry.unwrap().path()));
+        let path = entry.unwrap().path();
+        if path.is_file() {
+            tests.push_str(&read(&path));
+        }
     }
     let exceptions = exceptions();
     for page in pages() {

@@ -195,6 +195,43 @@ spec:
                     maxItems: 8
                     type: array
                 type: object
+              archive:
+                description: "Where the store archives events before it removes them. Absent: it cannot write or read archives."
+                nullable: true
+                properties:
+                  credentials:
+                    description: |-
+                      A Secret in the same namespace. Its keys become environment variables of the nodes. If the credentials of
+                      `backup` or `restoreFrom` have the same key, the value from there is used.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  url:
+                    description: As in `backup.url`, but with `file:///archives/folder` on the claim in `volume`.
+                    maxLength: 1024
+                    minLength: 6
+                    type: string
+                  volume:
+                    description: >-
+                      The `PersistentVolumeClaim` for a `file:` URL, in the same namespace. Every pod
+                      mounts it at `/archives`.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                required:
+                - url
+                type: object
+                x-kubernetes-validations:
+                - message: >-
+                    archive.url must be s3://bucket/prefix, gs://bucket/prefix,
+                    az://container/prefix or file:///archives/folder, without credentials or query
+                  rule: "self.url.matches('^((s3|gs|az)://[^/?#@: ]+(/[^?#]*)?|file:///[^?#]+)$')"
+                - message: "archive.volume names the claim of a file: URL: it is required with a file: URL and not allowed with others"
+                  rule: self.url.startsWith('file:') == has(self.volume)
+                - message: archive.url must be within file:///archives, where archive.volume is mounted
+                  rule: "!has(self.volume) || (self.url.matches('^file:///archives(/|$)') && !self.url.contains('/..'))"
               backup:
                 description: "Scheduled backups of the store. Absent: no backups are made."
                 nullable: true
@@ -291,6 +328,54 @@ spec:
                   If true, the store cannot be deleted. The API server refuses the deletion if the chart's admission policy is
                   installed. If the API server has accepted it, the operator keeps the store running.
                 type: boolean
+              encryption:
+                description: >-
+                  The encryption of streams, which makes their data erasable. It cannot be
+                  removed.
+                nullable: true
+                properties:
+                  masterKeySecret:
+                    description: |-
+                      A Secret in the same namespace. Each entry is a master key of 32 bytes, raw, in hex or in base64; the last name
+                      is the current one. Without this Secret, encrypted data cannot be read or restored.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  streams:
+                    description: >-
+                      Which key encrypts the new events of which streams. A rule that is removed here
+                      stays in the store.
+                    items:
+                      description: >-
+                        Encrypts the data of new events. The rule for a stream has precedence, then the
+                        longest prefix.
+                      properties:
+                        key:
+                          description: "The name of the key. Absent: each stream has its own key, with the name of the stream."
+                          maxLength: 512
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        prefix:
+                          description: "The start of the names of streams. An empty text: all streams."
+                          maxLength: 512
+                          nullable: true
+                          type: string
+                        stream:
+                          description: The name of one stream.
+                          maxLength: 512
+                          minLength: 1
+                          nullable: true
+                          type: string
+                      type: object
+                      x-kubernetes-validations:
+                      - message: encryption.streams[] must have exactly one of stream and prefix
+                        rule: has(self.stream) != has(self.prefix)
+                    maxItems: 100
+                    type: array
+                required:
+                - masterKeySecret
+                type: object
               hibernate:
                 default: false
                 description: |-
@@ -319,6 +404,76 @@ spec:
                   - name
                   type: object
                 maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+              links:
+                description: >-
+                  Links, which derive streams from other streams. A link that is removed here is
+                  deleted; its stream stays.
+                items:
+                  description: |-
+                    Derives the stream `$link:<name>` from other streams; without `stream` and `pattern`, from all. Of an existing link,
+                    only `suspend` can be changed.
+                  properties:
+                    backfill:
+                      default: false
+                      description: If true, the link also processes the events from before its first start.
+                      type: boolean
+                    filter:
+                      description: "A CEL expression over `event` that selects events. Absent: all."
+                      type: string
+                    maxAge:
+                      description: >-
+                        Removes derived events that are older than this, such as `12h` or `30d`; at
+                        least 1 minute.
+                      maxLength: 28
+                      type: string
+                      x-kubernetes-validations:
+                      - message: links[].maxAge must be at least 1m, such as 12h or 30d
+                        rule: >-
+                          self.matches('^[1-9][0-9]{0,3}d$') ||
+                          (self.matches('^([0-9]{1,5}(h|m)|[0-9]{1,9}([.][0-9]{1,9})?(s|ms)){1,4}$') && duration(self) >= duration('1m'))
+                    maxEvents:
+                      description: Removes the oldest derived events until the stream has this number.
+                      format: int64
+                      minimum: 1.0
+                      nullable: true
+                      type: integer
+                    name:
+                      description: The name of the link.
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    pattern:
+                      description: "The source: the streams that match a pattern, as in `retention.rules`."
+                      maxLength: 1024
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    stream:
+                      description: "The source: one stream."
+                      maxLength: 512
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    suspend:
+                      default: false
+                      description: If true, the link is stopped. Later it continues where it stopped.
+                      type: boolean
+                    transform:
+                      description: |-
+                        A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`.
+                        Absent: events are copied.
+                      type: string
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: links[] must have at most one of stream and pattern
+                    rule: "!has(self.stream) || !has(self.pattern)"
+                maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
@@ -572,6 +727,12 @@ spec:
                         Removes the events of a stream that are too old or too many. Without `maxAge`
                         and `maxEvents` it keeps all events.
                       properties:
+                        archive:
+                          description: >-
+                            If true, the events are written to `spec.archive` and verified before they are
+                            removed.
+                          nullable: true
+                          type: boolean
                         maxAge:
                           description: >-
                             Removes events that are older than this, such as `12h` or `30d`; at least 1
@@ -744,6 +905,95 @@ spec:
                       type: object
                     type: array
                 type: object
+              schemas:
+                description: >-
+                  The schemas of event types. A schema that is removed here stays in the store,
+                  with its enforcement.
+                items:
+                  description: The schemas of one event type.
+                  properties:
+                    enforcement:
+                      default: None
+                      description: |-
+                        What happens to an event that violates its schema. `None`: events are not validated. `Warn`: it is counted and
+                        appended. `Reject`: the append is refused.
+                      enum:
+                      - None
+                      - Warn
+                      - Reject
+                      type: string
+                    eventType:
+                      description: The event type.
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                    versions:
+                      description: >-
+                        The versions. A registered version cannot be changed, and a new one must be
+                        higher than all registered ones.
+                      items:
+                        description: One version of an event type.
+                        properties:
+                          description:
+                            description: A text for people.
+                            type: string
+                          jsonSchema:
+                            description: "A JSON Schema for the data. Absent: any data."
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          rules:
+                            description: CEL expressions over `event`, which must all be true.
+                            items:
+                              type: string
+                            maxItems: 16
+                            type: array
+                          upcasts:
+                            description: Steps that convert events of lower versions when they are read.
+                            items:
+                              description: Converts an event from one version to the next.
+                              properties:
+                                fromVersion:
+                                  description: The version that is converted.
+                                  format: int32
+                                  maximum: 2147483647.0
+                                  minimum: 1.0
+                                  type: integer
+                                transform:
+                                  description: >-
+                                    A CEL expression over `event` that returns a map with `data`, and optionally
+                                    `metadata`.
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - fromVersion
+                              - transform
+                              type: object
+                            maxItems: 100
+                            type: array
+                          version:
+                            description: The `schema_version` of the events.
+                            format: int32
+                            maximum: 2147483647.0
+                            minimum: 1.0
+                            type: integer
+                        required:
+                        - version
+                        type: object
+                      maxItems: 100
+                      minItems: 1
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - version
+                      x-kubernetes-list-type: map
+                  required:
+                  - eventType
+                  - versions
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - eventType
+                x-kubernetes-list-type: map
               serviceAccount:
                 description: Metadata for the `ServiceAccount` of the pods.
                 properties:
@@ -1005,6 +1255,12 @@ spec:
             description: The state of the store as the operator last observed it.
             nullable: true
             properties:
+              awaitsEncryption:
+                description: >-
+                  True while a new store lacks a rule of `spec.encryption`. Its Services for
+                  clients select no pod meanwhile.
+                nullable: true
+                type: boolean
               backup:
                 description: The state of the backups. Absent without `spec.backup`.
                 nullable: true
@@ -1255,6 +1511,13 @@ spec:
                 description: The pod of the leader.
                 nullable: true
                 type: string
+              links:
+                description: >-
+                  The links that the operator has created or adopted. It deletes them when they
+                  leave `spec.links`.
+                items:
+                  type: string
+                type: array
               members:
                 description: The members in the store's committed membership.
                 items:
@@ -1549,7 +1812,7 @@ spec:
                         format: date-time
                         type: string
                       subscription:
-                        description: The subscription.
+                        description: The subscription, or a link as `$link:<name>`.
                         type: string
                     required:
                     - progressAt
@@ -1717,6 +1980,12 @@ spec:
           rule: >-
             has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) &&
             (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)
+        - message: "spec.encryption cannot be removed: encrypted events need their master key"
+          rule: "!has(oldSelf.spec.encryption) || has(self.spec.encryption)"
+        - message: retention.rules[].archive needs spec.archive
+          rule: >-
+            has(self.spec.archive) || !has(self.spec.retention) ||
+            self.spec.retention.rules.all(rule, !has(rule.archive) || !rule.archive)
     served: true
     storage: true
     subresources:

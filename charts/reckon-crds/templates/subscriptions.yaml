@@ -506,6 +506,12 @@ spec:
                     x-kubernetes-validations:
                     - message: trustedCertificates must have exactly one of configMap and secret
                       rule: has(self.configMap) != has(self.secret)
+                  upcast:
+                    description: |-
+                      If true, events are converted to the current schema version of their type. Needs version 0.2.1 and feature
+                      level 5.
+                    nullable: true
+                    type: boolean
                   url:
                     description: The URL of the endpoint, `http://…` or `https://…`.
                     maxLength: 2048
