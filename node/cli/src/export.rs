@@ -95,9 +95,7 @@ impl Export {
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         let mut file = options.open(&self.file)?;
-        if !self.resume && file.metadata()?.len() > 0 {
-            return Err(io::Error::other("the file exists; remove it, or continue with --resume"));
-        }
+        check_target(&file, self.resume)?;
         let (end, last) = find_last_event(&mut file)?;
         file.set_len(end)?;
         file.seek(SeekFrom::Start(end))?;
@@ -155,6 +153,17 @@ impl LastEvent {
     }
 }
 
+fn check_target(file: &File, resume: bool) -> io::Result<()> {
+    let metadata = file.metadata()?;
+    if !metadata.is_file() {
+        return Err(io::Error::other("not a regular file; use - to write to standard output"));
+    }
+    if !resume && metadata.len() > 0 {
+        return Err(io::Error::other("the file exists; remove it, or continue with --resume"));
+    }
+    Ok(())
+}
+
 /// Returns the length of the complete lines, and the last of them. Refuses other files, so that they are not truncated.
 fn find_last_event(file: &mut (impl Read + Seek)) -> io::Result<(u64, Option<LastEvent>)> {
     let foreign = || io::Error::other("the file does not end like a file of `reckon export`");
@@ -195,6 +204,13 @@ mod tests {
             let expected = (complete * length, (complete as u64).checked_sub(1));
             assert_eq!(find(&text[..cut]), Some(expected));
         }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn refusal_of_a_device_names_standard_output() {
+        let error = check_target(&File::open("/dev/null").unwrap(), false).unwrap_err();
+        assert!(error.to_string().contains("standard output"), "{error}");
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl JsonSchema {
             .build(&schema)
             .map_err(|error| {
                 let path = format!("#{}", error.instance_path().as_str());
-                DefinitionError::in_schema(&path, &error.to_string())
+                DefinitionError::in_schema(&path, &describe_invalid_schema(&error))
             })?;
         let prices = Prices {
             value: branches * (1 + name_patterns.len()),
@@ -108,6 +108,17 @@ pub(super) fn parse(text: &str) -> Result<Value, DefinitionError> {
         .map_err(|error| DefinitionError::in_schema("#", &format!("it is not JSON: {error}")))
 }
 
+fn describe_invalid_schema(error: &ValidationError<'_>) -> String {
+    match error.kind() {
+        // The library reports a pattern above the size limit as a syntax error.
+        Kind::Format { format } if format == "regex" => format!(
+            "the pattern is not valid, or exceeds {} KiB when compiled; use maxLength instead of large repetitions",
+            limits::SCHEMA_PATTERN_BYTES_MAX / 1024
+        ),
+        _ => error.to_string(),
+    }
+}
+
 fn describe(error: &ValidationError<'_>) -> Violation {
     let path = error.instance_path();
     let of_field = |name: &str, message: &str| Violation::new(path.join(name).as_str(), message);
@@ -126,5 +137,16 @@ fn describe(error: &ValidationError<'_>) -> Violation {
             Violation::new(path.as_str(), "the name of a field is not allowed")
         }
         _ => Violation::new(path.as_str(), &error.masked_with("the value").to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusal_of_large_pattern_names_the_limit() {
+        let error = JsonSchema::compile(r#"{"pattern": "((a{999}){999}){999}"}"#).unwrap_err();
+        assert!(error.to_string().contains("512 KiB"), "{error}");
     }
 }
