@@ -87,6 +87,7 @@ impl Levels {
     /// level, or with the member.
     pub async fn run(self) {
         let mut last_logged = None;
+        let mut roles = self.raft.server_metrics();
         while engine_summary::read_briefly(&self.engine, Engine::level)
             .is_none_or(|level| level < self.options.newest)
         {
@@ -100,15 +101,16 @@ impl Levels {
                     Err(_) => {}
                 }
             }
-            tokio::time::sleep(limits::LEVEL_LOOK_INTERVAL).await;
-            if self.applied.has_changed().is_err() {
+            // A new store gets its level as soon as it has its leader and voters, because its first requests may need it.
+            let changed = timeout(limits::LEVEL_LOOK_INTERVAL, roles.changed()).await;
+            if matches!(changed, Ok(Err(_))) || self.applied.has_changed().is_err() {
                 return;
             }
         }
     }
 
     fn may_raise(&self) -> bool {
-        let metrics = self.raft.metrics();
+        let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let voters = metrics.membership_config.voter_ids().count();
         self.options.automatic
