@@ -119,7 +119,25 @@ fn describe_invalid_schema(error: &ValidationError<'_>) -> String {
     }
 }
 
+/// The first error of the only alternative that permits the type of the value. Generators write an optional field as
+/// `anyOf` of its schema and `null`.
+fn only_fitting_alternative<'a>(
+    error: &'a ValidationError<'_>,
+) -> Option<&'a ValidationError<'static>> {
+    let (Kind::AnyOf { context } | Kind::OneOfNotValid { context }) = error.kind() else {
+        return None;
+    };
+    let is_other_type = |inner: &ValidationError<'_>| {
+        matches!(inner.kind(), Kind::Type { .. }) && inner.instance_path() == error.instance_path()
+    };
+    let mut fitting = context.iter().filter(|errors| !errors.iter().any(is_other_type));
+    fitting.next().filter(|_| fitting.next().is_none())?.first()
+}
+
 fn describe(error: &ValidationError<'_>) -> Violation {
+    if let Some(inner) = only_fitting_alternative(error) {
+        return describe(inner);
+    }
     let path = error.instance_path();
     let of_field = |name: &str, message: &str| Violation::new(path.join(name).as_str(), message);
     match error.kind() {
@@ -143,6 +161,14 @@ fn describe(error: &ValidationError<'_>) -> Violation {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn violation_in_optional_object_names_its_field() {
+        let text = r#"{"properties": {"address": {"anyOf": [{"type": "object", "required": ["city"]}, {"type": "null"}]}}}"#;
+        let schema = JsonSchema::compile(text).unwrap();
+        assert_eq!(schema.validate(br#"{"address": {}}"#).unwrap_err().path, "/address/city");
+        assert_eq!(schema.validate(br#"{"address": 1}"#).unwrap_err().path, "/address");
+    }
 
     #[test]
     fn refusal_of_large_pattern_names_the_limit() {
