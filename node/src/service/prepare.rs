@@ -255,7 +255,7 @@ impl Admission {
         if schemas.revision() > 0 {
             let mut records = Vec::with_capacity(plain.len());
             for (index, command) in plain.iter().enumerate() {
-                let Ok(Command::Append { appends, .. }) = Command::decode(command) else {
+                let Ok(Command::Append { appends, .. }) = Command::decode_checked(command) else {
                     continue;
                 };
                 origins.extend((0..appends.len()).map(|stream| (index, stream)));
@@ -292,13 +292,14 @@ impl Admission {
         prepared: &mut [Result<Bytes, Status>],
         deadline: Instant,
     ) {
-        if !self.node.keys().recent(member).has_rules() {
+        let recent = self.node.keys().recent(member);
+        if !recent.has_rules() {
             return;
         }
         let (mut indexes, mut keyless) = (Vec::new(), Vec::new());
         for (index, result) in prepared.iter_mut().enumerate() {
             let Ok(command) = result else { continue };
-            if let Some(encrypted) = self.encrypt(member, command).transpose() {
+            if let Some(encrypted) = self.encrypt(member, &recent, command).transpose() {
                 *result = encrypted;
             } else {
                 indexes.push(index);

@@ -38,14 +38,13 @@ impl DataKey {
         let bytes = record.bytes().len() + events as usize * ENCRYPTED_EVENT_EXTRA_BYTES;
         let mut copy = Rewriter::new(record, events, bytes);
         for span in record.spans() {
-            let event = record.event(span);
-            if event.key_id.is_some() {
+            let Some(data) = record.plain_data(span) else {
                 copy.copy_event(span);
                 continue;
-            }
-            let len = event.data.len();
+            };
+            let len = data.len();
             let buf = copy.begin_event(span, len, Some(self.id), len + CIPHERTEXT_EXTRA_BYTES);
-            self.cipher.encrypt(event.event_id.as_bytes(), event.data, buf);
+            self.cipher.encrypt(&record.event_id(span), data, buf);
         }
         copy.finish()
     }

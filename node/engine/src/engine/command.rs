@@ -256,18 +256,28 @@ impl Command {
     /// Decodes a command from exactly its bytes, and ignores its stamp. An unknown version, kind or expectation is an
     /// error.
     pub fn decode(bytes: &Bytes) -> Result<Self, CorruptCommand> {
+        Self::decode_with(bytes, RecordView::new)
+    }
+
+    /// Decodes a command that this node has encoded from a checked request. Does not check appended events again.
+    pub fn decode_checked(bytes: &Bytes) -> Result<Self, CorruptCommand> {
+        Self::decode_with(bytes, RecordView::from_stored)
+    }
+
+    fn decode_with(bytes: &Bytes, read_record: ReadRecord) -> Result<Self, CorruptCommand> {
         let mut reader = reader_after_stamp(bytes);
         match reader.u8()? {
             COMMAND_FORMAT_VERSION => {}
             unknown => return Err(CorruptCommand::UnknownVersion(unknown)),
         }
         let command = match reader.u8()? {
-            KIND_APPEND => {
-                Self::Append { appends: read_appends(bytes, &mut reader)?, condition: None }
-            }
+            KIND_APPEND => Self::Append {
+                appends: read_appends(bytes, &mut reader, read_record)?,
+                condition: None,
+            },
             KIND_APPEND_IF => {
                 let condition = Some(AppendCondition::read(&mut reader)?);
-                Self::Append { appends: read_appends(bytes, &mut reader)?, condition }
+                Self::Append { appends: read_appends(bytes, &mut reader, read_record)?, condition }
             }
             KIND_DELETE => {
                 let (expectation, stream_id) = read_stream(&mut reader)?;
@@ -353,9 +363,12 @@ fn with_kind(buf: &mut BytesMut, kind: u8) -> &mut BytesMut {
     buf
 }
 
+type ReadRecord = fn(Bytes) -> Result<RecordView, CorruptRecord>;
+
 fn read_appends(
     bytes: &Bytes,
     reader: &mut Reader<'_>,
+    read_record: ReadRecord,
 ) -> Result<Vec<StreamAppend>, CorruptCommand> {
     let count = reader.varint()?;
     if count == 0 {
@@ -367,7 +380,7 @@ fn read_appends(
         let expectation = Expectation::read(reader)?;
         let len = reader.prefixed()?.len();
         let record = bytes.slice(reader.at() - len..reader.at());
-        appends.push(StreamAppend { expectation, record: RecordView::new(record)? });
+        appends.push(StreamAppend { expectation, record: read_record(record)? });
     }
     Ok(appends)
 }

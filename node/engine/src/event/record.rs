@@ -11,7 +11,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use super::codec::{Malformed, Reader, put_prefixed, put_varint, varint_len};
-use super::view::{EVENT_ID_BYTES, FLAGS_END, KEY_MARK};
+use super::view::{EVENT_ID_BYTES, FLAGS_END, KEY_MARK, plain_data};
 use super::{EventView, KeyId, SNAPSHOTS_STREAM, SYSTEM_PREFIX};
 use crate::limits::CIPHERTEXT_EXTRA_BYTES;
 
@@ -214,6 +214,16 @@ impl RecordView {
     /// The event at a span that [`RecordView::spans`] of this record returned.
     pub fn event(&self, span: EventSpan) -> EventView<'_> {
         EventView::parse(self.event_bytes(span)).expect("`new` parsed the event at this span")
+    }
+
+    /// The data of an event, without decoding the rest; `None` if it is encrypted or erased.
+    pub(crate) fn plain_data(&self, span: EventSpan) -> Option<&[u8]> {
+        if self.key_id(span).is_some() {
+            return None;
+        }
+        let data = plain_data(self.event_bytes(span)).expect("`new` parsed the event at this span");
+        debug_assert_eq!(data, self.event(span).data);
+        Some(data)
     }
 
     /// The encoded event. Two events are equal if their bytes are equal.

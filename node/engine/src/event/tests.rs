@@ -113,6 +113,14 @@ proptest! {
     }
 
     #[test]
+    fn data_is_found_after_any_fields(event in owned()) {
+        let draft = event.draft();
+        let record = encode_record("a", std::slice::from_ref(&draft)).unwrap();
+        let plain = draft.key_id.is_none().then_some(draft.data);
+        prop_assert_eq!(record.plain_data(record.first_span()), plain);
+    }
+
+    #[test]
     fn untrusted_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
         let _ = EventView::parse(&bytes);
         let _ = RecordView::new(Bytes::from(bytes));

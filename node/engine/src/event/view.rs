@@ -140,6 +140,33 @@ pub(super) fn put_key_field(buf: &mut impl BufMut, key_id: Option<KeyId>) {
     }
 }
 
+/// The data of an encoded event that has no key id. Skips the other fields without checking them.
+pub(super) fn plain_data(event: &[u8]) -> Result<&[u8], CorruptRecord> {
+    const TEXTS: u8 = HAS_DATA_CONTENT_TYPE
+        | HAS_METADATA_CONTENT_TYPE
+        | HAS_CAUSATION_ID
+        | HAS_CORRELATION_ID
+        | HAS_ACTOR_ID;
+    let mut reader = Reader::starting_at(event, EVENT_ID_BYTES);
+    let flags = reader.u8()?;
+    // The type, and the optional texts.
+    for _ in 0..=(flags & TEXTS).count_ones() {
+        reader.prefixed()?;
+    }
+    if flags & HAS_SCHEMA_VERSION != 0 {
+        reader.varint()?;
+    }
+    if flags & HAS_OCCURRED_AT != 0 {
+        reader.byte_array::<{ size_of::<i64>() }>()?;
+    }
+    let tags = if flags & HAS_TAGS == 0 { 0 } else { reader.varint()? };
+    // The tags, and the metadata.
+    for _ in 0..=tags {
+        reader.prefixed()?;
+    }
+    Ok(reader.rest())
+}
+
 fn content_type<'a>(reader: &mut Reader<'a>, written: bool) -> Result<&'a str, CorruptRecord> {
     if !written {
         return Ok(DEFAULT_CONTENT_TYPE);

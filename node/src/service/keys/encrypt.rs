@@ -24,12 +24,12 @@ impl Admission {
     pub(in crate::service) fn encrypt(
         &self,
         member: &Member,
+        recent: &Keys,
         command: &Bytes,
     ) -> Result<Option<Bytes>, Status> {
-        let local = self.node.keys();
         // Apply does not check a refusal, so only that waits for the current keys.
-        self.encrypt_with(&local.recent(member), command)
-            .or_else(|_outdated| self.encrypt_with(&local.current(member), command))
+        self.encrypt_with(recent, command)
+            .or_else(|_outdated| self.encrypt_with(&self.node.keys().current(member), command))
     }
 
     /// Creates the keys that these commands lack.
@@ -51,7 +51,8 @@ impl Admission {
         deadline: Instant,
     ) -> Result<Bytes, Status> {
         loop {
-            if let Some(encrypted) = self.encrypt(member, command)? {
+            let recent = self.node.keys().recent(member);
+            if let Some(encrypted) = self.encrypt(member, &recent, command)? {
                 return Ok(encrypted);
             }
             self.create_keys(member, std::slice::from_ref(command), deadline).await?;
@@ -139,5 +140,5 @@ fn missing_names(keys: &Keys, commands: &[Bytes]) -> Result<Vec<String>, Status>
 }
 
 fn decode(command: &Bytes) -> Result<Command, Status> {
-    Command::decode(command).map_err(|error| Reason::Internal.plain(error.to_string()))
+    Command::decode_checked(command).map_err(|error| Reason::Internal.plain(error.to_string()))
 }

@@ -32,6 +32,8 @@ pub struct Keys {
     pub(super) by_id: KeyList,
     /// Without renewed keys.
     by_name: KeyList,
+    /// The same keys, for the look-ups of appends.
+    by_name_hash: KeyList,
     by_master: Arc<BTreeMap<MasterKeyId, u64>>,
     erased: u64,
 }
@@ -86,7 +88,7 @@ impl Keys {
 
     /// The key of a name, live or erased; `None` if it has none yet or was renewed.
     pub fn get(&self, name: &str) -> Option<&Arc<Key>> {
-        self.by_name.get(By::Name(name))
+        self.by_name_hash.get(By::NameHash(name))
     }
 
     pub fn by_id(&self, id: KeyId) -> Option<&Arc<Key>> {
@@ -169,10 +171,12 @@ impl Keys {
             }
             if key.renewed && !old.renewed {
                 self.by_name.remove(By::Name(&key.name));
+                self.by_name_hash.remove(By::NameHash(&key.name));
             }
         }
         if !key.renewed {
             self.by_name.insert(By::Name(&key.name), Arc::clone(&key));
+            self.by_name_hash.insert(By::NameHash(&key.name), Arc::clone(&key));
         }
         key
     }
