@@ -327,7 +327,7 @@ fn is_key_erased(result: &Result<Bytes, Status>) -> bool {
     result.as_ref().is_err_and(|status| Reason::of(status) == Some(Reason::KeyErased))
 }
 
-/// Whether a retry of an acknowledged append gets this result after a change of schemas or keys.
+/// Whether a retry of an acknowledged append gets this result after a change of schemas, keys or versions.
 fn may_be_retry(keys: &LocalKeys, member: &Member, result: &Result<Outcome, Status>) -> bool {
     match result {
         Ok(Outcome::Refused(Refusal::EventIdReused { .. })) => keys.recent(member).revision() > 0,

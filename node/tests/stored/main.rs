@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use processes::{NodeProcess, Store, command_line, eventually};
-use reckon_api::v1;
+use reckon_api::{Reason, v1};
 use reckon_node::engine::FeatureLevel;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -116,6 +116,29 @@ async fn stored_data_opens_and_accepts_new_events() {
         store.ready().await;
         compare(&release.join("data"), &store.nodes[0]);
         assert_eq!(run_command(&store.nodes[0], &format!("read {OWN_STREAM}")).len(), 2);
+    }
+}
+
+/// Releases may encrypt the same event to different bytes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retry_of_stored_encrypted_append_is_recognised() {
+    for release in releases().iter().filter(|it| it.join("external.tar.zst").exists()) {
+        let mut store = prepare(release, &[]);
+        unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
+        store.nodes[0].start();
+        store.ready().await;
+        let stored = parsed(&run_command(&store.nodes[0], "read profile-1")[0]);
+        assert_eq!(stored["encryption_key"], "user-1");
+        let send = async |data: &str| {
+            let event_id = stored["event_id"].as_str().expect("an id");
+            let mut request = processes::append("profile-1", event_id, data);
+            "Noted".clone_into(&mut request.appends[0].events[0].event_type);
+            store.nodes[0].streams().append(request).await
+        };
+        let answer = send(r#"{"n": 1}"#).await.expect("the first result").into_inner();
+        assert_eq!(stored["position"], answer.first_position);
+        let refusal = send(r#"{"n": 3}"#).await.expect_err("a refusal");
+        assert_eq!(Reason::of(&refusal), Some(Reason::EventIdReused));
     }
 }
 

@@ -4,8 +4,8 @@
 //! nonce (12) | ciphertext | tag (16)
 //! ```
 //!
-//! The nonce is an HMAC of id and plaintext. So a retried append has the same bytes, and an id that is used again with
-//! other data gets another nonce.
+//! The nonce is a keyed BLAKE3 hash of plaintext and id. So a retried append has the same bytes, and an id that is used
+//! again with other data gets another nonce. Decryption accepts any nonce: version 0.2.1 derives it by HMAC-SHA-256.
 
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, MAX_TAG_LEN, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
@@ -18,23 +18,22 @@ const _: () = assert!(NONCE_LEN + MAX_TAG_LEN == CIPHERTEXT_EXTRA_BYTES);
 /// The two keys that are derived from one secret. All ids that are used with one cipher must have the same length.
 pub(super) struct Cipher {
     contents: LessSafeKey,
-    nonces: hmac::Key,
+    nonce_key: [u8; blake3::KEY_LEN],
 }
 
 impl Cipher {
     pub fn new(secret: &[u8; SECRET_BYTES]) -> Self {
         let contents = UnboundKey::new(&AES_256_GCM, derive(secret, "reckon contents").as_ref())
             .expect("SHA-256 has the length of a key of AES-256");
-        let nonces = hmac::Key::new(hmac::HMAC_SHA256, derive(secret, "reckon nonces").as_ref());
-        Self { contents: LessSafeKey::new(contents), nonces }
+        let nonce_key = first_bytes(derive(secret, "reckon blake3 nonces").as_ref());
+        Self { contents: LessSafeKey::new(contents), nonce_key }
     }
 
     /// Appends nonce, ciphertext and tag to `buf`.
     pub fn encrypt(&self, id: &[u8], plain: &[u8], buf: &mut Vec<u8>) {
-        let mut context = hmac::Context::with_key(&self.nonces);
-        context.update(id);
-        context.update(plain);
-        let nonce: [u8; NONCE_LEN] = first_bytes(&context.sign());
+        // The plaintext comes first, because BLAKE3 hashes aligned chunks in parallel.
+        let hash = blake3::Hasher::new_keyed(&self.nonce_key).update(plain).update(id).finalize();
+        let nonce: [u8; NONCE_LEN] = first_bytes(hash.as_bytes());
         buf.extend_from_slice(&nonce);
         let start = buf.len();
         buf.extend_from_slice(plain);
@@ -63,6 +62,6 @@ pub(super) fn derive(secret: &[u8; SECRET_BYTES], purpose: &str) -> hmac::Tag {
     hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), purpose.as_bytes())
 }
 
-pub(super) fn first_bytes<const N: usize>(tag: &hmac::Tag) -> [u8; N] {
-    *tag.as_ref().first_chunk().expect("nonces and ids are shorter than SHA-256")
+pub(super) fn first_bytes<const N: usize>(hash: &[u8]) -> [u8; N] {
+    *hash.first_chunk().expect("keys, nonces and ids are not longer than a hash")
 }

@@ -35,7 +35,7 @@ pub struct WrappedKey {
 
 impl MasterKey {
     pub fn new(secret: &[u8; SECRET_BYTES]) -> Self {
-        let id = MasterKeyId(first_bytes(&derive(secret, "reckon fingerprint")));
+        let id = MasterKeyId(first_bytes(derive(secret, "reckon fingerprint").as_ref()));
         Self { id, cipher: Arc::new(Cipher::new(secret)) }
     }
 

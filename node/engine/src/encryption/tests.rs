@@ -47,14 +47,35 @@ fn changed_ciphertext_or_id_is_refused() {
     }
 }
 
-/// Stored events depend on these bytes. The expected values are from Python's `hmac` and `cryptography`.
+/// The expected values are from the Python packages `hmac`, `blake3` and `cryptography`.
 #[test]
-fn ciphertext_and_fingerprint_never_change() {
+fn ciphertext_and_fingerprint_match_another_implementation() {
     assert_eq!(MasterKey::new(&SECRET).id().to_string(), "6bcb0558824740e9");
     let data = DataKey::new(ID, &SECRET).encrypt(Uuid::from_u128(7), b"data");
     let halves: [u128; 2] =
-        [0x8e0d_c0c6_2546_f970_934a_49b8_fb22_6f54, 0x83bd_caff_62c6_f631_ce22_6302_6177_1644];
+        [0xe9ba_0249_3bed_e00a_ef68_1f1e_82cc_00d0, 0x663b_f859_1c1e_e369_2be1_768a_5589_3b6d];
     assert_eq!(data, halves.map(u128::to_be_bytes).concat());
+}
+
+/// Version 0.2.1 stores these bytes.
+#[test]
+fn ciphertext_with_hmac_nonce_is_decrypted() {
+    let halves: [u128; 2] =
+        [0x8e0d_c0c6_2546_f970_934a_49b8_fb22_6f54, 0x83bd_caff_62c6_f631_ce22_6302_6177_1644];
+    let stored = record(7, &halves.map(u128::to_be_bytes).concat(), Some(ID));
+    let decrypted = DataKey::new(ID, &SECRET).decrypt_event(&stored, stored.first_span());
+    assert_eq!(decrypted, Some(record(7, b"data", None)));
+}
+
+#[test]
+fn other_key_id_or_data_gives_another_nonce() {
+    let nonce = |secret: u8, id: u128, data: &[u8]| {
+        let key = DataKey::new(ID, &[secret; SECRET_BYTES]);
+        key.encrypt(Uuid::from_u128(id), data)[..ring::aead::NONCE_LEN].to_vec()
+    };
+    for other in [nonce(3, 7, b"data"), nonce(2, 8, b"data"), nonce(2, 7, b"date")] {
+        assert_ne!(other, nonce(2, 7, b"data"));
+    }
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Recognises the retry of an append before it is validated and encrypted. Apply compares stored bytes, which differ if
-//! the stream's key has changed since the first attempt.
+//! the stream's key has changed since the first attempt, or if a leader of another version has encrypted it.
 
 use super::StateReader;
 use crate::engine::append::{is_spelled_differently, refuse_malformed};
