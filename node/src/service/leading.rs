@@ -9,8 +9,9 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::admission::{Admission, check_activated};
-use super::consistency;
 use super::forward::Route;
+use super::{consistency, level};
+use crate::engine::FeatureLevel;
 use crate::raft::Member;
 
 /// This node after it has confirmed its leadership.
@@ -30,6 +31,11 @@ impl Leading {
         consistency::ensure(member, None, deadline).await?;
         check_activated(member)?;
         Ok(Self { member: Arc::clone(member), term, deadline })
+    }
+
+    /// Refuses the call if the store has a lower feature level.
+    pub fn require_level(&self, needed: FeatureLevel) -> Result<(), Status> {
+        level::require(&self.member, needed)
     }
 }
 

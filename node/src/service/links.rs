@@ -13,7 +13,7 @@ use super::admission::{Admission, read_state};
 use super::forward::deadline_exceeded;
 use super::in_flight::InFlight;
 use super::leading::Leading;
-use super::{level_too_low, of_older_leader, outcome_or_status, wire};
+use super::{outcome_or_status, wire};
 use crate::delivery::interests::Interests;
 use crate::engine::links::{LinkCommand, LinkOutcome, LinkRefusal, LinkState};
 use crate::engine::{Command, FeatureLevel, Outcome};
@@ -42,7 +42,7 @@ impl LinksService {
         leading: Leading,
         request: v1::CreateLinkRequest,
     ) -> Result<v1::CreateLinkResponse, Status> {
-        check_level(&leading)?;
+        leading.require_level(FeatureLevel::DATA)?;
         let slot = self.creations.enter()?;
         let (definition, start) = (request.definition.unwrap_or_default(), request.start);
         let name = definition.name.clone();
@@ -65,7 +65,7 @@ impl LinksService {
     }
 
     fn list_here(&self, leading: &Leading) -> Result<v1::ListLinksResponse, Status> {
-        check_level(leading)?;
+        leading.require_level(FeatureLevel::DATA)?;
         let all = leading.member.reader().links();
         let links = all.iter().map(|(name, state)| self.describe(name, state)).collect();
         Ok(v1::ListLinksResponse { links })
@@ -90,7 +90,7 @@ impl LinksService {
         leading: Leading,
         request: v1::DeleteLinkRequest,
     ) -> Result<v1::DeleteLinkResponse, Status> {
-        check_level(&leading)?;
+        leading.require_level(FeatureLevel::DATA)?;
         wire::check_link_name("name", &request.name)?;
         let command =
             LinkCommand::Delete { name: request.name, with_stream: request.delete_stream };
@@ -139,28 +139,13 @@ impl LinksService {
     fn describe(&self, name: &str, state: &LinkState) -> v1::Link {
         wire::link(name, state, self.linker.error(name, state.run))
     }
-
-    /// Counts a refusal. Converts the error of a leader whose version does not have this service.
-    fn finish<T>(&self, answer: Result<T, Status>) -> Result<T, Status> {
-        self.admission.count_refusal(answer.map_err(|status| {
-            let member = self.admission.node.member();
-            let current = member.map_or(FeatureLevel::FIRST, |member| member.levels().current());
-            of_older_leader(status, FeatureLevel::DATA, current)
-        }))
-    }
 }
 
 fn find_link(leading: &Leading, name: &str) -> Result<Arc<LinkState>, Status> {
-    check_level(leading)?;
+    leading.require_level(FeatureLevel::DATA)?;
     wire::check_link_name("name", name)?;
     let found = leading.member.reader().link(name);
     found.ok_or_else(|| wire::link_refusal(&LinkRefusal::NotFound { name: name.to_owned() }))
-}
-
-/// Refuses all calls until the store has the feature level of links.
-fn check_level(leading: &Leading) -> Result<(), Status> {
-    let (needed, current) = (FeatureLevel::DATA, leading.member.levels().current());
-    if current < needed { Err(level_too_low(needed, current)) } else { Ok(()) }
 }
 
 /// Creates a client of this service on the leader.
@@ -179,7 +164,7 @@ impl v1::links_server::Links for LinksService {
             |leading, request| self.create_here(leading, request),
             |leader, request| async move { client(leader).create(request).await },
         );
-        self.finish(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn get(
@@ -191,7 +176,7 @@ impl v1::links_server::Links for LinksService {
             |leading, request| ready(self.get_here(&leading, &request.name)),
             |leader, request| async move { client(leader).get(request).await },
         );
-        self.finish(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn list(
@@ -203,7 +188,7 @@ impl v1::links_server::Links for LinksService {
             |leading, _request| ready(self.list_here(&leading)),
             |leader, request| async move { client(leader).list(request).await },
         );
-        self.finish(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn start(
@@ -218,7 +203,7 @@ impl v1::links_server::Links for LinksService {
             },
             |leader, request| async move { client(leader).start(request).await },
         );
-        self.finish(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn stop(
@@ -233,7 +218,7 @@ impl v1::links_server::Links for LinksService {
             },
             |leader, request| async move { client(leader).stop(request).await },
         );
-        self.finish(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn delete(
@@ -245,7 +230,7 @@ impl v1::links_server::Links for LinksService {
             |leading, request| self.delete_here(leading, request),
             |leader, request| async move { client(leader).delete(request).await },
         );
-        self.finish(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn info(
@@ -257,6 +242,6 @@ impl v1::links_server::Links for LinksService {
             |leading, request| self.info_here(leading, request.name),
             |leader, request| async move { client(leader).info(request).await },
         );
-        self.finish(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 }

@@ -19,6 +19,7 @@ mod health;
 mod in_flight;
 pub mod keys;
 mod leading;
+mod level;
 pub mod links;
 pub mod peer;
 mod prepare;
@@ -35,9 +36,9 @@ mod upcast;
 pub mod wire;
 
 use reckon_api::Reason;
-use tonic::{Code, Status};
+use tonic::Status;
 
-use crate::engine::{FeatureLevel, Outcome};
+use crate::engine::Outcome;
 use crate::raft::intake::Full;
 use crate::raft::proposer::ProposeError;
 
@@ -48,20 +49,6 @@ pub fn outcome_or_status(answer: Result<Outcome, ProposeError>) -> Result<Outcom
         Ok(outcome) => Ok(outcome),
         Err(error) => Err(not_decided(&error)),
     }
-}
-
-/// The refusal of the calls of a service until the store has its feature level.
-fn level_too_low(needed: FeatureLevel, current: FeatureLevel) -> Status {
-    not_decided(&ProposeError::Level { needed, current })
-}
-
-/// Converts the answer of a leader whose version does not have the called service: it returns no reason. `needed` is
-/// the feature level of the service.
-fn of_older_leader(status: Status, needed: FeatureLevel, current: FeatureLevel) -> Status {
-    if status.code() == Code::Unimplemented && Reason::of(&status).is_none() {
-        return level_too_low(needed, current);
-    }
-    status
 }
 
 /// Converts the error of a proposal to a status.

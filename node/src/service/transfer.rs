@@ -13,7 +13,7 @@ use super::forward::deadline_exceeded;
 use super::keys::key_erased;
 use super::leading::Leading;
 use super::schemas::violation_status;
-use super::{deadline, level_too_low, of_older_leader, outcome_or_status, wire};
+use super::{deadline, outcome_or_status, wire};
 use crate::engine::import::{
     IMPORT_EVENTS_MAX, ImportCommand, ImportEvent, ImportMode, ImportOutcome,
 };
@@ -41,10 +41,7 @@ impl TransferService {
         leading: Leading,
         request: v1::ImportRequest,
     ) -> Result<v1::ImportResponse, Status> {
-        let (needed, current) = (FeatureLevel::DATA, leading.member.levels().current());
-        if current < needed {
-            return Err(level_too_low(needed, current));
-        }
+        leading.require_level(FeatureLevel::DATA)?;
         let batch = leading.member.offload().run(move || Batch::of_request(request)).await?;
         let ImportOutcome { imported, skipped } = self.admission.import(&leading, batch).await?;
         Ok(v1::ImportResponse { imported, skipped })
@@ -57,17 +54,12 @@ impl v1::transfer_server::Transfer for TransferService {
         &self,
         request: Request<v1::ImportRequest>,
     ) -> Result<Response<v1::ImportResponse>, Status> {
-        let member = self.admission.node.member();
-        let level = member.map_or(FeatureLevel::FIRST, |member| member.levels().current());
         let answer = self.admission.on_leader(
             request,
             |leading, request| self.import_here(leading, request),
-            |leader, request| async move {
-                let answer = TransferClient::new(leader).import(request).await;
-                answer.map_err(|status| of_older_leader(status, FeatureLevel::DATA, level))
-            },
+            |leader, request| async move { TransferClient::new(leader).import(request).await },
         );
-        self.admission.count_refusal(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 }
 

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::admission::Admission;
-use super::{consistency, level_too_low};
+use super::level;
 use crate::engine::{FeatureLevel, RecordedEvent};
 use crate::metrics::UpcastMetrics;
 use crate::raft::Member;
@@ -32,14 +32,7 @@ impl Admission {
         if !is_requested {
             return Ok(None);
         }
-        if member.levels().current() < FeatureLevel::DATA {
-            // The refusal is permanent for clients, so it must not be caused by a node that lags.
-            Box::pin(consistency::ensure(member, None, deadline)).await?;
-            let level = member.levels().current();
-            if level < FeatureLevel::DATA {
-                return Err(level_too_low(FeatureLevel::DATA, level));
-            }
-        }
+        level::require_confirmed(member, FeatureLevel::DATA, deadline).await?;
         Ok(Some(Upcasting {
             member: Arc::clone(member),
             registry: self.schemas.clone(),

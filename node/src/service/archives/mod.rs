@@ -16,7 +16,7 @@ use v1::archives_client::ArchivesClient;
 use super::admission::Admission;
 use super::answer::Pages;
 use super::in_flight::InFlight;
-use super::{level_too_low, not_decided, wire};
+use super::{level, not_decided, wire};
 use crate::archive::{ArchiveError, Archiver};
 use crate::engine::FeatureLevel;
 use crate::limits;
@@ -62,8 +62,8 @@ impl Admission {
         deadline: Instant,
     ) -> Result<Arc<Member>, Status> {
         let (_slot, member) = self.admit_read(None, deadline).await?;
-        let (needed, current) = (FeatureLevel::DATA, member.levels().current());
-        if current < needed { Err(level_too_low(needed, current)) } else { Ok(member) }
+        level::require(&member, FeatureLevel::DATA)?;
+        Ok(member)
     }
 }
 

@@ -5,9 +5,9 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Response, Status};
 use v1::streams_client::StreamsClient;
 
-use super::{check_level, until};
+use super::until;
 use crate::engine::keys::{KeyCommand, Keys};
-use crate::engine::{ReadError, StateReader, StreamRead};
+use crate::engine::{FeatureLevel, ReadError, StateReader, StreamRead};
 use crate::keys::status::{LocationProblem, check_location};
 use crate::keys::{self, reports};
 use crate::limits;
@@ -27,7 +27,7 @@ impl Admission {
             |leading, request| erase_here(&self.node, leading, request),
             |leader, request| async move { StreamsClient::new(leader).erase(request).await },
         );
-        self.finish_key_call(answer.await)
+        self.finish_call(FeatureLevel::DATA, answer.await)
     }
 }
 
@@ -65,7 +65,7 @@ async fn erase_here(
     leading: Leading,
     request: v1::EraseRequest,
 ) -> Result<v1::EraseResponse, Status> {
-    check_level(&leading)?;
+    leading.require_level(FeatureLevel::DATA)?;
     let Leading { member, deadline, .. } = leading;
     let name = wire::key_to_erase(&request, &member.reader().keys())?;
     let outcome = until(deadline, keys::erase(node, &member, name.clone())).await?;

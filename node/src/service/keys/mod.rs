@@ -14,7 +14,7 @@ pub(super) use erase::register_location;
 use super::admission::{Admission, read_state};
 use super::forward::deadline_exceeded;
 use super::leading::Leading;
-use super::{level_too_low, not_decided, of_older_leader, wire};
+use super::{not_decided, wire};
 use crate::engine::keys::{KeyCommand, Keys, RuleTarget};
 use crate::engine::{FeatureLevel, Listing, ReadError, StateReader, StreamRead};
 use crate::keys::{self, KeyError, reports};
@@ -38,7 +38,7 @@ impl KeysService {
         leading: Leading,
         request: v1::EncryptRequest,
     ) -> Result<v1::EncryptResponse, Status> {
-        check_level(&leading)?;
+        leading.require_level(FeatureLevel::DATA)?;
         let rule = wire::key_rule(request.rule)?;
         let (member, deadline, target) = (&leading.member, leading.deadline, rule.target.clone());
         until(deadline, keys::require_master(&self.admission.node, member)).await?;
@@ -50,7 +50,7 @@ impl KeysService {
 
     /// Executes a command, and returns whether it changed anything.
     async fn change(&self, leading: &Leading, command: KeyCommand) -> Result<bool, Status> {
-        check_level(leading)?;
+        leading.require_level(FeatureLevel::DATA)?;
         let proposing = keys::propose(&self.admission.node, &leading.member, command);
         Ok(until(leading.deadline, proposing).await?.changed)
     }
@@ -67,7 +67,7 @@ impl v1::keys_server::Keys for KeysService {
             |leading, request| self.set_rule(leading, request),
             |leader, request| async move { KeysClient::new(leader).encrypt(request).await },
         );
-        self.admission.finish_key_call(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn remove_rule(
@@ -84,7 +84,7 @@ impl v1::keys_server::Keys for KeysService {
             },
             |leader, request| async move { KeysClient::new(leader).remove_rule(request).await },
         );
-        self.admission.finish_key_call(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn list_rules(
@@ -96,7 +96,7 @@ impl v1::keys_server::Keys for KeysService {
             |leading, request| async move { wire::key_rules_page(&request, &keys_of(&leading)?) },
             |leader, request| async move { KeysClient::new(leader).list_rules(request).await },
         );
-        self.admission.finish_key_call(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn get(
@@ -108,7 +108,7 @@ impl v1::keys_server::Keys for KeysService {
             |leading, request| async move { wire::requested_key(&request, &keys_of(&leading)?) },
             |leader, request| async move { KeysClient::new(leader).get(request).await },
         );
-        self.admission.finish_key_call(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn list(
@@ -120,7 +120,7 @@ impl v1::keys_server::Keys for KeysService {
             |leading, request| async move { wire::keys_page(&request, &keys_of(&leading)?) },
             |leader, request| async move { KeysClient::new(leader).list(request).await },
         );
-        self.admission.finish_key_call(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn renew(
@@ -136,7 +136,7 @@ impl v1::keys_server::Keys for KeysService {
             },
             |leader, request| async move { KeysClient::new(leader).renew(request).await },
         );
-        self.admission.finish_key_call(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn status(
@@ -146,13 +146,13 @@ impl v1::keys_server::Keys for KeysService {
         let answer = self.admission.on_leader(
             request,
             |leading, _request| async move {
-                check_level(&leading)?;
+                leading.require_level(FeatureLevel::DATA)?;
                 let reports = reports::collect(&self.admission.node, &leading.member).await;
                 Ok(keys::status::describe(&leading.member.reader().keys(), &reports))
             },
             |leader, request| async move { KeysClient::new(leader).status(request).await },
         );
-        self.admission.finish_key_call(answer.await)
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn forget_location(
@@ -168,18 +168,7 @@ impl v1::keys_server::Keys for KeysService {
             },
             |leader, request| async move { KeysClient::new(leader).forget_location(request).await },
         );
-        self.admission.finish_key_call(answer.await)
-    }
-}
-
-impl Admission {
-    /// Counts a refusal, and converts that of a leader whose version does not have the call.
-    fn finish_key_call<T>(&self, answer: Result<T, Status>) -> Result<T, Status> {
-        self.count_refusal(answer.map_err(|status| {
-            let current =
-                self.node.member().map_or(FeatureLevel::FIRST, |member| member.levels().current());
-            of_older_leader(status, FeatureLevel::DATA, current)
-        }))
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 }
 
@@ -205,13 +194,8 @@ fn until<T>(
     async move { work.await.map_err(|_elapsed| deadline_exceeded())?.map_err(Status::from) }
 }
 
-fn check_level(leading: &Leading) -> Result<(), Status> {
-    let (needed, current) = (FeatureLevel::DATA, leading.member.levels().current());
-    if current < needed { Err(level_too_low(needed, current)) } else { Ok(()) }
-}
-
 fn keys_of(leading: &Leading) -> Result<Keys, Status> {
-    check_level(leading).map(|()| leading.member.reader().keys())
+    leading.require_level(FeatureLevel::DATA).map(|()| leading.member.reader().keys())
 }
 
 /// Whether one of the first streams of a rule begins with a plain event.

@@ -17,7 +17,7 @@ use super::admission::{self, Admission};
 use super::forward::deadline_exceeded;
 use super::in_flight::InFlight;
 use super::leading::Leading;
-use super::{level_too_low, of_older_leader, wire};
+use super::wire;
 use crate::archive::Archiver;
 use crate::engine::FeatureLevel;
 use crate::limits;
@@ -89,7 +89,7 @@ impl ScavengeService {
         leading: Leading,
         request: v1::ScavengeRequest,
     ) -> Result<v1::ScavengeResponse, Status> {
-        check_level(&leading)?;
+        leading.require_level(FeatureLevel::SCAVENGES)?;
         let _running = self.running.enter()?;
         let after = wire::scavenge_page_token(&request)?;
         let offload = leading.member.offload();
@@ -127,19 +127,6 @@ impl ScavengeService {
         *self.needs.lock() = scavenger.into_needs();
         Ok(page)
     }
-
-    /// Converts an error of the leader, whose version may not have this service.
-    fn of_leader(&self, status: Status) -> Status {
-        let member = self.admission.node.member();
-        let current = member.map_or(FeatureLevel::FIRST, |member| member.levels().current());
-        of_older_leader(status, FeatureLevel::SCAVENGES, current)
-    }
-}
-
-/// Refuses all calls until the store has the feature level of scavenges.
-fn check_level(leading: &Leading) -> Result<(), Status> {
-    let (needed, current) = (FeatureLevel::SCAVENGES, leading.member.levels().current());
-    if current < needed { Err(level_too_low(needed, current)) } else { Ok(()) }
 }
 
 /// Creates a client of this service on the leader.
@@ -162,7 +149,9 @@ impl v1::scavenge_server::Scavenge for ScavengeService {
             |leading, request| self.run_here(leading, request),
             |leader, request| async move { client(leader).run(request).await },
         );
-        let answer = answer.await.map_err(|status| self.of_leader(status));
+        let answer = answer
+            .await
+            .map_err(|status| self.admission.of_older_leader(status, FeatureLevel::SCAVENGES));
         self.admission.metrics.scavenges().record_answer(since, &answer);
         self.admission.count_refusal(answer)
     }
@@ -180,7 +169,9 @@ impl v1::scavenge_server::Scavenge for ScavengeService {
             |leading, request| self.set_retention_here(leading, request),
             |leader, request| async move { client(leader).set_retention(request).await },
         );
-        answer.await.map_err(|status| self.of_leader(status))
+        answer
+            .await
+            .map_err(|status| self.admission.of_older_leader(status, FeatureLevel::SCAVENGES))
     }
 
     async fn get_retention(
@@ -192,6 +183,8 @@ impl v1::scavenge_server::Scavenge for ScavengeService {
             |leading, _request| self.get_retention_here(leading),
             |leader, request| async move { client(leader).get_retention(request).await },
         );
-        answer.await.map_err(|status| self.of_leader(status))
+        answer
+            .await
+            .map_err(|status| self.admission.of_older_leader(status, FeatureLevel::SCAVENGES))
     }
 }

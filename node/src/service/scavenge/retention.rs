@@ -4,8 +4,8 @@ use prost::Message as _;
 use reckon_api::{Reason, v1};
 use tonic::Status;
 
-use super::{ScavengeService, check_level};
-use crate::engine::{Command, Outcome};
+use super::ScavengeService;
+use crate::engine::{Command, FeatureLevel, Outcome};
 use crate::service::forward::deadline_exceeded;
 use crate::service::leading::Leading;
 use crate::service::{outcome_or_status, wire};
@@ -16,7 +16,7 @@ impl ScavengeService {
         leading: Leading,
         request: v1::SetRetentionRequest,
     ) -> Result<v1::SetRetentionResponse, Status> {
-        check_level(&leading)?;
+        leading.require_level(FeatureLevel::SCAVENGES)?;
         let retention = request.retention.unwrap_or_default();
         let offload = leading.member.offload();
         let definition = offload.run(move || wire::checked_retention(&retention)).await?;
@@ -41,7 +41,7 @@ impl ScavengeService {
         &self,
         leading: Leading,
     ) -> Result<v1::GetRetentionResponse, Status> {
-        check_level(&leading)?;
+        leading.require_level(FeatureLevel::SCAVENGES)?;
         let retention = v1::Retention::decode(leading.member.reader().retention());
         let retention = retention.map_err(|error| {
             Reason::Internal.plain(format!("the retention rules cannot be read: {error}"))

@@ -11,9 +11,9 @@ use v1::schemas_client::SchemasClient;
 
 use super::admission::Admission;
 use super::forward::deadline_exceeded;
+use super::level;
 use super::wire::schema as wire;
 pub(super) use super::wire::schema::violation_status;
-use super::{level_too_low, of_older_leader};
 use crate::engine::FeatureLevel;
 use crate::engine::schemas::Schemas;
 use crate::raft::Member;
@@ -55,23 +55,12 @@ impl SchemasService {
             .map_err(|_elapsed| deadline_exceeded())?
             .map(Response::new)
     }
-
-    /// Converts an error of the leader, whose version may not have this service.
-    fn of_leader(&self, status: Status) -> Status {
-        let member = self.admission.node.member();
-        let current = member.map_or(FeatureLevel::FIRST, |member| member.levels().current());
-        of_older_leader(status, FeatureLevel::DATA, current)
-    }
 }
 
 /// Returns the applied schemas. Refuses all calls until the store has their feature level.
 fn schemas_of(member: &Member) -> Result<Schemas, Status> {
-    let (needed, current) = (FeatureLevel::DATA, member.levels().current());
-    if current < needed {
-        Err(level_too_low(needed, current))
-    } else {
-        Ok(member.reader().schemas())
-    }
+    level::require(member, FeatureLevel::DATA)?;
+    Ok(member.reader().schemas())
 }
 
 #[tonic::async_trait]
@@ -85,7 +74,7 @@ impl v1::schemas_server::Schemas for SchemasService {
             |leading, request| self.register_here(leading, request),
             |leader, request| async move { SchemasClient::new(leader).register(request).await },
         );
-        self.admission.count_refusal(answer.await.map_err(|status| self.of_leader(status)))
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn unregister(
@@ -97,7 +86,7 @@ impl v1::schemas_server::Schemas for SchemasService {
             |leading, request| self.unregister_here(leading, request),
             |leader, request| async move { SchemasClient::new(leader).unregister(request).await },
         );
-        self.admission.count_refusal(answer.await.map_err(|status| self.of_leader(status)))
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn set_enforcement(
@@ -112,7 +101,7 @@ impl v1::schemas_server::Schemas for SchemasService {
                     SchemasClient::new(leader).set_enforcement(request).await
                 },
             );
-        self.admission.count_refusal(answer.await.map_err(|status| self.of_leader(status)))
+        self.admission.finish_call(FeatureLevel::DATA, answer.await)
     }
 
     async fn get(

@@ -15,7 +15,7 @@ use v1::security_client::SecurityClient;
 use super::admission::Admission;
 use super::forward::deadline_exceeded;
 use super::leading::Leading;
-use super::{consistency, of_older_leader, outcome_or_status, wire};
+use super::{consistency, outcome_or_status, wire};
 use crate::engine::FeatureLevel;
 use crate::limits;
 use crate::raft::Member;
@@ -134,10 +134,7 @@ impl SecurityService {
         {
             let _ = self.refresh(member).await;
         }
-        let current = member.map_or(FeatureLevel::FIRST, |member| member.levels().current());
-        let answer =
-            answer.map_err(|status| of_older_leader(status, FeatureLevel::SCAVENGES, current));
-        self.admission.count_refusal(answer)
+        self.admission.finish_call(FeatureLevel::SCAVENGES, answer)
     }
 
     /// A linearizable read of the revocations.

@@ -7,7 +7,7 @@ use super::{SnapshotsService, client};
 use crate::engine::{FeatureLevel, Outcome};
 use crate::limits;
 use crate::service::decide::{Arrival, Decision, Effect};
-use crate::service::{of_older_leader, wire};
+use crate::service::wire;
 
 impl SnapshotsService {
     pub(super) async fn save_snapshot(
@@ -16,14 +16,16 @@ impl SnapshotsService {
         arrival: Arrival,
     ) -> Result<v1::SaveSnapshotResponse, Status> {
         let command = wire::save_snapshot_command(&request)?;
-        let (level, data_bytes) = (self.level(), request.data.len());
+        let data_bytes = request.data.len();
         let stream_id = request.stream_id.clone();
         let answer = self.admission.execute(
             Decision { request, command, effect: Effect::UsesSpace },
             arrival,
             |leader, request| async move {
                 let answer = client(leader).save(request).await;
-                answer.map_err(|status| of_older_leader(status, FeatureLevel::SNAPSHOTS, level))
+                answer.map_err(|status| {
+                    self.admission.of_older_leader(status, FeatureLevel::SNAPSHOTS)
+                })
             },
             |_request, outcome| match outcome {
                 Outcome::SnapshotSaved(saved) => Some(v1::SaveSnapshotResponse {
@@ -55,13 +57,14 @@ impl SnapshotsService {
         arrival: Arrival,
     ) -> Result<v1::DeleteSnapshotsResponse, Status> {
         let command = wire::delete_snapshots_command(&request)?;
-        let level = self.level();
         let answer = self.admission.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
             |leader, request| async move {
                 let answer = client(leader).delete(request).await;
-                answer.map_err(|status| of_older_leader(status, FeatureLevel::SNAPSHOTS, level))
+                answer.map_err(|status| {
+                    self.admission.of_older_leader(status, FeatureLevel::SNAPSHOTS)
+                })
             },
             |_request, outcome| match outcome {
                 Outcome::SnapshotsDeleted { snapshots } => {

@@ -10,7 +10,6 @@ use tonic::{Request, Response, Status};
 use v1::snapshots_client::SnapshotsClient;
 
 use super::admission::Admission;
-use crate::engine::FeatureLevel;
 use crate::limits;
 use crate::metrics::SnapshotOperation;
 
@@ -23,12 +22,6 @@ pub struct SnapshotsService {
 impl SnapshotsService {
     pub const fn new(admission: Admission) -> Self {
         Self { admission }
-    }
-
-    /// The feature level of the store, as far as this node has applied it.
-    fn level(&self) -> FeatureLevel {
-        let member = self.admission.node.member();
-        member.map_or(FeatureLevel::FIRST, |member| member.levels().current())
     }
 }
 

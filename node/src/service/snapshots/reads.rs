@@ -8,7 +8,7 @@ use tonic::Status;
 use super::SnapshotsService;
 use crate::engine::{FeatureLevel, ReadError, StateReader};
 use crate::limits;
-use crate::service::{admission, level_too_low, wire};
+use crate::service::{admission, level, wire};
 
 impl SnapshotsService {
     pub(super) async fn load_snapshot(
@@ -83,10 +83,7 @@ impl SnapshotsService {
         T: Send + 'static,
     {
         let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
-        let level = member.levels().current();
-        if level < FeatureLevel::SNAPSHOTS {
-            return Err(level_too_low(FeatureLevel::SNAPSHOTS, level));
-        }
+        level::require(&member, FeatureLevel::SNAPSHOTS)?;
         admission::read_state(&member, deadline, read).await
     }
 }

@@ -15,8 +15,7 @@ use crate::engine::{
     FeatureLevel, Outcome, StateReader, SubscriptionCommand, SubscriptionState, SubscriptionTarget,
 };
 use crate::limits;
-use crate::raft::proposer::ProposeError;
-use crate::service::{admission, not_decided, wire};
+use crate::service::{admission, wire};
 
 /// A subscription and its state.
 #[derive(Debug, Clone)]
@@ -64,12 +63,7 @@ pub(super) fn find(
 
 /// Refuses fields that members of an older version would drop when they change the subscription.
 fn check_level(leading: &Leading, definition: &v1::SubscriptionDefinition) -> Result<(), Status> {
-    let needed = FeatureLevel::from_number(definition.needed_feature_level());
-    let current = leading.member.levels().current();
-    if current >= needed {
-        return Ok(());
-    }
-    Err(not_decided(&ProposeError::Level { needed, current }))
+    leading.require_level(FeatureLevel::from_number(definition.needed_feature_level()))
 }
 
 impl SubscriptionsService {
