@@ -1,0 +1,35 @@
+//! Limits of backups.
+
+use std::time::Duration;
+
+/// Bytes of a file that are read, sent and fetched at once. Object stores require parts of at least 5 MiB and
+/// of equal size.
+pub const BACKUP_PART_BYTES: u64 = 8 * 1024 * 1024;
+/// Parts of one file that are sent at once. Each part is held in memory.
+pub const BACKUP_PARTS_IN_FLIGHT_MAX: usize = 2;
+/// Most parts of one file; object stores accept 10000. Larger files have larger parts.
+pub const BACKUP_PARTS_MAX: u64 = 9_000;
+/// Retries of a request to an object store.
+pub const BACKUP_CALL_RETRIES_MAX: usize = 5;
+/// Timeout of such a request, including all retries.
+pub const BACKUP_CALL_TIMEOUT: Duration = Duration::from_mins(1);
+/// Longest URL of a backup repository, in bytes.
+pub const BACKUP_URL_BYTES_MAX: usize = 2_048;
+/// How often the holder of the repository lock renews it.
+pub const BACKUP_LOCK_RENEWAL: Duration = Duration::from_secs(10);
+/// Time without a renewal after which another node may take the lock. It is well above the timeout of a
+/// request.
+pub const BACKUP_LOCK_STALE: Duration = Duration::from_mins(3);
+/// Time that a node waits after it took the lock in a repository without conditional writes. Another node may
+/// have written the lock at the same moment; the last writer holds it.
+pub const BACKUP_LOCK_SETTLE: Duration = Duration::from_secs(5);
+/// Time that a member waits for the seal that it backs up.
+pub const BACKUP_SEAL_TIMEOUT: Duration = Duration::from_mins(1);
+/// Backup jobs that one node runs at once.
+pub const BACKUP_JOBS_MAX: usize = 1;
+
+const _: () = {
+    assert!(BACKUP_PART_BYTES >= 5 * 1024 * 1024);
+    assert!(BACKUP_LOCK_STALE.as_secs() > 2 * BACKUP_CALL_TIMEOUT.as_secs());
+    assert!(BACKUP_LOCK_RENEWAL.as_secs() < BACKUP_CALL_TIMEOUT.as_secs());
+};

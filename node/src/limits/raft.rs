@@ -1,0 +1,128 @@
+//! Limits of consensus, sealing and remediation.
+
+use std::time::Duration;
+
+use super::APPEND_BYTES_MAX;
+
+// ---- Raft and the connections between members ----
+
+/// Timeout to connect to a peer, including the DNS lookup. It is well below an election timeout, so that one
+/// unreachable address does not cost a vote.
+pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_millis(400);
+/// Time between two keep-alive pings on an idle connection. They detect a peer that was disconnected from the
+/// network.
+pub const PEER_KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
+/// Time that a peer has to answer such a ping.
+pub const PEER_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time between two attempts to reach a peer that does not answer.
+pub const PEER_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Timeout of calls between members for which openraft sets none.
+pub const PEER_CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Largest message between peers: one entry with the largest append, and its frame.
+pub const PEER_MESSAGE_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
+/// HTTP/2 window of peer connections. It is large enough that pipelined requests do not wait for window
+/// updates.
+pub const PEER_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// Bytes of entries that may be sent to one peer before it answers.
+pub const REPLICATION_IN_FLIGHT_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Requests that may wait to be written to the stream of one peer.
+pub const REPLICATION_REQUESTS_QUEUED_MAX: usize = 64;
+/// Entries in one replication request. The log reader limits its bytes.
+pub const REPLICATION_ENTRIES_MAX: u64 = 512;
+/// Apply commands that Raft's core may queue. While the queue is full, the core is blocked and sends no
+/// heartbeats.
+pub const APPLY_CHANNEL_SIZE: u64 = 65_536;
+/// Longest wait for the engine's lock in tasks that also carry heartbeats. It is far below an election
+/// timeout.
+pub const ENGINE_LOCK_WAIT: Duration = Duration::from_millis(5);
+/// How often the leader checks whether all members support the next feature level. An administrator waits at
+/// most this long for it after an upgrade.
+pub const LEVEL_LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// Most entries that are sent to the apply thread at once. Only entries that are ready are sent, so no append
+/// waits for others.
+pub const APPLY_ENTRIES_MAX: usize = 64;
+/// Largest group that is applied without the apply thread, if apply needs no file for it. A larger group
+/// takes longer than a change of threads, which costs a store of three members a seventh of the unary appends
+/// of 64 clients.
+pub const APPLY_IN_PLACE_BYTES_MAX: usize = 64 * 1024;
+/// Most log bytes that a learner may lack to become a voter.
+pub const PROMOTION_LAG_BYTES_MAX: u64 = 1024 * 1024;
+/// Most log bytes that a voter may lack to receive the leadership: the contents of one request.
+pub const TRANSFER_LAG_BYTES_MAX: u64 = 512 * 1024;
+/// Time that a leadership transfer waits for the new leader.
+pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time that Raft's core has to answer the liveness probe.
+pub const RAFT_CORE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+// ---- Sealing, compaction and repair of sealed files ----
+
+/// Shortest time between two updates of the log's cache with the applied index.
+pub const APPLIED_LOOK_INTERVAL: Duration = Duration::from_millis(5);
+/// Shortest time between two checks of the leader whether to seal.
+pub const SEAL_LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// Time between two seals while appends are refused, if there are new events. A seal frees memory and log
+/// files.
+pub const REFUSED_SEAL_INTERVAL: Duration = Duration::from_secs(1);
+/// The same without new events. Progress of subscriptions fills the log too, and only a seal lets the log be
+/// cut.
+pub const ROOM_SEAL_INTERVAL_IDLE: Duration = Duration::from_secs(10);
+/// Time between two attempts to seal while the disk is full.
+pub const SEAL_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Attempts to install a checkpoint while the disk is full, [`SEAL_RETRY_DELAY`] apart. No file is merged meanwhile, and
+/// Raft answers only until its queue of commands is full, so the wait has to end.
+pub const INSTALL_ATTEMPTS_MAX: u32 = 60;
+/// Time after which a postponed merge or reclaim is tried again.
+pub const COMPACTION_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// After each file, a reclaim pauses as long as the file took, but at most this long: merges wait during the pause.
+pub const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// Time between two attempts to remove obsolete files that a reader or a transfer to another member still
+/// uses.
+pub const OBSOLETE_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// While the disk is short of free space, removed events are reclaimed early. After each early reclaim, the
+/// next one waits for this many times its duration.
+pub const EARLY_RECLAIM_TIME_PART: u32 = 10;
+/// Time that Raft has to register a new checkpoint.
+pub const SNAPSHOT_KNOWN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a member checks for reports of damaged files.
+pub const REPAIR_LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// Time between two attempts to repair a damaged file.
+pub const REPAIR_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Time that a starting member tries to repair damaged files before it starts Raft without them. The limit
+/// prevents a deadlock with another member that waits for this one to repair its own files.
+pub const REPAIR_BEFORE_START_MAX: Duration = Duration::from_secs(20);
+/// Groups whose blocks are read ahead after a group needed blocks that were not in memory.
+pub const PREFETCHED_GROUPS: u64 = 16;
+/// Blocks are read ahead if a group had at most this many commands for each missing block. This estimates how
+/// many commands can be looked up while a disk reads one block.
+pub const PREFETCH_COMMANDS_PER_BLOCK: u64 = 32;
+/// Groups that may wait to have their blocks read ahead. Apply reads the blocks of further groups itself.
+pub const PREFETCH_QUEUED_MAX: usize = 64;
+/// Bytes of a file in one message: small enough to be sent between two pages for a client, and large enough
+/// to cost little.
+pub const FETCH_CHUNK_BYTES: u64 = 256 * 1024;
+/// Longest time without a message from the member that sends a file.
+pub const FETCH_STALL_MAX: Duration = Duration::from_secs(10);
+/// Longest time without a message from a member that installs a checkpoint. It is above `FETCH_STALL_MAX`,
+/// since that member may itself wait for a chunk.
+pub const INSTALL_STALL_MAX: Duration = Duration::from_secs(20);
+
+/// Largest checkpoint that is sent to another member in one message; a larger one is fetched in chunks. The
+/// rest of the message is for the envelope and an address.
+pub const CHECKPOINT_MESSAGE_BYTES_MAX: usize = PEER_MESSAGE_BYTES_MAX - 4 * 1024;
+/// Time for which a checkpoint can be fetched after the answer that offered it.
+pub const CHECKPOINT_KEPT: Duration = Duration::from_secs(10);
+
+const _: () = {
+    assert!(FETCH_CHUNK_BYTES < PEER_MESSAGE_BYTES_MAX as u64);
+};
+
+// ---- Remediation ----
+
+/// Time that a sole voter waits for the other nodes of its store that discovery finds, before it may lead.
+/// Only nodes that do not respond take this long: a refused connection fails at once, and a store of one
+/// member has no other nodes.
+pub const NEWER_STATE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Longest nonce of a decision about fenced members, in bytes. It is part of a folder name.
+pub const NONCE_BYTES_MAX: usize = 64;

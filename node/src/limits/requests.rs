@@ -1,0 +1,69 @@
+//! Limits of client connections, requests and proposals.
+
+use std::time::Duration;
+
+use super::{
+    APPEND_BYTES_MAX, APPEND_EVENTS_MAX, EVENT_BYTES_MAX, READ_PAGE_BYTES_MAX,
+    READ_PAGE_EVENTS_MAX, STREAM_ID_BYTES_MAX,
+};
+
+// ---- Client connections ----
+
+/// Largest message from or to a client. The largest append is larger in protobuf than in records, by at most
+/// a few hundred bytes an event: ids are text, and content types are not abbreviated.
+pub const CLIENT_MESSAGE_BYTES_MAX: usize = 16 << 20;
+
+const _: () = {
+    assert!(CLIENT_MESSAGE_BYTES_MAX >= APPEND_BYTES_MAX + APPEND_EVENTS_MAX * 256);
+    // A page of events fits a message even if its last event is the largest possible.
+    assert!(
+        CLIENT_MESSAGE_BYTES_MAX
+            >= READ_PAGE_BYTES_MAX
+                + EVENT_BYTES_MAX
+                + READ_PAGE_EVENTS_MAX * (STREAM_ID_BYTES_MAX + 256)
+    );
+};
+
+// ---- Requests ----
+
+/// Commands that may wait for the proposer.
+pub const PROPOSALS_QUEUED_MAX: usize = 16_384;
+/// Bytes of commands that may wait for the proposer or for the answer of their group. The number of requests
+/// is limited too, but a few thousand of the largest would exhaust the memory.
+pub const PROPOSALS_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Bytes of disk that are reserved in addition to the next log file. Parts of the reserve are for the log and
+/// the catalogue, for entries on followers, and for removals; see the levels in `raft/intake.rs`.
+pub const DISK_MARGIN_BYTES: u64 = 32 * 1024 * 1024;
+/// A log file takes at most one part in this many of a small disk, since two log files always exist.
+pub const LOG_FILE_DISK_PART: u64 = 16;
+/// Smallest size to which log files are reduced on a small disk, in bytes.
+pub const LOG_FILE_BYTES_MIN: u64 = 16 * 1024 * 1024;
+/// How often the free disk space is measured: far more often than appends could fill the reserve.
+pub const DISK_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+/// Concurrent appends of one `AppendBatch` stream: enough to fill several groups while the last ones are
+/// synced.
+pub const APPEND_BATCH_IN_FLIGHT_MAX: usize = 1024;
+/// Appends of one `AppendBatch` stream that are checked, proposed and answered together if they arrive
+/// together. A few such chunks form a group, so that one chunk is synced while the next one is read.
+pub const APPEND_CHUNK_MAX: usize = 256;
+/// Bytes of the commands in such a chunk. A larger append is a chunk of its own.
+pub const APPEND_CHUNK_BYTES_MAX: usize = 256 * 1024;
+/// Bytes of concurrent appends of one `AppendBatch` stream after which no more are read: two of the largest
+/// appends.
+pub const APPEND_BATCH_IN_FLIGHT_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
+/// Concurrent requests on one client connection.
+pub const CONNECTION_STREAMS_MAX: u32 = 1024;
+/// Time that a client has to receive a page of a read. After it, the read is cancelled and its slot is
+/// released.
+pub const READ_STALL_MAX: Duration = Duration::from_secs(30);
+/// Slowest supported link to a peer, in bytes per second. The timeout of a replication request grows with its
+/// size accordingly.
+pub const PEER_LINK_BYTES_PER_SECOND_MIN: u64 = 1_000_000;
+/// Time for which a command is held during an election or a leadership transfer before it is refused.
+pub const PROPOSAL_HOLD: Duration = Duration::from_secs(1);
+/// Time that a request waits until there is a leader.
+pub const LEADER_WAIT: Duration = Duration::from_secs(1);
+/// Linearizable reads that may wait for one confirmation of leadership.
+pub const READ_INDEXES_QUEUED_MAX: usize = 16_384;
+/// Time between two keep-alive pings on an idle client connection.
+pub const CLIENT_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,0 +1,42 @@
+//! Limits of scavenges and retention.
+
+use std::time::Duration;
+
+/// Streams whose cuts are chosen without a pause, so that other reads get a turn.
+pub const SCAVENGE_STEP_STREAMS: usize = 32;
+/// How often the cuts of a page are chosen, if subscriptions change each time before the events are removed.
+pub const SCAVENGE_ATTEMPTS_MAX: usize = 10;
+/// Pending, parked and replayed events of all subscriptions that a scavenge remembers one by one. With more, it keeps
+/// every event from the first of the others on.
+pub const SCAVENGE_NEEDED_EVENTS_MAX: usize = 50_000;
+/// Pages that are read to find the first event that a subscription needs. Each covers a bounded number of records. If
+/// they do not suffice, the scavenge keeps the events after them.
+pub const SCAVENGE_NEEDS_PAGES_MAX: usize = 20;
+/// Concurrent scavenges on one node.
+pub const SCAVENGES_MAX: usize = 4;
+
+/// Most retention rules of a store. Each is compared with the names of all streams.
+pub const RETENTION_RULES_MAX: usize = 100;
+/// Shortest time in a retention rule, in milliseconds. The leader applies the rules in intervals of this order.
+pub const RETENTION_MS_MIN: u64 = 60_000;
+/// How long retention rules keep every event, unless the leader applies them more often. Without the event, the store
+/// would append it again when a client retries. Clients retry for 10 seconds by default.
+pub const RETENTION_RETRIES: Duration = Duration::from_mins(1);
+/// Longest time in a retention rule, in milliseconds: about 100 years.
+pub const RETENTION_MS_MAX: u64 = 100 * 366 * 24 * 3_600_000;
+/// The part of the time that a pass of the retention rules waits: after each page, this many times as long as the page
+/// took. The wait leaves the disk to other work.
+pub const RETENTION_PAUSE_PARTS: u32 = 2;
+/// Longest time for one page of such a pass.
+pub const RETENTION_PAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A subscription that holds back events and makes no progress for this long is reported: it may be forgotten, and the
+/// disk fills up meanwhile.
+pub const RETENTION_IDLE_MAX: Duration = Duration::from_hours(1);
+/// How long the notices about removed events are kept in the stream `$streams`, in microseconds: 7 days.
+pub const STREAM_NOTICES_AGE_US_MAX: u64 = 7 * 24 * 3_600 * 1_000_000;
+/// The newest notices that are kept longer.
+pub const STREAM_NOTICES_KEPT: u64 = 1_000;
+/// Notices above that number from which on old ones are removed. Each removal writes a notice itself.
+pub const STREAM_NOTICES_EXCESS_MIN: u64 = 100;
+/// Least time between two removals of old notices, in microseconds: a day.
+pub const STREAM_NOTICES_REMOVAL_US: u64 = 24 * 3_600 * 1_000_000;
