@@ -136,7 +136,8 @@ impl Schema {
             SchemaCommand::Enforce { event_type, enforcement } => {
                 let enforcement = enforcement.to_message();
                 let changed = client.set_enforcement(&event_type, enforcement).await?;
-                let line = format!("the enforcement of {event_type} is {}", name(enforcement));
+                let line =
+                    format!("the enforcement of {event_type} is {}", enforcement_name(enforcement));
                 report(output, &json!({ "changed": changed }), &line)
             }
             SchemaCommand::List => list(&client.schemas().await?, output),
@@ -196,7 +197,7 @@ impl Register {
         let v1::RegisterSchemaResponse { schema, created } =
             client.register_schema(request).await?;
         let schema = schema.unwrap_or_default();
-        let enforcement = name(schema.enforcement());
+        let enforcement = enforcement_name(schema.enforcement());
         let v1::Schema { event_type, version, registered_at_us, .. } = schema;
         let done = if created { "registered" } else { "unchanged" };
         let line =
@@ -265,7 +266,7 @@ fn list(schemas: &[v1::SchemaInfo], output: &mut Output) -> Result<(), Failure> 
             output.json(&json!({
                 "event_type": schema.event_type,
                 "versions": schema.versions,
-                "enforcement": name(schema.enforcement()),
+                "enforcement": enforcement_name(schema.enforcement()),
                 "registered_at_us": schema.registered_at_us,
             }))
         });
@@ -274,7 +275,7 @@ fn list(schemas: &[v1::SchemaInfo], output: &mut Output) -> Result<(), Failure> 
         vec![
             schema.event_type.clone(),
             schema.versions.iter().map(u32::to_string).collect::<Vec<_>>().join(","),
-            name(schema.enforcement()).to_owned(),
+            enforcement_name(schema.enforcement()).to_owned(),
             output::time(schema.registered_at_us),
         ]
     });
@@ -282,7 +283,7 @@ fn list(schemas: &[v1::SchemaInfo], output: &mut Output) -> Result<(), Failure> 
 }
 
 fn show(schema: v1::Schema, output: &mut Output) -> Result<(), Failure> {
-    let enforcement = name(schema.enforcement());
+    let enforcement = enforcement_name(schema.enforcement());
     let v1::SchemaDefinition { description, json_schema, rules, upcasts } =
         schema.definition.unwrap_or_default();
     if output.is_json() {
@@ -327,7 +328,7 @@ fn refused(message: &str) -> Failure {
     Failure::DecisionRefused { message: escape_control(message), hint }
 }
 
-const fn name(enforcement: v1::Enforcement) -> &'static str {
+pub const fn enforcement_name(enforcement: v1::Enforcement) -> &'static str {
     match enforcement {
         v1::Enforcement::Unspecified | v1::Enforcement::None => "none",
         v1::Enforcement::Warn => "warn",

@@ -1,4 +1,4 @@
-//! `reckon watch`: prints changes of streams and subscriptions.
+//! `reckon watch`: prints changes of streams, subscriptions, snapshots, links and schemas.
 
 use futures::StreamExt as _;
 use reckon_api::client::Watched;
@@ -9,6 +9,7 @@ use crate::consistency::ConsistencyArgs;
 use crate::failure::Failure;
 use crate::output::{self, Output};
 use crate::read::print_status_line;
+use crate::schema::enforcement_name;
 
 /// Print changes of streams and subscriptions until interrupted: created, changed or deleted.
 #[derive(Debug, clap::Args)]
@@ -16,7 +17,7 @@ use crate::read::print_status_line;
 Examples:
   reckon watch
   reckon watch --from 0 --limit 10
-  reckon watch --snapshots
+  reckon watch --snapshots --links --schemas
   reckon watch --output json | jq 'select(.change == \"deleted\").stream'")]
 pub struct Watch {
     /// The first position whose changes are shown. Default: only new changes.
@@ -31,52 +32,51 @@ pub struct Watch {
     /// Include system streams, whose names start with `$`.
     #[arg(long)]
     include_system: bool,
-    /// Include snapshots: saved or deleted.
-    #[arg(long)]
-    snapshots: bool,
+    #[command(flatten)]
+    included: Included,
     #[command(flatten)]
     consistency: ConsistencyArgs,
 }
 
-/// All features whose changes can be shown.
-const FEATURES: [v1::Feature; 3] =
-    [v1::Feature::Streams, v1::Feature::Subscriptions, v1::Feature::Snapshots];
+/// The features that are shown besides streams and subscriptions.
+#[derive(Debug, clap::Args)]
+struct Included {
+    /// Include snapshots: saved or deleted.
+    #[arg(long)]
+    snapshots: bool,
+    /// Include links: created, started, stopped or deleted.
+    #[arg(long)]
+    links: bool,
+    /// Include schemas: a version is registered, the enforcement is changed, or all versions are deleted.
+    #[arg(long)]
+    schemas: bool,
+}
 
+/// A change, as it is printed.
 #[derive(Debug, Serialize)]
 struct Printed<'a> {
     position: u64,
     epoch_us: u64,
     change: &'static str,
-    stream: &'a str,
-    first_version: i64,
-    last_version: i64,
-    events: u64,
+    #[serde(flatten)]
+    subject: Subject<'a>,
 }
 
-/// A change of a subscription, as it is printed.
 #[derive(Debug, Serialize)]
-struct PrintedSubscription<'a> {
-    position: u64,
-    epoch_us: u64,
-    change: &'static str,
-    subscription: &'a str,
-}
-
-/// A change of snapshots, as it is printed.
-#[derive(Debug, Serialize)]
-struct PrintedSnapshots<'a> {
-    position: u64,
-    epoch_us: u64,
-    change: &'static str,
-    snapshots_of: &'a str,
-    versions: &'a [u64],
+#[serde(untagged)]
+enum Subject<'a> {
+    Stream { stream: &'a str, first_version: i64, last_version: i64, events: u64 },
+    Subscription { subscription: &'a str },
+    Snapshots { snapshots_of: &'a str, versions: &'a [u64] },
+    Link { link: &'a str, started: bool },
+    Schema { schema: &'a str, version: u32, enforcement: &'static str },
 }
 
 impl Watch {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let mut left = self.limit.unwrap_or(u64::MAX);
         let mut watching = client.watch(v1::WatchRequest {
-            features: if self.snapshots { FEATURES.map(i32::from).to_vec() } else { Vec::new() },
+            features: self.included.features(),
             from_position: self.from,
             include_system: self.include_system,
             consistency: self.consistency.to_message(),
@@ -107,98 +107,92 @@ impl Watch {
     }
 }
 
+impl Included {
+    fn features(&self) -> Vec<i32> {
+        let features = [
+            (v1::Feature::Streams, true),
+            (v1::Feature::Subscriptions, true),
+            (v1::Feature::Snapshots, self.snapshots),
+            (v1::Feature::Links, self.links),
+            (v1::Feature::Schemas, self.schemas),
+        ];
+        features
+            .into_iter()
+            .filter(|(_, is_shown)| *is_shown)
+            .map(|(feature, _)| feature.into())
+            .collect()
+    }
+}
+
+impl<'a> Subject<'a> {
+    /// A notice about a scavenge has several subjects.
+    fn all_of(notice: &'a v1::Notice) -> impl Iterator<Item = Self> {
+        let streams = notice.stream.iter().chain(&notice.scavenged).map(|it| Self::Stream {
+            stream: &it.stream_id,
+            first_version: it.first_version,
+            last_version: it.last_version,
+            events: it.events,
+        });
+        let subscription =
+            notice.subscription.iter().map(|it| Self::Subscription { subscription: &it.name });
+        let snapshots = notice
+            .snapshots
+            .iter()
+            .map(|it| Self::Snapshots { snapshots_of: &it.stream_id, versions: &it.versions });
+        let link = notice.link.iter().filter_map(|it| {
+            Some(Self::Link { link: &it.definition.as_ref()?.name, started: it.started })
+        });
+        let schema = notice.schema.iter().map(|it| Self::Schema {
+            schema: &it.event_type,
+            version: it.version,
+            enforcement: enforcement_name(it.enforcement()),
+        });
+        streams.chain(subscription).chain(snapshots).chain(link).chain(schema)
+    }
+
+    const fn name_change(&self, change: v1::Change) -> &'static str {
+        match (change, self) {
+            (v1::Change::Unspecified, _) => "unknown",
+            (v1::Change::Created, Self::Snapshots { .. }) => "saved",
+            (v1::Change::Created, _) => "created",
+            (v1::Change::Updated, Self::Stream { .. }) => "truncated",
+            (v1::Change::Updated, Self::Link { started: true, .. }) => "started",
+            (v1::Change::Updated, Self::Link { started: false, .. }) => "stopped",
+            (v1::Change::Updated, _) => "updated",
+            (v1::Change::Deleted, _) => "deleted",
+            (v1::Change::Tombstoned, _) => "tombstoned",
+        }
+    }
+
+    fn text(&self) -> String {
+        match self {
+            Self::Stream { stream, .. } => (*stream).to_owned(),
+            Self::Subscription { subscription } => format!("subscription {subscription}"),
+            Self::Snapshots { snapshots_of, versions } => {
+                let versions: Vec<_> = versions.iter().map(u64::to_string).collect();
+                format!("snapshots of {snapshots_of}: {}", versions.join(", "))
+            }
+            Self::Link { link, .. } => format!("link {link}"),
+            Self::Schema { schema, version, enforcement } => {
+                format!("schema {schema}: version {version}, enforcement {enforcement}")
+            }
+        }
+    }
+}
+
 fn print(notice: &v1::Notice, output: &mut Output) -> Result<(), Failure> {
-    if let Some(definition) = &notice.subscription {
-        return print_subscription(notice, &definition.name, output);
-    }
-    if let Some(snapshots) = &notice.snapshots {
-        return print_snapshots(notice, snapshots, output);
-    }
-    if notice.scavenged.is_empty() {
-        return print_stream(notice, &notice.stream.clone().unwrap_or_default(), output);
-    }
-    notice.scavenged.iter().try_for_each(|stream| print_stream(notice, stream, output))
-}
-
-fn print_stream(
-    notice: &v1::Notice,
-    stream: &v1::StreamInfo,
-    output: &mut Output,
-) -> Result<(), Failure> {
-    let change = match notice.change() {
-        v1::Change::Unspecified => "unknown",
-        v1::Change::Created => "created",
-        v1::Change::Updated => "truncated",
-        v1::Change::Deleted => "deleted",
-        v1::Change::Tombstoned => "tombstoned",
-    };
-    if output.is_json() {
-        return output.json(&Printed {
-            position: notice.position,
-            epoch_us: notice.epoch_us,
-            change,
-            stream: &stream.stream_id,
-            first_version: stream.first_version,
-            last_version: stream.last_version,
-            events: stream.events,
-        });
-    }
-    let position = output.paint(&format!("{:>8}", notice.position), output::FAINT);
-    let time = output.paint(&output::time(notice.epoch_us), output::FAINT);
-    let change = output.paint(&format!("{change:<10}"), output::STRONG);
-    output.line(&format!(
-        "{position}  {time}  {change}  {}",
-        output::escape_control(&stream.stream_id)
-    ))
-}
-
-fn print_subscription(
-    notice: &v1::Notice,
-    subscription: &str,
-    output: &mut Output,
-) -> Result<(), Failure> {
-    let change = match notice.change() {
-        v1::Change::Created => "created",
-        v1::Change::Updated => "updated",
-        v1::Change::Deleted => "deleted",
-        v1::Change::Tombstoned | v1::Change::Unspecified => "unknown",
-    };
-    if output.is_json() {
-        let (position, epoch_us) = (notice.position, notice.epoch_us);
-        return output.json(&PrintedSubscription { position, epoch_us, change, subscription });
-    }
-    let position = output.paint(&format!("{:>8}", notice.position), output::FAINT);
-    let time = output.paint(&output::time(notice.epoch_us), output::FAINT);
-    let change = output.paint(&format!("{change:<10}"), output::STRONG);
-    let subscription = output::escape_control(subscription);
-    output.line(&format!("{position}  {time}  {change}  subscription {subscription}"))
-}
-
-fn print_snapshots(
-    notice: &v1::Notice,
-    snapshots: &v1::ChangedSnapshots,
-    output: &mut Output,
-) -> Result<(), Failure> {
-    let change = if notice.change() == v1::Change::Deleted { "deleted" } else { "saved" };
-    let v1::ChangedSnapshots { stream_id, versions } = snapshots;
-    if output.is_json() {
-        let (position, epoch_us) = (notice.position, notice.epoch_us);
-        let snapshots_of = stream_id.as_str();
-        return output.json(&PrintedSnapshots {
-            position,
-            epoch_us,
-            change,
-            snapshots_of,
-            versions,
-        });
-    }
-    let position = output.paint(&format!("{:>8}", notice.position), output::FAINT);
-    let time = output.paint(&output::time(notice.epoch_us), output::FAINT);
-    let change = output.paint(&format!("{change:<10}"), output::STRONG);
-    let stream = output::escape_control(stream_id);
-    let versions: Vec<_> = versions.iter().map(u64::to_string).collect();
-    let versions = versions.join(", ");
-    output.line(&format!("{position}  {time}  {change}  snapshots of {stream}: {versions}"))
+    let (position, epoch_us) = (notice.position, notice.epoch_us);
+    Subject::all_of(notice).try_for_each(|subject| {
+        let change = subject.name_change(notice.change());
+        if output.is_json() {
+            return output.json(&Printed { position, epoch_us, change, subject });
+        }
+        let position = output.paint(&format!("{position:>8}"), output::FAINT);
+        let time = output.paint(&output::time(epoch_us), output::FAINT);
+        let change = output.paint(&format!("{change:<10}"), output::STRONG);
+        let text = subject.text();
+        output.line(&format!("{position}  {time}  {change}  {}", output::escape_control(&text)))
+    })
 }
 
 #[cfg(test)]
@@ -250,5 +244,34 @@ mod tests {
         let (mut output, written) = Output::to_memory(Format::Text);
         print(&notice, &mut output).unwrap();
         assert!(written.text().ends_with("deleted     snapshots of orders-1: 3, 7\n"));
+    }
+
+    #[test]
+    fn json_has_the_fields_of_each_subject() {
+        let name = || "a".to_owned();
+        let notice = v1::Notice {
+            position: 4,
+            epoch_us: 5,
+            change: v1::Change::Updated.into(),
+            stream: Some(v1::StreamInfo { stream_id: name(), events: 1, ..Default::default() }),
+            subscription: Some(v1::SubscriptionDefinition { name: name(), ..Default::default() }),
+            link: Some(v1::ChangedLink {
+                definition: Some(v1::LinkDefinition { name: name(), ..Default::default() }),
+                started: false,
+            }),
+            schema: Some(v1::Schema { event_type: name(), version: 2, ..Default::default() }),
+            ..Default::default()
+        };
+        let (mut output, written) = Output::to_memory(Format::Json);
+        print(&notice, &mut output).unwrap();
+        let expected = [
+            r#""truncated","stream":"a","first_version":0,"last_version":0,"events":1"#,
+            r#""updated","subscription":"a""#,
+            r#""stopped","link":"a","started":false"#,
+            r#""updated","schema":"a","version":2,"enforcement":"none""#,
+        ];
+        let lines =
+            expected.map(|rest| format!("{{\"position\":4,\"epoch_us\":5,\"change\":{rest}}}\n"));
+        assert_eq!(written.text(), lines.concat());
     }
 }

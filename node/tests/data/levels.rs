@@ -1,4 +1,4 @@
-//! Calls that need feature level 5.
+//! Calls that need feature level 5 or 6.
 
 use std::fs;
 
@@ -104,6 +104,10 @@ async fn calls_are_refused_until_the_level_rises() {
             );
         }
         assert_archive_is_refused(node).await;
+        for feature in ["--links", "--schemas"] {
+            let error = reckon_fails(node, &["watch", feature, "--until-caught-up"]);
+            assert!(error.contains("FEATURE_LEVEL") && error.contains("level 6"), "{error}");
+        }
     }
 
     client.raise_feature_level().await.unwrap();

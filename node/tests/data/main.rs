@@ -13,3 +13,4 @@ mod store;
 mod support;
 mod transfer;
 mod upcasts;
+mod watch;

@@ -64,6 +64,8 @@ async fn preserved_import_keeps_every_field() {
         v1::TruncateRequest { stream_id: "a".to_owned(), before_version: 1, ..Default::default() };
     source.streams().truncate(truncate).await.unwrap();
     reckon(source, &["export", &file]);
+    // Its notice does not count as a write.
+    reckon(target, &["schema", "register", "T", "--version", "1"]);
     assert_eq!(reckon(target, &["import", &file, "--preserve"]), "9 imported, 0 already stored\n");
     assert_eq!(without_positions(target).await, without_positions(source).await);
     assert_eq!(reckon(source, &["import", &file]), "0 imported, 9 already stored\n");

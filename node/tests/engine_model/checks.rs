@@ -386,7 +386,7 @@ pub fn check_notices(
 ) -> Result<(), TestCaseError> {
     let mut actual: Vec<NoticeFields> = Vec::new();
     let mut next = NoticePage { next: from, more: true, ..NoticePage::default() };
-    let scope = NoticeScope { system: true, snapshots: false };
+    let scope = NoticeScope { system: true, ..NoticeScope::default() };
     while next.more {
         let before = next.next;
         next = reader.notices(before, scope, page).unwrap();

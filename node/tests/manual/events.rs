@@ -29,7 +29,13 @@ async fn causation_commands_print_the_documented_graph() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn link_commands_derive_a_stream() {
     let (_store, mut page) = open_with_store("node/docs/links.md").await;
-    let expected = ["link large has caught up", "LargeOrder", "120.5", "deleted with its stream"];
+    let expected = [
+        "link large has caught up",
+        "LargeOrder",
+        "120.5",
+        "deleted with its stream",
+        "stopped     link large",
+    ];
     assert_contains(&page.run_rest().await, &expected);
 }
 

@@ -45,8 +45,10 @@ impl FeatureLevel {
     /// Adds schemas, links, archives, imports and encryption: their commands, their small state, stamped appends, and
     /// events with a key id.
     pub const DATA: Self = Self(5);
+    /// Adds notices about links and schemas.
+    pub const DEFINITION_NOTICES: Self = Self(6);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self::DATA;
+    pub const NEWEST: Self = Self::DEFINITION_NOTICES;
 
     /// The level with this number. A member that is older than feature levels reports 0, which means the first level.
     pub fn from_number(number: u32) -> Self {

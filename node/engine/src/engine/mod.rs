@@ -16,6 +16,7 @@ pub mod archives;
 mod candidates;
 mod command;
 mod condition;
+mod definition_notice;
 mod error;
 mod expectation;
 mod files;
@@ -61,6 +62,7 @@ pub use crate::storage::LogPosition;
 pub use command::{
     Command, CorruptCommand, StreamAppend, condition_of, level_needed, with_condition_from,
 };
+pub use definition_notice::{Defined, DefinitionChange, DefinitionNotice};
 pub use error::{ApplyError, ReadError};
 pub use expectation::Expectation;
 pub use files::{CheckpointState, OpenError};
@@ -96,8 +98,8 @@ pub use snapshots::{
 pub use stamp::with_schema_revision;
 pub use subscriptions::{
     Advance, Dropped, HeldKeys, JournalEntry, Parked, Pending, Progress, SUBSCRIPTIONS_STREAM,
-    SubscriptionChange, SubscriptionCommand, SubscriptionNotice, SubscriptionState,
-    SubscriptionTarget, Subscriptions, Unpark, UnparkedEntry, VersionSet, journal_stream,
+    SubscriptionCommand, SubscriptionNotice, SubscriptionState, SubscriptionTarget, Subscriptions,
+    Unpark, UnparkedEntry, VersionSet, journal_stream,
 };
 
 /// The shared engine. Apply writes to it; a [`StateReader`] reads bounded pages.

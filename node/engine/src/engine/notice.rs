@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::definition_notice::DefinitionNotice;
 use super::head::{Head, StreamStatus};
 use super::page::{RecordedEvent, StreamSummary};
 use super::scavenging::ScavengeNotice;
@@ -58,6 +59,8 @@ pub enum Notice {
     Snapshot(SnapshotNotice),
     /// About several streams whose oldest events were removed.
     Scavenge(ScavengeNotice),
+    /// About a link or a schema.
+    Definition(DefinitionNotice),
 }
 
 /// The data of a life-cycle event: a stream directly after the change.

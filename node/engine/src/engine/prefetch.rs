@@ -62,8 +62,8 @@ fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
         Command::Link(command) => {
             command.records().iter().try_for_each(|record| read_for_record(record, layers))
         }
-        // Subscription commands read only the heads of system streams. These mostly changed recently and are in
-        // memory.
+        // Commands of subscriptions and schemas read only the heads of system streams. These mostly changed
+        // recently and are in memory.
         Command::Subscription(_)
         | Command::Schema(_)
         | Command::Key(_)

@@ -211,6 +211,8 @@ fn check_watch(request: &v1::WatchRequest, holder: Holder<'_>) -> Checked {
         }
         v1::Feature::Subscriptions => holder.require_subscription(SubscriptionList, None),
         v1::Feature::Snapshots => holder.require_prefix(SnapshotRead, "", request.include_system),
+        v1::Feature::Links => holder.require(Action::LinkRead, Store),
+        v1::Feature::Schemas => holder.require(Action::SchemaRead, Store),
     };
     if request.features.is_empty() {
         check_feature(v1::Feature::Streams)?;

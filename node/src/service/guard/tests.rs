@@ -127,6 +127,8 @@ fn watch_needs_a_right_for_each_feature() {
     check(&watch, &["stream/read stream/*", "subscription/list subscription/*"]);
     watch.features.push(v1::Feature::Snapshots.into());
     check(&watch, &["snapshot/read stream/*"]);
+    watch.features = vec![v1::Feature::Links.into(), v1::Feature::Schemas.into()];
+    check(&watch, &["link/read store", "schema/read store"]);
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! `Watch`: notices about changes of streams, subscriptions and snapshots, from a position on, then new ones.
+//! `Watch`: notices about changes of streams, subscriptions, snapshots, links and schemas, from a position on, then
+//! new ones.
 //!
 //! Past and new notices come from the same index. The watch reads it from its last position each time that more
 //! commands are applied, so no notice can be lost between the past and the new ones.
@@ -12,13 +13,13 @@ use tonic::Status;
 use v1::watch_response::Message;
 
 use super::StreamsService;
-use crate::engine::NoticeScope;
+use crate::engine::{FeatureLevel, NoticeScope};
 use crate::limits;
 use crate::node::Node;
 use crate::raft::Member;
 use crate::service::admission;
 use crate::service::answer::{Answer, Pages, Unread};
-use crate::service::{consistency, wire};
+use crate::service::{consistency, level, wire};
 
 /// An open watch.
 struct Watch {
@@ -48,12 +49,17 @@ impl StreamsService {
         let member = self.admission.open_store()?;
         consistency::ensure(&member, request.consistency, deadline).await?;
         admission::check_activated(&member)?;
-        let next = request.from_position.unwrap_or_else(|| member.reader().next_position());
         let features = request.features;
+        let is_wanted = |feature: v1::Feature| features.contains(&feature.into());
         let scope = NoticeScope {
             system: request.include_system,
-            snapshots: features.contains(&v1::Feature::Snapshots.into()),
+            snapshots: is_wanted(v1::Feature::Snapshots),
+            definitions: is_wanted(v1::Feature::Links) || is_wanted(v1::Feature::Schemas),
         };
+        if scope.definitions {
+            level::require_confirmed(&member, FeatureLevel::DEFINITION_NOTICES, deadline).await?;
+        }
+        let next = request.from_position.unwrap_or_else(|| member.reader().next_position());
         let watch =
             Watch { _slot: slot, node: self.admission.node.clone(), member, scope, features, next };
         let (answer, pages) = Answer::new(limits::WATCH_MESSAGES_AHEAD_MAX);

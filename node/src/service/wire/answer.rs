@@ -5,9 +5,11 @@ use prost::Message as _;
 use reckon_api::{Reason, v1};
 use tonic::Status;
 
+use super::schema::enforcement_number;
 use crate::engine::{
-    Appended, Notice, RecordedEvent, SnapshotChange, SnapshotNotice, StreamChange, StreamNotice,
-    StreamPage, StreamState, StreamStatus, StreamSummary, SubscriptionChange, SubscriptionNotice,
+    Appended, Defined, DefinitionChange, DefinitionNotice, Notice, RecordedEvent, SnapshotChange,
+    SnapshotNotice, StreamChange, StreamNotice, StreamPage, StreamState, StreamStatus,
+    StreamSummary, SubscriptionNotice,
 };
 
 /// Converts the result of an append. For a retry this is the first result.
@@ -90,6 +92,7 @@ pub fn notice(notice: &Notice) -> v1::Notice {
         Notice::Stream(notice) => stream_notice(notice),
         Notice::Subscription(notice) => subscription_notice(notice),
         Notice::Snapshot(notice) => snapshot_notice(notice),
+        Notice::Definition(notice) => definition_notice(notice.clone()),
         Notice::Scavenge(notice) => v1::Notice {
             position: notice.position,
             epoch_us: notice.epoch_us,
@@ -112,29 +115,49 @@ fn snapshot_notice(notice: &SnapshotNotice) -> v1::Notice {
         epoch_us: notice.epoch_us,
         feature: v1::Feature::Snapshots.into(),
         change: change.into(),
-        stream: None,
-        subscription: None,
         snapshots: Some(v1::ChangedSnapshots { stream_id, versions }),
-        scavenged: Vec::new(),
+        ..v1::Notice::default()
     }
 }
 
 fn subscription_notice(notice: &SubscriptionNotice) -> v1::Notice {
-    let change = match notice.change {
-        SubscriptionChange::Created => v1::Change::Created,
-        SubscriptionChange::Updated => v1::Change::Updated,
-        SubscriptionChange::Deleted => v1::Change::Deleted,
-    };
     v1::Notice {
         position: notice.position,
         epoch_us: notice.epoch_us,
         feature: v1::Feature::Subscriptions.into(),
-        change: change.into(),
-        stream: None,
+        change: definition_change(notice.change).into(),
         // This service encoded the definition that the engine stores, so decoding cannot fail.
         subscription: v1::SubscriptionDefinition::decode(notice.definition.clone()).ok(),
-        snapshots: None,
-        scavenged: Vec::new(),
+        ..v1::Notice::default()
+    }
+}
+
+fn definition_notice(notice: DefinitionNotice) -> v1::Notice {
+    let DefinitionNotice { position, epoch_us, change, defined, definition } = notice;
+    let change = definition_change(change).into();
+    let notice = v1::Notice { position, epoch_us, change, ..v1::Notice::default() };
+    match defined {
+        Defined::Link { name, running } => {
+            let definition = v1::LinkDefinition::decode(definition).unwrap_or_default();
+            let definition = Some(v1::LinkDefinition { name, ..definition });
+            let link = Some(v1::ChangedLink { definition, started: running });
+            v1::Notice { feature: v1::Feature::Links.into(), link, ..notice }
+        }
+        Defined::Schema { event_type, version, enforcement, registered_at_us } => {
+            let definition = v1::SchemaDefinition::decode(definition).ok();
+            let enforcement = enforcement_number(enforcement);
+            let schema =
+                Some(v1::Schema { event_type, version, definition, registered_at_us, enforcement });
+            v1::Notice { feature: v1::Feature::Schemas.into(), schema, ..notice }
+        }
+    }
+}
+
+const fn definition_change(change: DefinitionChange) -> v1::Change {
+    match change {
+        DefinitionChange::Created => v1::Change::Created,
+        DefinitionChange::Updated => v1::Change::Updated,
+        DefinitionChange::Deleted => v1::Change::Deleted,
     }
 }
 
@@ -151,9 +174,7 @@ fn stream_notice(notice: &StreamNotice) -> v1::Notice {
         feature: v1::Feature::Streams.into(),
         change: change.into(),
         stream: Some(summary_info(&notice.stream)),
-        subscription: None,
-        snapshots: None,
-        scavenged: Vec::new(),
+        ..v1::Notice::default()
     }
 }
 

@@ -98,7 +98,7 @@ pub fn check_features(features: &[i32]) -> Result<(), Status> {
     match features.iter().find(is_unknown) {
         None => Ok(()),
         Some(unknown) => {
-            let what = "is not a known feature: 1 is streams, 2 is subscriptions, 3 is snapshots";
+            let what = "is not a known feature: 1 is streams, 2 is subscriptions, 3 is snapshots, 4 is links, 5 is schemas";
             Err(invalid_field("features", &unknown.to_string(), what))
         }
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::command::Existing;
 use super::{ImportCommand, ImportEvent, ImportMode, ImportOutcome, ImportRefusal, Imported};
 use crate::engine::{Engine, Head, Outcome, ReadError, Refusal, StreamStatus};
+use crate::event::RecordView;
 
 /// The highest version at which a stream may begin. Its later versions must fit the signed numbers of the protocol.
 const FIRST_VERSION_MAX: u64 = 1 << 62;
@@ -139,11 +140,28 @@ impl Engine {
             next_version: event.version,
             ..Head::unused()
         });
-        let now_us = std::mem::replace(&mut self.state.epoch_us, event.epoch_us);
-        self.push(event.record.clone(), Some(head));
+        self.push_at_time(event.record.clone(), Some(head), event.epoch_us);
+    }
+
+    /// Appends a system record without ending the preservation of versions and times. While the store has only preserved
+    /// events, the record gets the time of the last one, or 0, because time must not decrease over positions.
+    pub(in crate::engine) fn push_between_imports(
+        &mut self,
+        record: RecordView,
+        head: Option<Head>,
+    ) {
+        if self.state.imported.next_position == self.state.next_position {
+            self.push_at_time(record, head, self.state.imported.epoch_us);
+        } else {
+            self.push(record, head);
+        }
+    }
+
+    fn push_at_time(&mut self, record: RecordView, head: Option<Head>, epoch_us: u64) {
+        let now_us = std::mem::replace(&mut self.state.epoch_us, epoch_us);
+        self.push(record, head);
         self.state.epoch_us = now_us;
-        self.state.imported =
-            Imported { next_position: self.state.next_position, epoch_us: event.epoch_us };
+        self.state.imported = Imported { next_position: self.state.next_position, epoch_us };
     }
 }
 

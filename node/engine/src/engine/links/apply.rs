@@ -8,7 +8,9 @@ use super::{
     link_stream,
 };
 use crate::engine::append::event_ids;
-use crate::engine::{Engine, Expectation, Outcome, ReadError, Refusal, StreamStatus};
+use crate::engine::{
+    Defined, DefinitionChange, Engine, Expectation, Outcome, ReadError, Refusal, StreamStatus,
+};
 use crate::event::{EventDraft, RecordView, encode_record};
 
 /// Apply stores this text, so another one needs a feature level.
@@ -31,31 +33,32 @@ impl Engine {
                     progress_at_us: self.state.epoch_us,
                     ..LinkState::default()
                 };
-                Ok(self.create_link(name, link))
+                self.create_link(name, link)
             }
-            LinkCommand::SetRunning { name, running } => Ok(self.set_link_running(name, running)),
+            LinkCommand::SetRunning { name, running } => self.set_link_running(name, running),
             LinkCommand::Delete { name, with_stream } => self.delete_link(name, with_stream),
             LinkCommand::Advance(advance) => self.advance_link(advance),
         }
     }
 
-    fn create_link(&mut self, name: String, link: LinkState) -> Outcome {
-        match self.state.links.get(&name) {
+    fn create_link(&mut self, name: String, link: LinkState) -> Result<Outcome, ReadError> {
+        Ok(match self.state.links.get(&name) {
             Some(known) if known.definition == link.definition => unchanged(known),
             Some(_) => refused(LinkRefusal::Exists { name }),
             None if self.state.links.by_name.len() >= LINKS_MAX => refused(LinkRefusal::TooMany),
             None => {
+                self.write_link_notice(DefinitionChange::Created, &name, &link)?;
                 self.state.subscriptions.invalidate_scavenges();
                 let state = self.state.links.set(name, link);
                 Outcome::Link(LinkOutcome::State { state, changed: true })
             }
-        }
+        })
     }
 
-    fn set_link_running(&mut self, name: String, running: bool) -> Outcome {
+    fn set_link_running(&mut self, name: String, running: bool) -> Result<Outcome, ReadError> {
         let mut link = match self.state.links.get(&name) {
-            None => return refused(LinkRefusal::NotFound { name }),
-            Some(known) if known.running == running => return unchanged(known),
+            None => return Ok(refused(LinkRefusal::NotFound { name })),
+            Some(known) if known.running == running => return Ok(unchanged(known)),
             Some(known) => LinkState::clone(known),
         };
         link.running = running;
@@ -65,8 +68,9 @@ impl Engine {
             link.progress_at_us = self.state.epoch_us;
             self.state.subscriptions.invalidate_scavenges();
         }
+        self.write_link_notice(DefinitionChange::Updated, &name, &link)?;
         let state = self.state.links.set(name, link);
-        Outcome::Link(LinkOutcome::State { state, changed: true })
+        Ok(Outcome::Link(LinkOutcome::State { state, changed: true }))
     }
 
     fn delete_link(&mut self, name: String, with_stream: bool) -> Result<Outcome, ReadError> {
@@ -76,13 +80,24 @@ impl Engine {
         if stream_deleted {
             self.delete(&stream_id, Expectation::Any)?;
         }
-        let existed = Arc::make_mut(&mut self.state.links.by_name).remove(&name).is_some();
-        if !existed && !stream_deleted {
+        if let Some(link) = Arc::make_mut(&mut self.state.links.by_name).remove(&name) {
+            self.write_link_notice(DefinitionChange::Deleted, &name, &link)?;
+        } else if !stream_deleted {
             return Ok(refused(LinkRefusal::NotFound { name }));
         }
         // The retention of the link ends with it.
         self.state.subscriptions.invalidate_scavenges();
         Ok(Outcome::Link(LinkOutcome::Deleted { stream_deleted }))
+    }
+
+    fn write_link_notice(
+        &mut self,
+        change: DefinitionChange,
+        name: &str,
+        link: &LinkState,
+    ) -> Result<(), ReadError> {
+        let defined = Defined::Link { name: name.to_owned(), running: link.running };
+        self.write_definition_notice(change, &defined, &link.definition)
     }
 
     fn advance_link(&mut self, advance: LinkAdvance) -> Result<Outcome, ReadError> {

@@ -1,7 +1,10 @@
-//! Reads the notices about streams, subscriptions and snapshots, in the order of positions.
+//! Reads the notices about streams, subscriptions, snapshots, links and schemas, in the order of positions.
 
 use super::StateReader;
 use super::visibility::Visibility;
+use crate::engine::definition_notice::{
+    DefinitionNotice, LINK_NOTICE_TYPES, LINKS_STREAM, SCHEMA_NOTICE_TYPES, SCHEMAS_STREAM,
+};
 use crate::engine::error::ReadError;
 use crate::engine::layer::{Layer, Posting, record_at};
 use crate::engine::notice::{NOTICE_TYPES, NOTICES_STREAM, Notice, StreamNotice};
@@ -32,6 +35,8 @@ pub struct NoticeScope {
     pub system: bool,
     /// Notices about snapshots.
     pub snapshots: bool,
+    /// Notices about links and schemas.
+    pub definitions: bool,
 }
 
 impl StateReader {
@@ -79,8 +84,10 @@ impl NoticePage {
         let created = (Posting::Created, layer.posting_from(Posting::Created, self.next)?);
         let mut sources = vec![created];
         let snapshots = SNAPSHOT_NOTICE_TYPES.into_iter().filter(|_| scope.snapshots);
+        let definitions = LINK_NOTICE_TYPES.into_iter().chain(SCHEMA_NOTICE_TYPES);
+        let optional = snapshots.chain(definitions.filter(|_| scope.definitions));
         let streams = NOTICE_TYPES.into_iter().chain([SCAVENGE_NOTICE_TYPE]);
-        for name in streams.chain(SUBSCRIPTION_NOTICE_TYPES).chain(snapshots) {
+        for name in streams.chain(SUBSCRIPTION_NOTICE_TYPES).chain(optional) {
             let posting = Posting::Type(name);
             sources.push((posting, layer.posting_from(posting, self.next)?));
         }
@@ -118,6 +125,9 @@ impl NoticePage {
                     SubscriptionNotice::of_event(event).map(Notice::Subscription)
                 }),
                 SNAPSHOTS_STREAM => SnapshotNotice::of(&stored).map(Notice::Snapshot),
+                LINKS_STREAM | SCHEMAS_STREAM => {
+                    read_notice(|event| DefinitionNotice::of_event(event).map(Notice::Definition))
+                }
                 _ => None,
             };
             looked_at += notice.as_ref().map_or(0, |notice| size(notice) - 1);
@@ -130,7 +140,10 @@ impl NoticePage {
 fn size(notice: &Notice) -> usize {
     match notice {
         Notice::Scavenge(notice) => notice.streams.len().max(1),
-        Notice::Stream(_) | Notice::Subscription(_) | Notice::Snapshot(_) => 1,
+        Notice::Stream(_)
+        | Notice::Subscription(_)
+        | Notice::Snapshot(_)
+        | Notice::Definition(_) => 1,
     }
 }
 
@@ -143,6 +156,6 @@ fn within_scope(notice: Notice, scope: NoticeScope) -> Option<Notice> {
             notice.streams.retain(is_included);
             (!notice.streams.is_empty()).then_some(Notice::Scavenge(notice))
         }
-        Notice::Subscription(_) | Notice::Snapshot(_) => Some(notice),
+        Notice::Subscription(_) | Notice::Snapshot(_) | Notice::Definition(_) => Some(notice),
     }
 }

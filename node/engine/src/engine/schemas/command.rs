@@ -7,6 +7,7 @@
 //! ```
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use serde::{Deserialize, Serialize};
 
 use crate::engine::CorruptCommand;
 use crate::event::Malformed;
@@ -37,7 +38,8 @@ pub enum SchemaCommand {
 }
 
 /// How the leader treats events that violate their schema.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Enforcement {
     #[default]
     None = 1,
@@ -81,6 +83,13 @@ impl Enforcement {
 }
 
 impl SchemaCommand {
+    pub(super) fn event_type(&self) -> &str {
+        let (Self::Register { event_type, .. }
+        | Self::Unregister { event_type }
+        | Self::SetEnforcement { event_type, .. }) = self;
+        event_type
+    }
+
     /// Writes the command after the header that all commands have.
     pub(in crate::engine) fn put(&self, buf: &mut BytesMut) {
         match self {

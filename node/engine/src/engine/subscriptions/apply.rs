@@ -11,11 +11,11 @@ use super::command::{
     Advance, Dropped, Parked, SubscriptionCommand, SubscriptionTarget, Unpark, UnparkedEntry,
 };
 use super::journal::{
-    SUBSCRIPTIONS_STREAM, SubscriptionChange, dropped_record, journal_stream, notice_record,
-    parked_record,
+    SUBSCRIPTIONS_STREAM, dropped_record, journal_stream, notice_record, parked_record,
 };
 use super::state::{Progress, SubscriptionState};
 use super::version_set::VersionSet;
+use crate::engine::DefinitionChange;
 use crate::engine::Engine;
 use crate::engine::error::ReadError;
 use crate::engine::expectation::Expectation;
@@ -64,7 +64,7 @@ impl Engine {
             let maximum = rules.subscriptions_max;
             return Ok(Outcome::Refused(Refusal::TooManySubscriptions { maximum }));
         }
-        let id = self.write_subscription_notice(SubscriptionChange::Created, &definition)?;
+        let id = self.write_subscription_notice(DefinitionChange::Created, &definition)?;
         let now = self.state.epoch_us;
         let state = SubscriptionState {
             id,
@@ -98,7 +98,7 @@ impl Engine {
             let name = target.name.clone();
             return Ok(Outcome::Refused(Refusal::SubscriptionChanged { name }));
         }
-        self.write_subscription_notice(SubscriptionChange::Updated, &definition)?;
+        self.write_subscription_notice(DefinitionChange::Updated, &definition)?;
         let now = self.state.epoch_us;
         if let Some(state) = self.state.subscriptions.get_mut(&target.name) {
             state.definition = definition;
@@ -114,7 +114,7 @@ impl Engine {
         if self.head(&journal)?.is_some() {
             self.delete(&journal, Expectation::Any)?;
         }
-        self.write_subscription_notice(SubscriptionChange::Deleted, &state.definition)?;
+        self.write_subscription_notice(DefinitionChange::Deleted, &state.definition)?;
         self.state.subscriptions.by_name.remove(target.name.as_str());
         Ok(Outcome::Subscription { state, changed: true })
     }
@@ -236,7 +236,7 @@ impl Engine {
     /// Writes a notice about a subscription and returns its position.
     fn write_subscription_notice(
         &mut self,
-        change: SubscriptionChange,
+        change: DefinitionChange,
         definition: &[u8],
     ) -> Result<u64, ReadError> {
         let position = self.state.next_position;

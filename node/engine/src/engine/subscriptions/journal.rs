@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::command::{Dropped, Parked};
+use crate::engine::definition_notice::{DEFINITION_CONTENT_TYPE, DefinitionChange};
 use crate::engine::page::RecordedEvent;
 use crate::event::{EventDraft, RecordView, encode_record};
 
@@ -27,9 +28,6 @@ const TYPE_DROPPED: &str = "$EventsDropped";
 pub(in crate::engine) const SUBSCRIPTION_NOTICE_TYPES: [&str; 3] =
     [TYPE_CREATED, TYPE_UPDATED, TYPE_DELETED];
 
-/// The content type of definitions.
-const DEFINITION_CONTENT_TYPE: &str = "application/protobuf";
-
 /// The namespace of the ids of these events. An id is the UUIDv5 of the event's position.
 const JOURNAL_IDS: Uuid = Uuid::from_u128(0x41c2_9e07_5f3b_4d1c_9c84_2f60_97aa_d3e1);
 
@@ -38,21 +36,13 @@ pub fn journal_stream(name: &str) -> String {
     format!("{JOURNAL_PREFIX}{name}")
 }
 
-/// The kind of a subscription's change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SubscriptionChange {
-    Created,
-    Updated,
-    Deleted,
-}
-
 /// A notice about a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubscriptionNotice {
     pub position: u64,
     /// Microseconds since 1970 UTC.
     pub epoch_us: u64,
-    pub change: SubscriptionChange,
+    pub change: DefinitionChange,
     /// The definition after the change; for a deletion, the last one.
     pub definition: Bytes,
 }
@@ -90,14 +80,14 @@ struct DroppedData {
 
 /// Creates the notice at `position`.
 pub(super) fn notice_record(
-    change: SubscriptionChange,
+    change: DefinitionChange,
     definition: &[u8],
     position: u64,
 ) -> RecordView {
     let event_type = match change {
-        SubscriptionChange::Created => TYPE_CREATED,
-        SubscriptionChange::Updated => TYPE_UPDATED,
-        SubscriptionChange::Deleted => TYPE_DELETED,
+        DefinitionChange::Created => TYPE_CREATED,
+        DefinitionChange::Updated => TYPE_UPDATED,
+        DefinitionChange::Deleted => TYPE_DELETED,
     };
     let mut draft = EventDraft::new(event_id_at(position), event_type, definition);
     draft.data_content_type = DEFINITION_CONTENT_TYPE;
@@ -153,9 +143,9 @@ impl SubscriptionNotice {
     pub(in crate::engine) fn of_event(recorded: &RecordedEvent) -> Option<Self> {
         let event = recorded.event();
         let change = match event.event_type {
-            TYPE_CREATED => SubscriptionChange::Created,
-            TYPE_UPDATED => SubscriptionChange::Updated,
-            TYPE_DELETED => SubscriptionChange::Deleted,
+            TYPE_CREATED => DefinitionChange::Created,
+            TYPE_UPDATED => DefinitionChange::Updated,
+            TYPE_DELETED => DefinitionChange::Deleted,
             _ => return None,
         };
         Some(Self {

@@ -25,9 +25,7 @@ pub use command::{
     Advance, Dropped, Parked, SubscriptionCommand, SubscriptionTarget, Unpark, UnparkedEntry,
 };
 pub(super) use journal::SUBSCRIPTION_NOTICE_TYPES;
-pub use journal::{
-    JournalEntry, SUBSCRIPTIONS_STREAM, SubscriptionChange, SubscriptionNotice, journal_stream,
-};
+pub use journal::{JournalEntry, SUBSCRIPTIONS_STREAM, SubscriptionNotice, journal_stream};
 pub use state::{HeldKeys, Pending, Progress, SubscriptionState};
 pub use version_set::VersionSet;
 

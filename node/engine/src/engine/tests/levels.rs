@@ -126,6 +126,7 @@ fn rules_of_released_levels_never_change() {
         FeatureLevel::SNAPSHOTS,
         FeatureLevel::SCAVENGES,
         FeatureLevel::DATA,
+        FeatureLevel::DEFINITION_NOTICES,
     ];
     for level in levels {
         assert_eq!(*level.rules(), rules, "level {level}");

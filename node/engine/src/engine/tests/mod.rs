@@ -3,6 +3,7 @@
 mod appends;
 mod causation;
 mod conditions;
+mod definition_notices;
 mod encrypted;
 mod files;
 mod fuzzed;
