@@ -83,6 +83,7 @@ unary! {
     "Delete" delete(DeleteRequest) -> DeleteResponse;
     "Tombstone" tombstone(TombstoneRequest) -> TombstoneResponse;
     "Truncate" truncate(TruncateRequest) -> TruncateResponse;
+    "Erase" erase(EraseRequest) -> EraseResponse;
 }
 
 impl Calls {

@@ -9,8 +9,8 @@ use prost::Message as _;
 use prost_types::FileDescriptorSet;
 use reckon_api::Reason::{
     self, AppendConditionFailed, Damaged, DeadlineExceeded, EventIdReused, EventNotFound,
-    InvalidArgument, InvalidExpression, InvalidPattern, LimitExceeded, MemoryPressure, NoQuorum,
-    NotActivated, NotInitialised, NotLeader, NotReady, OutcomeUnknown, StreamDeleted,
+    InvalidArgument, InvalidExpression, InvalidPattern, KeyNotFound, LimitExceeded, MemoryPressure,
+    NoQuorum, NotActivated, NotInitialised, NotLeader, NotReady, OutcomeUnknown, StreamDeleted,
     StreamNotFound, StreamTombstoned, TooManyRequests, WrongExpectedVersion,
 };
 use reckon_api::v1;
@@ -48,7 +48,8 @@ const STREAM_END: &[Reason] = &[WrongExpectedVersion, InvalidArgument, LimitExce
 const FILTERED: &[Reason] = &[InvalidArgument, LimitExceeded, InvalidPattern, InvalidExpression];
 
 /// Each call with the refusals that tests must provoke, besides its success. `INTERNAL` is missing: no request
-/// provokes it on purpose. `sealed_state` tests `DISK_FULL` on a full disk.
+/// provokes it on purpose. `sealed_state` tests `DISK_FULL` on a full disk, and `data` tests
+/// `ERASURE_INCOMPLETE` and the other refusals that need schemas, keys or backups.
 const CALLS: &[(&str, &[&[Reason]])] = &[
     ("Append", &[NOT_SERVING, REPLICATED, APPEND]),
     ("AppendBatch", &[NOT_SERVING, REPLICATED, APPEND]),
@@ -84,6 +85,7 @@ const CALLS: &[(&str, &[&[Reason]])] = &[
         "Truncate",
         &[NOT_SERVING, REPLICATED, STREAM_END, &[StreamNotFound, StreamDeleted, StreamTombstoned]],
     ),
+    ("Erase", &[NOT_SERVING, &[KeyNotFound, InvalidArgument]]),
     ("Watch", &[NOT_SERVING, CONSISTENT_READ, SEALED_READ, &[InvalidArgument]]),
 ];
 
@@ -123,8 +125,6 @@ fn methods() -> BTreeSet<String> {
     services
         .filter(|service| service.name() == "Streams")
         .flat_map(|service| &service.method)
-        // It needs a store with a master key; `data/erasure` tests it.
-        .filter(|method| method.name() != "Erase")
         .map(|method| method.name().to_owned())
         .collect()
 }

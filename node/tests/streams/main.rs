@@ -12,6 +12,7 @@ mod calls;
 mod condition;
 mod count;
 mod coverage;
+mod erase;
 mod expression;
 mod filters;
 mod life;
@@ -173,6 +174,7 @@ fn trials(shared: &Shared) -> Vec<Trial> {
         history_joins_live_changes_without_gap_or_duplicate,
         invalid_watch_is_refused,
     ));
+    trials.extend(tests!(shared, with_own_store, erase: only_streams_with_a_rule_are_erased));
     trials.extend(tests!(shared, with_own_store, unable:
         uninitialised_node_refuses_all_requests,
         store_refuses_all_requests_before_activation,

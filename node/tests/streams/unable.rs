@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use crate::calls::{Calls, ended_by_transport};
 use crate::condition::proposed_starts;
+use crate::erase::erasure_of;
 use crate::messages::{
     append, at_least, event, events_to, expect_refusal, filter, in_batch, item, of_prefix, query,
     stale, stream, tagged, unique, value,
@@ -101,6 +102,7 @@ async fn has_events(calls: &Calls, consistency: Option<v1::Consistency>) -> Resu
 /// Asserts that every call that needs a store is refused with this reason code.
 async fn expect_all_refused(calls: &Calls, consistency: Option<v1::Consistency>, reason: Reason) {
     expect_changes_refused(calls, reason).await;
+    expect_refusal(calls.erase(erasure_of("s")).await, reason);
     expect_reads_refused(calls, consistency, reason).await;
 }
 
