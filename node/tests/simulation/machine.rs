@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use reckon_api::v1;
-use reckon_engine::encryption::{Keyring, MasterKey, MasterKeys};
+use reckon_engine::encryption::{Keyring, MasterKeys};
 use reckon_node::backup::Repository;
 use reckon_node::discovery::FixedDiscovery;
 use reckon_node::engine::FeatureLevel;
@@ -59,8 +59,6 @@ const BLOCK_CACHE_BYTES: u64 = 64 << 10;
 const VERSION_ANSWER_MAX: Duration = Duration::from_secs(6);
 /// How long a stopping node waits for running requests.
 const DRAIN: Duration = Duration::from_secs(1);
-/// The master key of all machines.
-const MASTER_KEY: [u8; 32] = [0x4d; 32];
 /// The delay of each sync with the bug `ack-before-fsync`.
 const LATE_SYNC: Duration = Duration::from_millis(300);
 
@@ -140,8 +138,10 @@ pub struct Machine {
     newest_level: FeatureLevel,
     /// The store's commit index at the start of the node. `None` once the node is ready.
     committed_at_start: Option<u64>,
-    /// `None`: the node has neither archives nor a master key.
+    /// `None`: the node has no archives.
     archives: Option<Repository>,
+    /// The keyring of the running node, or of the last one that ran.
+    keyring: Keyring,
 }
 
 /// All machines, which the harness and the simulated hosts share.
@@ -174,8 +174,7 @@ impl Machines {
     pub fn new(expect: Vec<String>, scenario: &Scenario) -> Self {
         let Scenario { bug, disk_us, small_memory, founders, data, .. } = *scenario;
         let (shared, expect) = (Rc::default(), Rc::new(expect));
-        let previous_level =
-            if data.is_some() { FeatureLevel::SCAVENGES } else { FeatureLevel::FIRST };
+        let previous_level = data.map_or(FeatureLevel::FIRST, |plan| plan.previous_level);
         let objects = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
         let archives = data.is_some().then(|| Repository::of(objects.clone()));
         Self {
@@ -212,6 +211,7 @@ impl Machines {
             newest_level: FeatureLevel::NEWEST,
             committed_at_start: None,
             archives: self.archives.clone(),
+            keyring: Keyring::default(),
         };
         self.shared.borrow_mut().machines.insert(name.to_owned(), machine);
     }
@@ -264,14 +264,10 @@ impl Machines {
         true
     }
 
-    /// Whether a founder has the previous version, so that the store cannot have the newest feature level.
-    pub fn has_older_founder(&self) -> bool {
+    /// Whether the version of a founder keeps the store below a feature level.
+    pub fn has_founder_below(&self, level: FeatureLevel) -> bool {
         let shared = self.shared.borrow();
-        shared
-            .machines
-            .values()
-            .take(self.founders)
-            .any(|it| it.newest_level < FeatureLevel::NEWEST)
+        shared.machines.values().take(self.founders).any(|it| it.newest_level < level)
     }
 
     /// Upgrades all machines at their next start. Returns the machines that had the previous version.
@@ -284,6 +280,13 @@ impl Machines {
             machine.name.clone()
         });
         upgraded.collect()
+    }
+
+    /// Replaces the master keys of all machines, also in running nodes.
+    pub fn set_master_keys(&self, keys: &MasterKeys) {
+        for machine in self.shared.borrow().machines.values() {
+            machine.keyring.set_master_keys(keys.clone());
+        }
     }
 
     /// Unexpected ends of processes, except on machines with damaged files or disk errors.
@@ -341,6 +344,7 @@ impl Machines {
         let (options, volume, stop) = self.with(name, |machine| {
             machine.starts += 1;
             machine.node = None;
+            machine.keyring = Keyring::new(machine.keyring.master_keys());
             machine.committed_at_start = committed;
             machine.stop = CancellationToken::new();
             let options = machine.options(self.expect.len(), self.founders);
@@ -493,7 +497,6 @@ impl Machine {
         };
         let ids = Mutex::new(StdRng::seed_from_u64(seed ^ 0x1d5));
         let secrets = Mutex::new(StdRng::seed_from_u64(seed ^ 0x5ec));
-        let master_key = self.archives.is_some().then(|| MasterKey::new(&MASTER_KEY));
         let disk_delays = Arc::clone(&self.disk_delays);
         Environment {
             clock: Arc::new(clock),
@@ -505,7 +508,7 @@ impl Machine {
             dial: Arc::new(SimulatedDial::new(self.name.clone())),
             offload: Offload::paced(Arc::new(move || disk_delays.lock().random_delay())),
             memory: Arc::new(ConstantMemory),
-            keyring: Keyring::new(MasterKeys::new(master_key.into_iter().collect())),
+            keyring: self.keyring.clone(),
             random: Arc::new(move |bytes: &mut [u8]| bytes.fill_with(|| secrets.lock().random())),
             archives: self.archives.clone(),
         }

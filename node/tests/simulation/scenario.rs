@@ -36,8 +36,8 @@ pub struct Scenario {
     pub deliveries: Plan,
     /// Whether members have low memory limits. They differ, and may be below the size at which another member seals.
     pub small_memory: bool,
-    /// Whether some members start with the previous version. It supports feature level 4 in runs with `data`, and
-    /// otherwise only the first level.
+    /// Whether some members start with the previous version. It supports feature level 4 or 5 in runs with `data`,
+    /// and otherwise only the first level.
     pub versions: bool,
     /// The number of events that all retention rules keep in a stream. `None`: the run has no rules.
     pub retained_events_min: Option<u64>,

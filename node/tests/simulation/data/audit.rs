@@ -24,6 +24,7 @@ struct Contents {
     source: Vec<v1::Event>,
     derived: Vec<Origin>,
     link: v1::Link,
+    notices: Vec<v1::Notice>,
     /// The number of archived events.
     archived: usize,
 }
@@ -52,6 +53,7 @@ impl Data {
         }
         let source: Vec<_> = contents.source.iter().map(Origin::of).collect();
         self.check_link(&source, &contents.derived, &contents.link);
+        self.check_notices(&contents.notices);
         self.check_forbidden(&source);
         self.check_imports(&source);
         self.count(Effect::Archived, contents.archived);
@@ -140,13 +142,14 @@ impl Caller {
         for stream in streams_of(&source) {
             source.extend(self.read_archives(&stream).await?);
         }
+        let notices = self.read_notices().await?;
         let later = self.next_position().await?;
         ensure!(later == head, "the idle store went from position {head} to {later}");
         source.sort_by_key(|event| event.position);
         let derived =
             others.iter().filter(|it| it.stream_id == LINK_STREAM).map(Origin::of).collect();
         let archived = source.len() - remaining;
-        Ok(Contents { source, derived, link, archived })
+        Ok(Contents { source, derived, link, notices, archived })
     }
 }
 

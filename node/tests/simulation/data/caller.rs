@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use reckon_api::Reason;
+use reckon_node::engine::FeatureLevel;
 use tonic::{Code, Request, Response, Status};
 
 use super::{Data, Effect, now};
@@ -74,7 +75,7 @@ impl Caller {
     ) -> Result<T, Status> {
         let answer = self.attempt(name, call).await;
         // The level never falls, so it was too low during the whole call.
-        if self.data.machines.has_older_founder() {
+        if self.data.machines.has_founder_below(FeatureLevel::DATA) {
             match &answer {
                 Ok(_) => {
                     let what = format!("{name} succeeded while a member had the previous version");

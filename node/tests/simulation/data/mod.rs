@@ -1,4 +1,4 @@
-//! Clients that use links, schemas, archives, erasure and imports during the faults.
+//! Clients that use links, schemas, archives, erasure, master keys and imports during the faults.
 //!
 //! Their appends, imports and scavenges are part of the history, so all other checks cover their streams too. A late
 //! request cannot undo an acknowledged one: schemas and keys change in one direction only, and each append expects a
@@ -9,8 +9,10 @@ pub mod events;
 mod administration;
 mod audit;
 mod caller;
+mod notices;
 mod plaintext;
 mod reads;
+mod rotation;
 mod writes;
 
 use std::cell::{Cell, RefCell};
@@ -21,6 +23,7 @@ use std::time::Duration;
 use futures::{FutureExt as _, future};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use reckon_node::engine::FeatureLevel;
 use serde::{Deserialize, Serialize};
 use turmoil::Sim;
 use uuid::Uuid;
@@ -41,6 +44,8 @@ const ATTEMPT: Duration = Duration::from_secs(2);
 pub struct DataPlan {
     /// The time from the first fault until all members are upgraded.
     pub upgrade_after: Duration,
+    /// The newest feature level that the previous version supports.
+    pub previous_level: FeatureLevel,
     /// The time between two changes of the schema.
     schema_pause: Duration,
 }
@@ -49,6 +54,7 @@ impl DataPlan {
     pub fn draw(rng: &mut StdRng) -> Self {
         Self {
             upgrade_after: Duration::from_millis(rng.random_range(1_500..=5_000)),
+            previous_level: if rng.random() { FeatureLevel::SCAVENGES } else { FeatureLevel::DATA },
             schema_pause: Duration::from_millis(rng.random_range(0..=2_500)),
         }
     }
@@ -64,6 +70,8 @@ pub enum Effect {
     Decrypted,
     Erased,
     Imported,
+    Noticed,
+    MasterKeyDestroyed,
     BelowLevel,
     TextInFile,
     TextInObject,
@@ -71,7 +79,7 @@ pub enum Effect {
 
 impl Effect {
     /// Every effect and its name in reports.
-    pub const ALL: [(Self, &'static str); 10] = [
+    pub const ALL: [(Self, &'static str); 12] = [
         (Self::Derived, "events derived by links"),
         (Self::Rejected, "appends rejected by schemas"),
         (Self::Upcast, "events read with an upcast"),
@@ -79,6 +87,8 @@ impl Effect {
         (Self::Decrypted, "events read decrypted"),
         (Self::Erased, "events read as erased"),
         (Self::Imported, "events imported"),
+        (Self::Noticed, "notices about links and schemas"),
+        (Self::MasterKeyDestroyed, "master keys replaced and destroyed"),
         (Self::BelowLevel, "calls refused below their feature level"),
         (Self::TextInFile, "files with the text of unencrypted events"),
         (Self::TextInObject, "archive objects with the text of unencrypted events"),
@@ -161,6 +171,7 @@ impl Data {
     /// Starts the clients.
     pub fn start(&self, sim: &mut Sim<'_>, nodes: &[String]) {
         let Some(plan) = self.scenario.data else { return };
+        self.machines.set_master_keys(&rotation::master_keys(0..1));
         let caller = |number| self.caller(HOST, nodes, number, ATTEMPT);
         let clients = [
             caller(700).append_events().boxed_local(),
@@ -169,6 +180,7 @@ impl Data {
             caller(703).encrypt_and_erase().boxed_local(),
             caller(704).link_and_archive().boxed_local(),
             caller(705).read_events().boxed_local(),
+            caller(707).rotate_master_keys().boxed_local(),
         ];
         let state = Rc::clone(&self.state);
         state.borrow_mut().running = true;
