@@ -32,6 +32,7 @@ pub mod memory;
 pub mod metrics;
 pub mod node;
 pub mod offload;
+mod opaque;
 pub mod pace;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;

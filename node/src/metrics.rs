@@ -26,7 +26,6 @@ mod subscriptions;
 mod upcasts;
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
@@ -37,6 +36,7 @@ use prometheus::{
 use reckon_api::{Reason, v1};
 use tonic::{Code, Status};
 
+use crate::opaque::Opaque;
 pub use aggregates::AggregateMetrics;
 pub use archives::ArchiveMetrics;
 pub use connections::ConnectionMetrics;
@@ -281,7 +281,7 @@ pub struct RaftView {
 
 /// The handle through which components update the metrics. Cheap to clone; clones share the same metrics.
 #[derive(Debug, Clone)]
-pub struct Metrics(Arc<Inner>);
+pub struct Metrics(Opaque<Inner>);
 
 /// A whole number that goes up and down.
 pub type Gauge64 = GenericGauge<AtomicU64>;
@@ -404,7 +404,7 @@ impl Metrics {
             subscriptions: SubscriptionMetrics::new(&registry),
             registry,
         };
-        Self(Arc::new(inner))
+        Self(Opaque::new(inner))
     }
 
     /// All metrics in the text format of Prometheus, [`prometheus::TEXT_FORMAT`].

@@ -23,6 +23,7 @@ use crate::environment::Environment;
 use crate::keys::LocalKeys;
 use crate::limits;
 use crate::log::{self, LogStore};
+use crate::opaque::Opaque;
 use crate::raft::member::{self, StartError};
 use crate::raft::network::Connections;
 use crate::raft::{Member, PeerNode, restored};
@@ -56,7 +57,7 @@ pub struct Options {
 /// A cheap handle to the node; every service holds one.
 #[derive(Debug, Clone)]
 pub struct Node {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Opaque<Shared>,
 }
 
 #[derive(Debug)]
@@ -117,7 +118,7 @@ impl Node {
     ) -> Result<Self, OpenError> {
         let known = store.identity();
         let node = Self {
-            shared: Arc::new(Shared {
+            shared: Opaque::new(Shared {
                 options,
                 store,
                 consensus,

@@ -3,6 +3,7 @@
 //! An epoch is a generation of the store's history. A new one begins when a store continues after a lost quorum, or
 //! is restored.
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -42,6 +43,7 @@ use crate::log::files::Disk;
 use crate::log::types::{LogId, PeerNode, TypeConfig};
 use crate::log::{self, LogStore};
 use crate::offload::Offload;
+use crate::opaque::Opaque;
 use crate::recovery::new_epoch;
 use crate::storage::{Identity, Recovery, Store};
 
@@ -92,7 +94,11 @@ pub enum StartError {
 
 /// A running member.
 #[derive(Debug)]
-pub struct Member {
+pub struct Member(Opaque<Parts>);
+
+/// The fields of a [`Member`].
+#[derive(Debug)]
+pub struct Parts {
     identity: Identity,
     raft: RaftCore,
     engine: SharedEngine,
@@ -119,6 +125,14 @@ pub struct Member {
     election_timeout_max: Duration,
     /// The last entry of the log when this process opened it.
     tail_at_start: Option<LogId>,
+}
+
+impl Deref for Member {
+    type Target = Parts;
+
+    fn deref(&self) -> &Parts {
+        &self.0
+    }
 }
 
 impl Member {
@@ -189,7 +203,7 @@ impl Member {
         );
         let (fail, failed) = watch::channel(None);
         let reads = ReadIndexes::start(raft.clone());
-        let member = Self {
+        let member = Self(Opaque::new(Parts {
             levels: Levels {
                 options: options.level,
                 raft: raft.clone(),
@@ -225,7 +239,7 @@ impl Member {
             offload,
             election_timeout_max: options.election_timeout_max,
             tail_at_start,
-        };
+        }));
         let sealer = member.sealer(sends, seals, checkpoints, fail.clone(), options.retain_bytes);
         tokio::spawn(sealer.run(member.raft.clone(), to_seal));
         member.start_upkeep(options, repairer, fail);
@@ -321,11 +335,11 @@ impl Member {
         Ok(())
     }
 
-    pub const fn identity(&self) -> &Identity {
+    pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    pub const fn raft(&self) -> &RaftCore {
+    pub fn raft(&self) -> &RaftCore {
         &self.raft
     }
 
@@ -333,22 +347,22 @@ impl Member {
         self.reader.clone()
     }
 
-    pub const fn engine(&self) -> &SharedEngine {
+    pub fn engine(&self) -> &SharedEngine {
         &self.engine
     }
 
     /// The sealed state.
-    pub const fn store(&self) -> &Store {
+    pub fn store(&self) -> &Store {
         &self.store
     }
 
     /// Installs the checkpoints that a leader offers.
-    pub const fn installer(&self) -> &Arc<Installer> {
+    pub fn installer(&self) -> &Arc<Installer> {
         &self.installer
     }
 
     /// The checkpoints that other members can fetch from this one.
-    pub const fn offers(&self) -> &Offers {
+    pub fn offers(&self) -> &Offers {
         &self.offers
     }
 
@@ -358,7 +372,7 @@ impl Member {
     }
 
     /// The last seals, for comparing replicas.
-    pub const fn seals(&self) -> &Seals {
+    pub fn seals(&self) -> &Seals {
         &self.seals
     }
 
@@ -368,7 +382,7 @@ impl Member {
     }
 
     /// How the epoch started, if the store continued with this member after a lost quorum.
-    pub const fn recovery(&self) -> Option<&Recovery> {
+    pub fn recovery(&self) -> Option<&Recovery> {
         self.recovery.as_ref()
     }
 
@@ -377,11 +391,11 @@ impl Member {
         self.newer_epoch.clone()
     }
 
-    pub const fn log(&self) -> &LogStore {
+    pub fn log(&self) -> &LogStore {
         &self.log
     }
 
-    pub const fn intake(&self) -> &Arc<Intake> {
+    pub fn intake(&self) -> &Arc<Intake> {
         &self.intake
     }
 
@@ -395,29 +409,29 @@ impl Member {
     }
 
     /// Reads the blocks ahead that applying entries will need.
-    pub const fn prefetcher(&self) -> &Prefetcher {
+    pub fn prefetcher(&self) -> &Prefetcher {
         &self.prefetcher
     }
 
-    pub const fn proposer(&self) -> &Proposer {
+    pub fn proposer(&self) -> &Proposer {
         &self.proposer
     }
 
-    pub const fn reads(&self) -> &ReadIndexes {
+    pub fn reads(&self) -> &ReadIndexes {
         &self.reads
     }
 
     /// The feature level of the store.
-    pub const fn levels(&self) -> &Levels {
+    pub fn levels(&self) -> &Levels {
         &self.levels
     }
 
-    pub const fn connections(&self) -> &Connections {
+    pub fn connections(&self) -> &Connections {
         &self.connections
     }
 
     /// The threads for requests that may read files.
-    pub const fn offload(&self) -> &Offload {
+    pub fn offload(&self) -> &Offload {
         &self.offload
     }
 

@@ -13,6 +13,7 @@ use crate::engine::schemas::{SchemaType, SchemaVersion, Schemas};
 use crate::event::EventView;
 use crate::limits;
 use crate::offload::Offload;
+use crate::opaque::Opaque;
 
 type Digest = [u8; 32];
 /// The numbers and digests of all versions of a type.
@@ -20,7 +21,7 @@ type Versions = Vec<(u32, Digest)>;
 
 /// Compiles definitions on their first use. Cheap to clone; clones share the caches.
 #[derive(Debug, Clone)]
-pub struct Registry(Arc<Shared>);
+pub struct Registry(Opaque<Shared>);
 
 #[derive(Debug)]
 struct Shared {
@@ -32,7 +33,7 @@ struct Shared {
 
 impl Default for Registry {
     fn default() -> Self {
-        Self(Arc::new(Shared {
+        Self(Opaque::new(Shared {
             checks: RwLock::default(),
             upcasts: RwLock::default(),
             slots: Arc::new(Semaphore::new(limits::VALIDATIONS_MAX)),

@@ -30,11 +30,12 @@ use reload::Reloader;
 
 use crate::config::Config;
 use crate::metrics::{Metrics, SecurityMetrics};
+use crate::opaque::Opaque;
 use crate::supervise::supervise;
 
 /// The security files that a node uses. Cheap to clone. The default is a node without a security folder.
 #[derive(Debug, Clone)]
-pub struct Security(Arc<Shared>);
+pub struct Security(Opaque<Shared>);
 
 #[derive(Debug)]
 struct Shared {
@@ -54,7 +55,7 @@ struct Report {
 impl Default for Security {
     fn default() -> Self {
         let loaded = watch::Sender::new(None);
-        Self(Arc::new(Shared { loaded, metrics: None, report: Mutex::default() }))
+        Self(Opaque::new(Shared { loaded, metrics: None, report: Mutex::default() }))
     }
 }
 
@@ -87,7 +88,7 @@ impl Security {
             tracing::warn!(%error, "TLS connections fail until the node has a valid certificate");
         }
         loaded.record_expiry(metrics.security());
-        Ok(Self(Arc::new(Shared {
+        Ok(Self(Opaque::new(Shared {
             report: Mutex::new(Report { digest: loaded.digest.clone(), error: String::new() }),
             loaded: watch::Sender::new(Some(Arc::new(loaded))),
             metrics: Some(metrics.security().clone()),
