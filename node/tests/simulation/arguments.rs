@@ -21,6 +21,8 @@ pub struct Arguments {
     pub seed: Option<u64>,
     /// The first seed. By default it depends on the time.
     pub from: Option<u64>,
+    /// Whether to skip the seeds without links, schemas, archives, erasure and imports.
+    pub only_data: bool,
     /// Simulated seconds with faults. By default the seed decides.
     pub seconds: Option<u64>,
     /// The number of parallel processes.
@@ -42,6 +44,7 @@ impl Arguments {
             seeds: SEEDS,
             seed: None,
             from: None,
+            only_data: false,
             seconds: None,
             jobs: 2,
             bug: None,
@@ -66,6 +69,7 @@ impl Arguments {
                 "--seconds" => own.seconds = Some(next()?.parse()?),
                 "--jobs" => own.jobs = next()?.parse()?,
                 "--bug" => own.bug = Some(next()?.parse()?),
+                "--only-data" => own.only_data = true,
                 "--trace" => own.trace = true,
                 "--here" => own.here = true,
                 _ => others.push(word),
@@ -73,6 +77,9 @@ impl Arguments {
         }
         if own.jobs == 0 || own.seeds == 0 {
             bail!("--jobs is {}, --seeds is {}: both must be at least 1", own.jobs, own.seeds);
+        }
+        if own.only_data && own.bug.is_some() {
+            bail!("--only-data cannot be combined with --bug: such runs do not use these features");
         }
         Ok((own, libtest_mimic::Arguments::from_iter(others)))
     }
@@ -121,7 +128,8 @@ impl Arguments {
         let first = self.from.unwrap_or_else(|| {
             first_seed(std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
         });
-        (first..first + self.seeds).collect()
+        let is_wanted = |seed: &u64| !self.only_data || self.scenario(*seed).data.is_some();
+        (first..).filter(is_wanted).take(self.seeds as usize).collect()
     }
 }
 

@@ -12,7 +12,8 @@
 //! - `run` steps the simulation.
 //! - `machine` is a node with its volume, and `network` connects the machines.
 //! - `operator`, `client`, `workload`, `snapshots` and `retention` send requests. `delivery` receives events.
-//! - `data` uses and checks links, schemas, archives, erasure and imports, in a third of the seeds.
+//! - `data` uses and checks links, schemas, archives, erasure and imports, in a third of the seeds. `-- --only-data`
+//!   runs only those.
 //! - `nemesis` injects the faults of `faults`.
 //! - `history` records the requests and their outcomes, and `checks` verifies them.
 
