@@ -55,7 +55,9 @@ fn state_of_unknown_level_is_refused() {
     let mut state = tested.shared.read().encoded_state().to_vec();
     state[1] = u8::try_from(UNKNOWN.number()).unwrap();
     let refused = Engine::from_checkpoint(&state, &[], Arc::default()).unwrap_err().to_string();
-    assert!(refused.contains("feature level 6") && refused.contains("up to 5"), "{refused}");
+    let known = FeatureLevel::NEWEST;
+    let expected = format!("feature level {UNKNOWN}, this program supports levels up to {known}");
+    assert!(refused.contains(&expected), "{refused}");
 }
 
 #[test]
