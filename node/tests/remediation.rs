@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use processes::{NodeProcess, Store, append, envelope, eventually, read_all};
 use reckon_api::{Reason, v1};
+use reckon_node::engine::FeatureLevel;
 use tonic::{Code, Status};
 use uuid::Uuid;
 
@@ -274,6 +275,12 @@ async fn member_fences_instead_of_replacing_applied_entries() {
     let mut store = Store::start(3);
     let leader = store.ready().await;
     let written = BTreeSet::from([append_event(&store.nodes[leader], "s").await]);
+    // Each raise of the level adds an entry.
+    eventually("the feature level is raised", || async {
+        let status = store.nodes[leader].status().await.ok()?;
+        (status.feature_level == FeatureLevel::NEWEST.number()).then_some(())
+    })
+    .await;
     let last = store.nodes[leader].status().await.unwrap().last_log_index;
     let follower = (leader + 1) % 3;
     eventually("the follower has applied all entries", || async {
