@@ -19,7 +19,6 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
 use uuid::Uuid;
 
-use crate::backup::Repository;
 use crate::encryption::Keyring;
 use crate::limits;
 use crate::memory::{MemorySource, SystemMemory};
@@ -62,8 +61,6 @@ pub struct Environment {
     pub offload: Offload,
     /// Reads the memory usage.
     pub memory: Arc<dyn MemorySource>,
-    /// The object store for archived events; `None`: the node has no archive URL.
-    pub archives: Option<Repository>,
 }
 
 impl Environment {
@@ -77,7 +74,6 @@ impl Environment {
             dial: Arc::new(Tcp),
             offload: Offload::pool(),
             memory: Arc::new(SystemMemory::default()),
-            archives: None,
         }
     }
 }

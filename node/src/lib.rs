@@ -9,6 +9,8 @@ extern crate self as reckon_node;
 
 pub use reckon_engine::{compaction, encryption, engine, event, filter, open_files, storage};
 
+include!(concat!(env!("OUT_DIR"), "/serve.rs"));
+
 pub mod aggregate;
 pub mod archive;
 pub mod backup;

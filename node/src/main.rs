@@ -51,8 +51,11 @@ fn run() -> anyhow::Result<()> {
     }
     logging::init(&config.logging)?;
     if is_dev {
-        keys::folder::provide_for_development(&mut config)
-            .with_context(|| format!("{} cannot be written", config.node.data_dir.display()))?;
+        keys::folder::provide_for_development(
+            &mut config.encryption.master_keys_dir,
+            &config.node.data_dir,
+        )
+        .with_context(|| format!("{} cannot be written", config.node.data_dir.display()))?;
     }
     allocator::start_background_threads();
     serve::until_signalled(config, allocator::release)

@@ -26,12 +26,12 @@ use crate::log::{self, LogStore};
 use crate::opaque::Opaque;
 use crate::raft::member::{self, StartError};
 use crate::raft::network::Connections;
+use crate::raft::read_index;
 use crate::raft::{Member, PeerNode, restored};
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::holdings::{Holdings, HoldingsError};
 use crate::recovery::new_epoch;
 use crate::security::Security;
-use crate::service::consistency;
 use crate::storage::{CatalogueError, Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
 
 /// The settings of a node.
@@ -416,7 +416,7 @@ impl Node {
         self.shared.consensus.spawn(async move {
             // Reads have connections of their own, on another runtime.
             let connections = Connections::new(Arc::clone(&node.environment().dial));
-            consistency::caught_up(&lagging, &connections).await;
+            read_index::wait_until_caught_up(&lagging, &connections).await;
             node.shared.caught_up.store(true, Ordering::SeqCst);
         });
         self.shared.consensus.spawn(self.clone().fence_on_newer_epoch(Arc::clone(&member)));

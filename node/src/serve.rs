@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 
 use crate::backup::{BackupError, Repository};
-use crate::config::{Config, FormationMode, HealthConfig, ProbeType};
+use crate::config::{self, Config, FormationMode, HealthConfig, ProbeType};
 use crate::discovery::Discovery;
 use crate::engine::FeatureLevel;
 use crate::environment::Environment;
@@ -33,7 +33,7 @@ use crate::port::Port;
 use crate::raft::{checkpointer, feature_level, intake, member, proposer};
 use crate::security::Security;
 use crate::security::acceptor::{self, Side};
-use crate::service::{admission, server};
+use crate::service::{pipeline, routes, server};
 use crate::storage::{self, Store};
 use crate::supervise::supervise;
 use crate::{discovery, formation, health, limits, log, open_files, shutdown};
@@ -84,7 +84,10 @@ async fn serve(
     let peer_port = bind("listen.peer", config.listen.peer)?;
 
     let metrics = Metrics::new(&config.node.store_name);
-    let security = Security::start(&config, &metrics).context("security.dir cannot be loaded")?;
+    let reload_interval = Duration::from_millis(config.security.reload_interval_ms);
+    let security =
+        Security::start(&config.security.dir, &config.node.name, reload_interval, &metrics)
+            .context("security.dir cannot be loaded")?;
     let connections_max = limits::client_connections_max(open_files);
     let admitted_max = limits::admitted_connections_max(connections_max);
     metrics.connections().set_limits(open_files, admitted_max);
@@ -94,14 +97,14 @@ async fn serve(
     let client_port = Port::with_admissions(client_port, connections_max, admitted_max, admitted);
     let client_port = acceptor::accept(client_port, Side::Clients, &security);
     let memory_limit = memory.limit().unwrap_or(u64::MAX);
+    let archives = open_archives(&config)?;
     let environment = Environment {
         dial: Arc::new(security.clone()),
         memory: Arc::new(memory),
-        archives: open_archives(&config)?,
         ..Environment::system()
     };
     let secret = std::env::var_os(discovery::SECRET_VARIABLE).map(OsString::into_encoded_bytes);
-    let found = discovery::from_config(&config, secret.as_deref(), &environment, &metrics)?;
+    let found = config::discovery::create(&config, secret.as_deref(), &environment, &metrics)?;
     let (store, disk) =
         open_volume(&config, memory_limit).await.context("the volume cannot be opened")?;
     let discovery = Arc::clone(&found.discovery);
@@ -125,13 +128,13 @@ async fn serve(
         closed.clone(),
     ));
     let peers = consensus.spawn(server::peers(peer_port, node.clone(), closed.clone()));
-    crate::keys::folder::watch(&config, &node, &metrics).await;
+    crate::keys::folder::watch(&config.encryption.master_keys_dir, &node, &metrics).await;
     let (health, health_service) = tonic_health::server::health_reporter();
     let clients = tokio::spawn(server::clients(
         client_port,
         node.clone(),
         metrics.clone(),
-        admission_options(&config),
+        server_options(&config, archives),
         health_service,
         stop.clone(),
     ));
@@ -317,12 +320,15 @@ fn file_bytes(configured: u64, disk: Option<Space>) -> u64 {
     configured.min(part.max(limits::LOG_FILE_BYTES_MIN))
 }
 
-fn admission_options(config: &Config) -> admission::Options {
-    admission::Options {
-        request_timeout: Duration::from_millis(config.limits.request_timeout_ms),
-        appends_in_flight_max: config.limits.appends_in_flight_max,
-        reads_in_flight_max: config.limits.reads_in_flight_max,
-        condition_work_max: config.limits.condition_work_max,
+fn server_options(config: &Config, archives: Option<Repository>) -> server::Options {
+    server::Options {
+        requests: pipeline::Options {
+            request_timeout: Duration::from_millis(config.limits.request_timeout_ms),
+            appends_in_flight_max: config.limits.appends_in_flight_max,
+            reads_in_flight_max: config.limits.reads_in_flight_max,
+            condition_work_max: config.limits.condition_work_max,
+        },
+        archives,
         subscription_health_interval: Duration::from_millis(
             config.subscriptions.health_interval_ms,
         ),
@@ -363,7 +369,7 @@ async fn report_health(node: Node, health: HealthReporter) {
                 tonic_health::ServingStatus::NotServing
             };
             // The empty name is the whole node.
-            for service in [""].iter().chain(server::SERVICES) {
+            for service in [""].iter().chain(routes::SERVICES) {
                 health.set_service_status(service, status).await;
             }
             shown = Some(ready);

@@ -65,7 +65,7 @@ impl Revocations {
         }
     }
 
-    /// Keeps new entries of expired tokens, because such a token may still run a backup.
+    /// Removes the entries of expired tokens. Keeps recent ones, because such a token may still run a backup.
     pub fn remove_expired(&mut self, now: u64) {
         self.entries.retain(|_, revocation| {
             !revocation.is_expired(now)

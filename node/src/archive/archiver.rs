@@ -23,13 +23,19 @@ use crate::raft::Member;
 #[derive(Debug, Clone)]
 pub struct Archiver {
     environment: Arc<Environment>,
+    /// `None`: the node has no archive URL.
+    repository: Option<Repository>,
     metrics: ArchiveMetrics,
     writing: Arc<Mutex<()>>,
 }
 
 impl Archiver {
-    pub fn new(environment: Environment, metrics: ArchiveMetrics) -> Self {
-        Self { environment: Arc::new(environment), metrics, writing: Arc::default() }
+    pub fn new(
+        environment: Environment,
+        repository: Option<Repository>,
+        metrics: ArchiveMetrics,
+    ) -> Self {
+        Self { environment: Arc::new(environment), repository, metrics, writing: Arc::default() }
     }
 
     /// Fails if this node has no archive URL.
@@ -149,7 +155,7 @@ impl Archiver {
     }
 
     fn repository(&self) -> Result<&Repository, ArchiveError> {
-        self.environment.archives.as_ref().ok_or(ArchiveError::NotConfigured)
+        self.repository.as_ref().ok_or(ArchiveError::NotConfigured)
     }
 }
 

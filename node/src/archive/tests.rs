@@ -37,7 +37,7 @@ fn pack(bytes: usize) -> Packed {
 fn in_memory() -> Archiver {
     let archives = Some(Repository::of(Arc::new(InMemory::new())));
     let metrics = Metrics::new("tested").archives().clone();
-    Archiver::new(Environment { archives, ..Environment::system() }, metrics)
+    Archiver::new(Environment::system(), archives, metrics)
 }
 
 #[test]

@@ -11,6 +11,7 @@
 
 mod args;
 mod checks;
+pub mod discovery;
 mod environment;
 mod layers;
 mod reference;

@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::kms::{Kms, KmsError};
 use crate::backup::digest;
-use crate::config::Config;
 use crate::encryption::{MasterKey, MasterKeyId, MasterKeys, SECRET_BYTES};
 use crate::metrics::Metrics;
 use crate::node::Node;
@@ -25,8 +24,8 @@ use crate::{environment, limits};
 const DEFAULT_FOLDER: &str = "/var/run/reckon/master-keys";
 
 /// Loads the master keys into the keyring of the node until the node stops. Returns after the first attempt.
-pub async fn watch(config: &Config, node: &Node, metrics: &Metrics) {
-    let Some(folder) = find(config) else { return };
+pub async fn watch(configured: &Path, node: &Node, metrics: &Metrics) {
+    let Some(folder) = find(configured) else { return };
     let attempted = CancellationToken::new();
     let first = attempted.clone();
     super::spawn_task("master-keys", node, metrics, move |node, _metrics| {
@@ -38,11 +37,11 @@ pub async fn watch(config: &Config, node: &Node, metrics: &Metrics) {
 
 /// Gives a node for development a folder of master keys in its data folder, unless it has another one. Generates the
 /// first key.
-pub fn provide_for_development(config: &mut Config) -> io::Result<()> {
-    if find(config).is_some() {
+pub fn provide_for_development(configured: &mut PathBuf, data_dir: &Path) -> io::Result<()> {
+    if find(configured).is_some() {
         return Ok(());
     }
-    let folder = config.node.data_dir.join("master-keys");
+    let folder = data_dir.join("master-keys");
     fs::create_dir_all(&folder)?;
     if list_files(&folder)?.is_empty() {
         let mut secret = [0; SECRET_BYTES];
@@ -54,10 +53,10 @@ pub fn provide_for_development(config: &mut Config) -> io::Result<()> {
         file.sync_all()?;
         fs::rename(&new, &path)?;
         File::open(&folder)?.sync_all()?;
-        File::open(&config.node.data_dir)?.sync_all()?;
+        File::open(data_dir)?.sync_all()?;
         tracing::info!(path = %path.display(), "a master key for encrypted streams was generated");
     }
-    config.encryption.master_keys_dir = folder;
+    *configured = folder;
     Ok(())
 }
 
@@ -86,10 +85,9 @@ struct Loaded {
     key: MasterKey,
 }
 
-fn find(config: &Config) -> Option<PathBuf> {
-    let configured = &config.encryption.master_keys_dir;
+fn find(configured: &Path) -> Option<PathBuf> {
     if !configured.as_os_str().is_empty() {
-        return Some(configured.clone());
+        return Some(configured.to_owned());
     }
     Path::new(DEFAULT_FOLDER).exists().then(|| PathBuf::from(DEFAULT_FOLDER))
 }

@@ -42,7 +42,7 @@ pub struct LocalKeys {
 }
 
 impl LocalKeys {
-    /// Whether this node has ever read or proposed a rule. Takes no lock.
+    /// Whether this node has ever read or proposed an encryption rule. Takes no lock.
     pub fn has_seen_rule(&self) -> bool {
         self.rule_seen.load(Ordering::Acquire)
     }

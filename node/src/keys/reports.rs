@@ -20,7 +20,7 @@ pub struct Report {
 }
 
 /// The report of this member. Also begins the updates of backup locations that are due.
-pub fn own(node: &Node, member: &Member) -> v1::ReportKeysResponse {
+pub fn report_and_update_locations(node: &Node, member: &Member) -> v1::ReportKeysResponse {
     let local = node.keys();
     local.copies_wanted.notify_one();
     let seal = *member.checkpoints().borrow();
@@ -64,7 +64,11 @@ pub async fn collect_for_locations(node: &Node, member: &Member, keys: &Keys) ->
 }
 
 fn of_leader(node: &Node, member: &Member) -> Report {
-    Report { name: node.options().name.clone(), is_leader: true, answer: Some(own(node, member)) }
+    Report {
+        name: node.options().name.clone(),
+        is_leader: true,
+        answer: Some(report_and_update_locations(node, member)),
+    }
 }
 
 async fn request_report(member: &Member, node_id: u64, peer: &PeerNode) -> Report {

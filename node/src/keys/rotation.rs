@@ -30,7 +30,9 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
         tokio::time::sleep(limits::KEYS_LOOK_INTERVAL).await;
         let Some(member) = node.member() else { continue };
         let keys = node.keys().recent(&member);
-        metrics.keys().set_keys(&keys, &node.environment().keyring.master_keys());
+        let own = node.environment().keyring.master_keys();
+        let missing = super::used_masters(&keys).into_iter().filter(|id| own.get(*id).is_none());
+        metrics.keys().set_keys(&keys, missing.count());
         if keys.master().is_none() || !member.leads() || node.ready().is_err() {
             continue;
         }

@@ -4,7 +4,6 @@ use prometheus::{IntCounter, Registry};
 
 use super::definition::Definition;
 use super::{CounterFamily, Gauge64};
-use crate::discovery::Ignored;
 
 const PEERS: Definition = Definition::gauge(
     "reckon_discovery_peers",
@@ -31,6 +30,47 @@ const IGNORED: Definition = Definition::counter(
 
 /// These metrics in the order of the reference.
 pub(super) const ALL: [&Definition; 4] = [&PEERS, &SENT, &HEARD, &IGNORED];
+
+/// Why a datagram is ignored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ignored {
+    /// It is not a message of Reckon, or its format version is not supported.
+    Malformed,
+    /// Its sender does not have the secret of the store.
+    WrongMac,
+    /// It belongs to another store with the same secret.
+    OtherStore,
+    /// Its time is too far in the past or in the future.
+    Stale,
+    /// It was received before.
+    Replayed,
+    /// The limit for peers or nonces is reached.
+    Full,
+}
+
+impl Ignored {
+    /// All reasons.
+    pub const ALL: [Self; 6] = [
+        Self::Malformed,
+        Self::WrongMac,
+        Self::OtherStore,
+        Self::Stale,
+        Self::Replayed,
+        Self::Full,
+    ];
+
+    /// The reason as the label of a metric.
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Malformed => "malformed",
+            Self::WrongMac => "wrong_mac",
+            Self::OtherStore => "other_store",
+            Self::Stale => "stale",
+            Self::Replayed => "replayed",
+            Self::Full => "full",
+        }
+    }
+}
 
 /// Metrics of discovery. Cheap to clone; clones share the same metrics.
 #[derive(Debug, Clone)]

@@ -4,7 +4,6 @@ use prometheus::Registry;
 
 use super::Gauge64;
 use super::definition::Definition;
-use crate::encryption::MasterKeys;
 use crate::engine::keys::Keys;
 
 const LIVE: Definition =
@@ -50,13 +49,12 @@ impl KeyMetrics {
         }
     }
 
-    /// Records the keys of the store, and which of their master keys this node lacks.
-    pub fn set_keys(&self, keys: &Keys, own: &MasterKeys) {
+    /// Records the keys of the store, and how many of their master keys this node lacks.
+    pub fn set_keys(&self, keys: &Keys, missing_masters: usize) {
         self.live.set(keys.live());
         self.erased.set(keys.erased());
         self.since_rotation.set(keys.erasures_since_rotation());
-        let used = crate::keys::used_masters(keys).into_iter();
-        self.missing.set(used.filter(|id| own.get(*id).is_none()).count() as u64);
+        self.missing.set(missing_masters as u64);
     }
 
     pub fn set_failed_locations(&self, count: usize) {

@@ -9,7 +9,6 @@ use tonic::Status;
 use super::definition::Definition;
 use super::observed::{OK, outcome};
 use super::{CounterFamily, Gauge64, HistogramFamily, REQUEST_SECONDS_MIN, reason};
-use crate::scavenge::Tally;
 
 const EVENTS: Definition = Definition::counter(
     "reckon_scavenged_events_total",
@@ -62,6 +61,19 @@ impl ScavengeCause {
             Self::Retention => "retention",
         }
     }
+}
+
+/// What the pages of a scavenge have removed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Tally {
+    /// Number of removed events.
+    pub events: u64,
+    /// Number of streams from which events were removed.
+    pub streams: u64,
+    /// Number of streams of which events remain because no snapshot includes them.
+    pub streams_without_snapshot: u64,
+    /// Number of streams of which events remain because subscriptions have still to deliver them.
+    pub streams_held: u64,
 }
 
 /// Metrics of scavenges. Cheap to clone; clones share the same metrics.

@@ -4,7 +4,6 @@ use prometheus::Registry;
 
 use super::definition::Definition;
 use super::{CounterFamily, Gauge64, GaugeFamily};
-use crate::delivery::dispatch::Counters;
 use crate::filter::selector::SelectorKind;
 
 const SUBSCRIPTIONS: Definition = Definition::gauge(
@@ -85,6 +84,25 @@ pub(super) const ALL: [&Definition; 12] = [
 ];
 
 type ByType = GaugeFamily<1>;
+
+/// The number of events by outcome since the start of the emitter.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counters {
+    pub delivered: u64,
+    /// Deliveries of events that had been delivered before; also counted in `delivered`.
+    pub redelivered: u64,
+    pub acknowledged: u64,
+    pub skipped: u64,
+    pub retried: u64,
+    pub parked: u64,
+    pub dropped: u64,
+    /// Deliveries that were not settled within the ack timeout.
+    pub timed_out: u64,
+    /// Settlements of deliveries that were already settled or taken back from the consumer.
+    pub late: u64,
+    /// When a consumer last settled an event.
+    pub settled_at_ms: Option<u64>,
+}
 
 /// Metrics of subscriptions. Cheap to clone; clones share the same metrics.
 #[derive(Debug, Clone)]

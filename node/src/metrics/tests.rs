@@ -2,11 +2,8 @@ use reckon_api::v1::{ConsistencyResult, HealthState};
 use tokio::time::Instant;
 
 use super::*;
-use crate::delivery::dispatch::Counters;
-use crate::discovery::Ignored;
 use crate::filter::selector::SelectorKind;
 use crate::memory::{MemoryLevel, MemoryUsage};
-use crate::scavenge::Tally;
 
 fn status(reason: Reason) -> Status {
     reason.plain("for a test")

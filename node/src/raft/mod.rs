@@ -17,6 +17,7 @@ pub mod network;
 pub mod offers;
 pub mod prefetcher;
 pub mod proposer;
+pub mod read_index;
 pub mod reads;
 mod recent_misses;
 pub mod repairer;

@@ -14,13 +14,14 @@ use tokio::time::{Instant, timeout};
 
 use super::cut::Kept;
 use super::job::{Holding, Job};
-use super::page::{Page, ScavengeError, Scavenger, Tally};
+use super::page::{Page, ScavengeError, Scavenger};
 use super::retention::{Retention, RetentionError, link_job_at, notices_job_at};
 use crate::archive::Archiver;
 use crate::engine::links::LINK_STREAM_PREFIX;
 use crate::engine::{FeatureLevel, NOTICES_STREAM};
 use crate::environment::Clock;
 use crate::limits;
+use crate::metrics::Tally;
 use crate::metrics::{ScavengeCause, ScavengeMetrics};
 use crate::raft::Member;
 
@@ -249,14 +250,14 @@ impl Keeper {
         let page = scavenger.next_page(job, after, Instant::now() + longest);
         let page = timeout(longest, page).await.map_err(|_elapsed| PassError::Timeout)??;
         let mut tally = Tally::default();
-        tally.add(&page);
+        page.add_to(&mut tally);
         self.metrics.count(ScavengeCause::Retention, &tally);
         Ok(page)
     }
 
     /// Adds a page to the report.
     fn add(&self, report: &mut Report, page: &Page) {
-        report.tally.add(page);
+        page.add_to(&mut report.tally);
         for stream in &page.streams {
             let Some(Kept::Subscription(subscription)) = &stream.cut.kept else { continue };
             let since_us = stream.remains_since_us.unwrap_or_default();

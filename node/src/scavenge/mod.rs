@@ -14,4 +14,4 @@ pub mod retention;
 #[cfg(test)]
 mod tests;
 
-pub use page::{Page, ScavengeError, Scavenged, Scavenger, Tally};
+pub use page::{Page, ScavengeError, Scavenged, Scavenger};

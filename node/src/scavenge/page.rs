@@ -18,6 +18,7 @@ use crate::engine::{
     StreamState,
 };
 use crate::limits;
+use crate::metrics::Tally;
 use crate::raft::Member;
 use crate::raft::proposer::ProposeError;
 
@@ -46,30 +47,17 @@ pub struct Scavenged {
     pub archive: Option<Archive>,
 }
 
-/// What pages have removed.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Tally {
-    /// Number of removed events.
-    pub events: u64,
-    /// Number of streams from which events were removed.
-    pub streams: u64,
-    /// Number of streams of which events remain because no snapshot includes them.
-    pub streams_without_snapshot: u64,
-    /// Number of streams of which events remain because subscriptions have still to deliver them.
-    pub streams_held: u64,
-}
-
-impl Tally {
-    /// Adds the streams of a page.
-    pub fn add(&mut self, page: &Page) {
-        for (number, stream) in (1..).zip(&page.streams) {
+impl Page {
+    /// Adds the streams of a self.
+    pub fn add_to(&self, tally: &mut Tally) {
+        for (number, stream) in (1..).zip(&self.streams) {
             let events = stream.cut.events(stream.versions);
-            self.events += events;
-            let continues = page.is_partial && number == page.streams.len();
-            self.streams += u64::from(events > 0 && !continues);
+            tally.events += events;
+            let continues = self.is_partial && number == self.streams.len();
+            tally.streams += u64::from(events > 0 && !continues);
             match stream.cut.kept {
-                Some(Kept::NoSnapshot) => self.streams_without_snapshot += 1,
-                Some(Kept::Subscription(_)) => self.streams_held += 1,
+                Some(Kept::NoSnapshot) => tally.streams_without_snapshot += 1,
+                Some(Kept::Subscription(_)) => tally.streams_held += 1,
                 Some(Kept::Changed) | None => {}
             }
         }

@@ -11,7 +11,7 @@ use crate::limits::{
     SCHEMA_BRANCHES_MAX, SCHEMA_NESTING_MAX, SCHEMA_PATTERN_TEXT_BYTES_MAX, SCHEMA_PATTERNS_MAX,
 };
 
-/// How often the compiled form may contain the path of one value of the schema.
+/// The validator stores the path of each keyword for its error messages. The estimate of memory counts each path so often.
 const PATH_COPIES: usize = 3;
 /// Memory of a copied name in addition to its text.
 const NAME_BYTES: usize = 64;

@@ -160,7 +160,7 @@ struct Proof {
 impl Acceptor {
     async fn accept(self, arrived: port::Connection) -> Option<Socket<Accepted>> {
         let (admission, remote) = (arrived.connect_info(), arrived.remote());
-        let outcome = timeout(limits::TLS_HANDSHAKE_TIMEOUT, Box::pin(self.shake_hands(arrived)))
+        let outcome = timeout(limits::TLS_HANDSHAKE_TIMEOUT, Box::pin(self.negotiate(arrived)))
             .await
             .unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()));
         let (stream, proof) = outcome.inspect_err(|error| self.report(remote, error)).ok()??;
@@ -181,8 +181,8 @@ impl Acceptor {
         Some(Socket::new(stream, Accepted { connection, counted }, watcher))
     }
 
-    /// Returns `None` if the connection ends before its first byte, as that of a TCP probe does.
-    async fn shake_hands(
+    /// Returns `None` if the connection ends or breaks before its first byte, as that of a TCP probe does.
+    async fn negotiate(
         &self,
         arrived: port::Connection,
     ) -> io::Result<Option<(Box<dyn Stream>, Proof)>> {

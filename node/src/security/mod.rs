@@ -28,7 +28,6 @@ pub use files::{LoadError, find_folder};
 pub use loaded::Loaded;
 use reload::Reloader;
 
-use crate::config::Config;
 use crate::metrics::{Metrics, SecurityMetrics};
 use crate::opaque::Opaque;
 use crate::supervise::supervise;
@@ -60,20 +59,26 @@ impl Default for Security {
 }
 
 impl Security {
-    /// Loads the node's security folder, if it has one, and starts the task that loads its changes.
-    pub fn start(config: &Config, metrics: &Metrics) -> Result<Self, LoadError> {
-        let Some(folder) = find_folder(&config.security.dir) else {
+    /// Loads the node's security folder, if it has one, and starts the task that loads its changes. `configured` is
+    /// empty for the default folder.
+    pub fn start(
+        configured: &Path,
+        node_name: &str,
+        reload_interval: Duration,
+        metrics: &Metrics,
+    ) -> Result<Self, LoadError> {
+        let Some(folder) = find_folder(configured) else {
             tracing::info!(
                 "the node has no security folder: it uses plain text and accepts all calls"
             );
             return Ok(Self::default());
         };
-        let security = Self::open(folder, &config.node.name, metrics)?;
+        let security = Self::open(folder, node_name, metrics)?;
         let reloader = Reloader {
             security: security.clone(),
             folder: folder.to_owned(),
-            node_name: config.node.name.clone(),
-            interval: Duration::from_millis(config.security.reload_interval_ms),
+            node_name: node_name.to_owned(),
+            interval: reload_interval,
             metrics: metrics.security().clone(),
         };
         tokio::spawn(supervise("security", metrics.clone(), move || reloader.clone().run()));

@@ -2,81 +2,66 @@
 //! the request, and waits until this node has applied the state that a read requires.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use bytes::Bytes;
-use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tonic::{Request, Status};
 
-use super::condition::Conditions;
 use super::decide::Arrival;
-use super::forward::{self, Forwarder};
+use super::forward::{self};
 use super::in_flight::InFlight;
+use super::pipeline::Options;
 use super::{consistency, deadline, wire};
-use crate::engine::schemas::Schemas;
 use crate::engine::{ReadError, StateReader};
 use crate::filter::Filter;
-use crate::health;
 use crate::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
 use crate::node::Node;
 use crate::raft::Member;
-use crate::schemas::Registry;
 
-/// The limits of client requests, and the settings of the health checks.
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// The timeout of a request that has no deadline.
-    pub request_timeout: Duration,
-    pub appends_in_flight_max: usize,
-    pub reads_in_flight_max: usize,
-    /// How many index entries and records the check of one append condition may read.
-    pub condition_work_max: usize,
-    /// The interval at which the leader checks the health of all subscriptions.
-    pub subscription_health_interval: Duration,
-    /// The time between two passes of the retention rules.
-    pub retention_interval: Duration,
-    /// The settings for the health checks of the other members.
-    pub health: health::settings::Settings,
-}
-
-/// Admits client requests. Cheap to clone: clones share the limits of concurrent requests.
-#[derive(Debug, Clone)]
+/// Admits client requests. All services of a node share it, and so the limits of concurrent requests.
+#[derive(Debug)]
 pub struct Admission {
-    pub(super) node: Node,
-    pub(super) forwarder: Forwarder,
-    pub(super) metrics: Metrics,
-    pub(super) request_timeout: Duration,
-    pub(super) appends: InFlight,
-    pub(super) reads: InFlight,
-    pub(super) conditions: Conditions,
-    pub(super) schemas: Registry,
-    /// The schemas that were read last. Appends use them, and so do not need the engine's lock.
-    pub(super) last_schemas: Arc<Mutex<Schemas>>,
-    /// Whether the revision of `last_schemas` is above 0.
-    pub(super) needs_stamps: Arc<AtomicBool>,
-    /// The last term in which this node, as the leader, was ready to prepare appends.
-    pub(super) prepared_term: Arc<AtomicU64>,
+    node: Node,
+    metrics: Metrics,
+    request_timeout: Duration,
+    appends: InFlight,
+    reads: InFlight,
 }
 
 impl Admission {
-    pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics, options: &Options) -> Self {
+    pub fn new(node: Node, metrics: Metrics, options: &Options) -> Self {
         Self {
             node,
-            forwarder,
             metrics,
             request_timeout: options.request_timeout,
             appends: InFlight::new("limits.appends_in_flight_max", options.appends_in_flight_max),
             reads: InFlight::new("limits.reads_in_flight_max", options.reads_in_flight_max),
-            conditions: Conditions::new(options.condition_work_max),
-            schemas: Registry::default(),
-            last_schemas: Arc::default(),
-            needs_stamps: Arc::default(),
-            prepared_term: Arc::default(),
         }
+    }
+
+    pub const fn node(&self) -> &Node {
+        &self.node
+    }
+
+    pub const fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    /// The timeout of a request that has no deadline.
+    pub const fn request_timeout(&self) -> Duration {
+        self.request_timeout
+    }
+
+    /// The slots of appends and other commands.
+    pub const fn appends(&self) -> &InFlight {
+        &self.appends
+    }
+
+    /// The slots of reads.
+    pub const fn reads(&self) -> &InFlight {
+        &self.reads
     }
 
     /// Returns the member, or the reason why this node does not serve clients.
@@ -118,15 +103,6 @@ impl Admission {
     pub(super) fn arrival<T>(&self, request: &Request<T>) -> Arrival {
         let forwarded = forward::was_forwarded(request.metadata());
         Arrival { forwarded, deadline: self.deadline(request) }
-    }
-
-    /// Checks an append and encodes it.
-    pub(super) fn append_command(&self, request: &v1::AppendRequest) -> Result<Bytes, Status> {
-        let has_canonical_ids = || {
-            let member = self.node.member();
-            member.is_some_and(|member| member.engine_summary().level.has_canonical_ids())
-        };
-        wire::append_command(request, &*self.node.environment().new_id, has_canonical_ids)
     }
 
     /// Compiles a filter on another thread, because this can take long.

@@ -9,7 +9,7 @@ use futures::TryFutureExt as _;
 use reckon_api::{Reason, v1};
 use tokio::time::Instant;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use v1::cluster_client::ClusterClient;
 
 use super::decide::Arrival;
@@ -37,6 +37,8 @@ pub struct ClusterService {
     memory: MemoryMonitor,
 }
 
+serve!(Cluster for ClusterService, control);
+
 /// Executes a request if this node is the leader, otherwise forwards it to the leader.
 macro_rules! decide {
     ($self:ident, $request:ident, $method:ident, |$member:ident, $message:ident| $here:expr) => {{
@@ -49,10 +51,10 @@ macro_rules! decide {
         };
         let answer = route.forward($request.get_ref(), Reason::OutcomeUnknown, &call).await?;
         if let Some(response) = answer {
-            Ok(response)
+            Ok(response.into_inner())
         } else {
             let $message = $request.into_inner();
-            with_deadline(deadline, $here).await.map(Response::new)
+            with_deadline(deadline, $here).await
         }
     }};
 }
@@ -67,12 +69,12 @@ impl ClusterService {
     }
 }
 
-#[tonic::async_trait]
-impl v1::cluster_server::Cluster for ClusterService {
+#[expect(clippy::unused_async, reason = "`serve!` awaits every handler")]
+impl ClusterService {
     async fn initialise(
         &self,
         request: Request<v1::InitialiseRequest>,
-    ) -> Result<Response<v1::InitialiseResponse>, Status> {
+    ) -> Result<v1::InitialiseResponse, Status> {
         let deadline = deadline::of(request.metadata(), MEMBERSHIP_TIMEOUT);
         let request = request.into_inner();
         let mut node = self.node.peer_node();
@@ -94,13 +96,13 @@ impl v1::cluster_server::Cluster for ClusterService {
                 cluster_id: identity.cluster_id.clone(),
             })
         };
-        with_deadline(deadline, founding).await.map(Response::new)
+        with_deadline(deadline, founding).await
     }
 
     async fn activate(
         &self,
         request: Request<v1::ActivateRequest>,
-    ) -> Result<Response<v1::ActivateResponse>, Status> {
+    ) -> Result<v1::ActivateResponse, Status> {
         let member = self.member()?;
         check_cluster(&member, &request.get_ref().cluster_id)?;
         decide!(self, request, activate, |member, _message| async {
@@ -109,26 +111,23 @@ impl v1::cluster_server::Cluster for ClusterService {
         })
     }
 
-    async fn join(
-        &self,
-        request: Request<v1::JoinRequest>,
-    ) -> Result<Response<v1::JoinResponse>, Status> {
+    async fn join(&self, request: Request<v1::JoinRequest>) -> Result<v1::JoinResponse, Status> {
         let deadline = deadline::of(request.metadata(), MEMBERSHIP_TIMEOUT);
         let request = request.into_inner();
         if let Some(member) = self.node.member() {
             check_cluster(&member, &request.cluster_id)?;
-            return Ok(Response::new(v1::JoinResponse { node_id: member.identity().node_id }));
+            return Ok(v1::JoinResponse { node_id: member.identity().node_id });
         }
         let joining =
             formation::join(&self.node, &request.cluster_id, &request.volume_id, &request.members);
         let member = with_deadline(deadline, joining.err_into()).await?;
-        Ok(Response::new(v1::JoinResponse { node_id: member.identity().node_id }))
+        Ok(v1::JoinResponse { node_id: member.identity().node_id })
     }
 
     async fn allocate_node_id(
         &self,
         request: Request<v1::AllocateNodeIdRequest>,
-    ) -> Result<Response<v1::AllocateNodeIdResponse>, Status> {
+    ) -> Result<v1::AllocateNodeIdResponse, Status> {
         let member = self.member()?;
         check_cluster(&member, &request.get_ref().cluster_id)?;
         decide!(self, request, allocate_node_id, |member, message| async {
@@ -147,41 +146,41 @@ impl v1::cluster_server::Cluster for ClusterService {
     async fn status(
         &self,
         _request: Request<v1::StatusRequest>,
-    ) -> Result<Response<v1::StatusResponse>, Status> {
-        Ok(Response::new(self.node.status()))
+    ) -> Result<v1::StatusResponse, Status> {
+        Ok(self.node.status())
     }
 
     async fn memory_stats(
         &self,
         _request: Request<v1::MemoryStatsRequest>,
-    ) -> Result<Response<v1::MemoryStatsResponse>, Status> {
-        Ok(Response::new(v1::MemoryStatsResponse { stats: Some(self.memory.stats()) }))
+    ) -> Result<v1::MemoryStatsResponse, Status> {
+        Ok(v1::MemoryStatsResponse { stats: Some(self.memory.stats()) })
     }
 
     async fn check_memory(
         &self,
         _request: Request<v1::CheckMemoryRequest>,
-    ) -> Result<Response<v1::CheckMemoryResponse>, Status> {
-        Ok(Response::new(v1::CheckMemoryResponse { stats: Some(self.memory.check().await) }))
+    ) -> Result<v1::CheckMemoryResponse, Status> {
+        Ok(v1::CheckMemoryResponse { stats: Some(self.memory.check().await) })
     }
 
     async fn discover(
         &self,
         _request: Request<v1::DiscoverRequest>,
-    ) -> Result<Response<v1::DiscoverResponse>, Status> {
+    ) -> Result<v1::DiscoverResponse, Status> {
         let discovery = &self.node.options().discovery;
         let found = discovery.query_peers().await;
         let found = found.map_err(|error| Reason::NotReady.plain(error.to_string()))?;
-        Ok(Response::new(v1::DiscoverResponse {
+        Ok(v1::DiscoverResponse {
             mode: discovery.mode().to_owned(),
             peer_addresses: found.into_iter().collect(),
-        }))
+        })
     }
 
     async fn members(
         &self,
         request: Request<v1::MembersRequest>,
-    ) -> Result<Response<v1::MembersResponse>, Status> {
+    ) -> Result<v1::MembersResponse, Status> {
         decide!(self, request, members, |member, _message| async {
             // The leader must first confirm its leadership, because a former leader could return an old membership.
             member.reads().next().await.map_err(super::consistency::read_index_status)?;
@@ -198,7 +197,7 @@ impl v1::cluster_server::Cluster for ClusterService {
     async fn add_learner(
         &self,
         request: Request<v1::AddLearnerRequest>,
-    ) -> Result<Response<v1::MembershipResponse>, Status> {
+    ) -> Result<v1::MembershipResponse, Status> {
         decide!(self, request, add_learner, |member, message| async {
             require("node_id", message.node_id != 0)?;
             require("peer_address", !message.peer_address.is_empty())?;
@@ -218,7 +217,7 @@ impl v1::cluster_server::Cluster for ClusterService {
     async fn promote(
         &self,
         request: Request<v1::PromoteRequest>,
-    ) -> Result<Response<v1::MembershipResponse>, Status> {
+    ) -> Result<v1::MembershipResponse, Status> {
         decide!(self, request, promote, |member, message| async {
             let seen = membership_log_id(message.seen).map(wire::log_id_from_wire);
             membership_response(member.promote(message.node_id, seen).await)
@@ -228,7 +227,7 @@ impl v1::cluster_server::Cluster for ClusterService {
     async fn remove(
         &self,
         request: Request<v1::RemoveRequest>,
-    ) -> Result<Response<v1::MembershipResponse>, Status> {
+    ) -> Result<v1::MembershipResponse, Status> {
         decide!(self, request, remove, |member, message| async {
             let seen = membership_log_id(message.seen).map(wire::log_id_from_wire);
             membership_response(member.remove(message.node_id, seen).await)
@@ -238,7 +237,7 @@ impl v1::cluster_server::Cluster for ClusterService {
     async fn transfer_leader(
         &self,
         request: Request<v1::TransferLeaderRequest>,
-    ) -> Result<Response<v1::TransferLeaderResponse>, Status> {
+    ) -> Result<v1::TransferLeaderResponse, Status> {
         decide!(self, request, transfer_leader, |member, message| async {
             let (leader_id, term) =
                 member.transfer_leader(message.to_node_id).await.map_err(membership_refused)?;
@@ -246,63 +245,57 @@ impl v1::cluster_server::Cluster for ClusterService {
         })
     }
 
-    async fn fence(
-        &self,
-        request: Request<v1::FenceRequest>,
-    ) -> Result<Response<v1::FenceResponse>, Status> {
+    async fn fence(&self, request: Request<v1::FenceRequest>) -> Result<v1::FenceResponse, Status> {
         let v1::FenceRequest { volume_id, nonce, reason, older_copy } = request.into_inner();
         check_nonce(&nonce)?;
         require("reason", !reason.is_empty())?;
         let at_us = (self.node.environment().clock)();
         self.node.fence(&volume_id, Fence { nonce, reason, at_us, older_copy }).await?;
-        Ok(Response::new(v1::FenceResponse {}))
+        Ok(v1::FenceResponse {})
     }
 
     async fn recover(
         &self,
         request: Request<v1::RecoverRequest>,
-    ) -> Result<Response<v1::RecoverResponse>, Status> {
+    ) -> Result<v1::RecoverResponse, Status> {
         let v1::RecoverRequest { volume_id, nonce, last_log_term, last_log_index } =
             request.into_inner();
         check_nonce(&nonce)?;
         let seen = LogPosition { term: last_log_term, index: last_log_index };
         let member = self.node.recover(&volume_id, &nonce, seen).await?;
-        Ok(Response::new(v1::RecoverResponse { epoch: member.identity().epoch }))
+        Ok(v1::RecoverResponse { epoch: member.identity().epoch })
     }
 
     async fn set_aside(
         &self,
         request: Request<v1::SetAsideRequest>,
-    ) -> Result<Response<v1::SetAsideResponse>, Status> {
+    ) -> Result<v1::SetAsideResponse, Status> {
         let v1::SetAsideRequest { volume_id, nonce } = request.into_inner();
         check_nonce(&nonce)?;
         let folder = self.node.set_aside(&volume_id, &nonce).await?;
-        Ok(Response::new(v1::SetAsideResponse { folder }))
+        Ok(v1::SetAsideResponse { folder })
     }
 
     async fn list_set_aside(
         &self,
         _request: Request<v1::ListSetAsideRequest>,
-    ) -> Result<Response<v1::ListSetAsideResponse>, Status> {
+    ) -> Result<v1::ListSetAsideResponse, Status> {
         let folders = self.node.list_set_aside().await?.into_iter();
         let folders = folders.map(|SetAside { name, bytes }| v1::SetAsideFolder { name, bytes });
         let volume_id = self.node.volume_id();
-        Ok(Response::new(v1::ListSetAsideResponse { volume_id, folders: folders.collect() }))
+        Ok(v1::ListSetAsideResponse { volume_id, folders: folders.collect() })
     }
 
     async fn delete_set_aside(
         &self,
         request: Request<v1::DeleteSetAsideRequest>,
-    ) -> Result<Response<v1::DeleteSetAsideResponse>, Status> {
+    ) -> Result<v1::DeleteSetAsideResponse, Status> {
         let v1::DeleteSetAsideRequest { volume_id, name } = request.into_inner();
         let bytes = self.node.delete_set_aside(&volume_id, &name).await?;
-        Ok(Response::new(v1::DeleteSetAsideResponse { bytes }))
+        Ok(v1::DeleteSetAsideResponse { bytes })
     }
 
-    async fn holds(
-        &self,
-        request: Request<v1::HoldsRequest>,
-    ) -> Result<Response<v1::HoldsResponse>, Status> {
+    async fn holds(&self, request: Request<v1::HoldsRequest>) -> Result<v1::HoldsResponse, Status> {
         let v1::HoldsRequest { cluster_id, log_term, log_index, digest } = request.into_inner();
         let member = self.member()?;
         check_cluster(&member, &cluster_id)?;
@@ -310,26 +303,26 @@ impl v1::cluster_server::Cluster for ClusterService {
         let holds = holdings::log_holds_entry(member.log(), asked, &digest).await;
         let holds = holds
             .map_err(|error| Reason::Internal.plain(format!("the log cannot be read: {error}")))?;
-        Ok(Response::new(v1::HoldsResponse { holds }))
+        Ok(v1::HoldsResponse { holds })
     }
 
     async fn holdings(
         &self,
         _request: Request<v1::HoldingsRequest>,
-    ) -> Result<Response<v1::HoldingsResponse>, Status> {
+    ) -> Result<v1::HoldingsResponse, Status> {
         let holdings = self.node.holdings().await?;
-        Ok(Response::new(v1::HoldingsResponse {
+        Ok(v1::HoldingsResponse {
             last_log_term: holdings.end.term,
             last_log_index: holdings.end.index,
             next_position: holdings.next_position,
             last_us: holdings.last_us,
-        }))
+        })
     }
 
     async fn raise_feature_level(
         &self,
         request: Request<v1::RaiseFeatureLevelRequest>,
-    ) -> Result<Response<v1::RaiseFeatureLevelResponse>, Status> {
+    ) -> Result<v1::RaiseFeatureLevelResponse, Status> {
         decide!(self, request, raise_feature_level, |member, _message| async {
             let level = member.levels().raise().await.map_err(level_refused)?;
             Ok(v1::RaiseFeatureLevelResponse { feature_level: level.number() })
@@ -339,7 +332,7 @@ impl v1::cluster_server::Cluster for ClusterService {
     async fn checkpoint(
         &self,
         request: Request<v1::CheckpointRequest>,
-    ) -> Result<Response<v1::CheckpointResponse>, Status> {
+    ) -> Result<v1::CheckpointResponse, Status> {
         decide!(self, request, checkpoint, |member, message| async {
             let command = Command::Seal.encode();
             let outcome = outcome_or_status(member.proposer().propose_regardless(command).await)?;

@@ -5,10 +5,9 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::{deadline, wire};
-use crate::limits;
-use crate::raft::network::Connections;
+use crate::raft::Member;
+use crate::raft::read_index::{self, RequestError};
 use crate::raft::reads::ReadIndexError;
-use crate::raft::{Member, wire as peer_wire};
 
 /// Waits until the applied state of this node satisfies `wanted`. Returns an error if that is not possible before
 /// `deadline`.
@@ -32,20 +31,6 @@ pub async fn ensure(
     }
 }
 
-/// Waits until this node has caught up with the store after its start. It requests the read index from the leader once,
-/// and retries until a leader answers. Then it waits until it has applied this index. Later commands do not prolong the
-/// wait.
-pub async fn caught_up(member: &Member, connections: &Connections) {
-    let index = loop {
-        match request_read_index(member, connections).await {
-            Ok(index) => break index,
-            Err(_none_yet) => tokio::time::sleep(limits::PEER_RETRY_DELAY).await,
-        }
-    };
-    // This fails only when the node stops.
-    let _ = member.applied().wait_for(|applied| applied.next_index > index).await;
-}
-
 async fn wait_for_applied(
     member: &Member,
     deadline: Instant,
@@ -65,9 +50,9 @@ async fn wait_for_applied(
 async fn read_index(member: &Member, deadline: Instant) -> Result<u64, Status> {
     let give_up = deadline::of_leader_wait(deadline);
     loop {
-        let refused = match request_read_index(member, member.connections()).await {
+        let refused = match read_index::request(member, member.connections()).await {
             Ok(index) => return Ok(index),
-            Err(status) => status,
+            Err(error) => request_status(error),
         };
         let passing = Reason::of(&refused).is_none_or(|reason| {
             matches!(reason, Reason::NotLeader | Reason::NoQuorum | Reason::NotReady)
@@ -79,23 +64,13 @@ async fn read_index(member: &Member, deadline: Instant) -> Result<u64, Status> {
     }
 }
 
-async fn request_read_index(member: &Member, connections: &Connections) -> Result<u64, Status> {
-    if member.leads() {
-        return member.reads().next().await.map_err(read_index_status);
-    }
-    let Some((leader, node)) = member.other_leader() else {
-        return Err(no_leader());
-    };
-    let envelope = peer_wire::envelope(member.identity(), leader);
-    let mut client = connections.control(&node.peer_address)?;
-    let call = client.read_index(v1::ReadIndexRequest { envelope: Some(envelope) });
-    match tokio::time::timeout(limits::PEER_CALL_TIMEOUT, call).await {
-        Ok(Ok(answer)) => Ok(answer.into_inner().index),
-        Ok(Err(status)) if Reason::of(&status).is_some() => Err(status),
-        Ok(Err(_)) | Err(_) => {
-            connections.drop_control(&node.peer_address);
-            Err(Reason::NoQuorum.plain("the leader cannot be reached from this node"))
-        }
+fn request_status(error: RequestError) -> Status {
+    match error {
+        RequestError::Own(error) => read_index_status(error),
+        RequestError::NoLeader => no_leader(),
+        RequestError::Address(error) => error.into(),
+        RequestError::Refused(status) => status,
+        RequestError::Unreachable => Reason::NoQuorum.plain(error.to_string()),
     }
 }
 

@@ -1,15 +1,18 @@
 //! Executes the commands of clients: appends, and the deletion or truncation of streams. The leader proposes them;
 //! other nodes forward them to the leader.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use reckon_api::Reason;
+use reckon_api::{Reason, v1};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::admission::Admission;
+use super::leading::Router;
+use super::prepare::Preparer;
 use crate::engine::Outcome;
 use crate::raft::Member;
 use crate::service::forward::{Route, deadline_exceeded};
@@ -42,7 +45,36 @@ pub(super) enum Effect {
     FreesSpace,
 }
 
-impl Admission {
+/// Executes commands on the leader.
+#[derive(Debug)]
+pub struct Executor {
+    admission: Arc<Admission>,
+    router: Arc<Router>,
+    preparer: Arc<Preparer>,
+}
+
+impl Executor {
+    pub const fn new(
+        admission: Arc<Admission>,
+        router: Arc<Router>,
+        preparer: Arc<Preparer>,
+    ) -> Self {
+        Self { admission, router, preparer }
+    }
+
+    /// Checks an append and encodes it.
+    pub(super) fn append_command(&self, request: &v1::AppendRequest) -> Result<Bytes, Status> {
+        let has_canonical_ids = || {
+            let member = self.admission.node().member();
+            member.is_some_and(|member| member.engine_summary().level.has_canonical_ids())
+        };
+        wire::append_command(
+            request,
+            &*self.admission.node().environment().new_id,
+            has_canonical_ids,
+        )
+    }
+
     /// Proposes a command if this node is the leader, otherwise forwards the request. Retries until the deadline if the
     /// command was certainly not executed.
     pub(super) async fn execute<M, T, F>(
@@ -58,9 +90,9 @@ impl Admission {
     {
         let Decision { request, command, effect } = decision;
         let deadline = arrival.deadline;
-        let member = self.open_store()?;
-        let _slot = self.appends.enter()?;
-        let route = Route::new(&self.forwarder, &member, arrival);
+        let member = self.admission.open_store()?;
+        let _slot = self.admission.appends().enter()?;
+        let route = Route::new(self.router.forwarder(), &member, arrival);
         loop {
             if let Some(response) =
                 route.forward(&request, Reason::OutcomeUnknown, &forward).await?
@@ -88,7 +120,8 @@ impl Admission {
         match effect {
             Effect::UsesSpace => {
                 let plain = std::slice::from_ref(command);
-                let mut results = self.prepare_and_propose(member, plain, None, deadline).await?;
+                let mut results =
+                    self.preparer.prepare_and_propose(member, plain, None, deadline).await?;
                 results.pop().expect("each command has a result")
             }
             Effect::FreesSpace => {

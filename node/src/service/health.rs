@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckon_api::{Reason, v1};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use v1::CheckKind;
 use v1::watch_health_response::Message;
 
@@ -32,6 +32,8 @@ pub struct HealthService {
     clients: InFlight,
 }
 
+serve!(Health for HealthService, control);
+
 impl HealthService {
     pub fn new(health: Health, node: Node) -> Self {
         let requests = InFlight::new("health_requests_max", limits::HEALTH_REQUESTS_MAX);
@@ -57,20 +59,20 @@ impl HealthService {
     }
 }
 
-#[tonic::async_trait]
-impl v1::health_server::Health for HealthService {
+#[expect(clippy::unused_async, reason = "`serve!` awaits every handler")]
+impl HealthService {
     async fn health(
         &self,
         _request: Request<v1::HealthRequest>,
-    ) -> Result<Response<v1::HealthResponse>, Status> {
+    ) -> Result<v1::HealthResponse, Status> {
         let member = self.member()?;
-        Ok(Response::new(self.health.prober.view(&member)))
+        Ok(self.health.prober.view(&member))
     }
 
     async fn probe_now(
         &self,
         request: Request<v1::ProbeNowRequest>,
-    ) -> Result<Response<v1::ProbeNowResponse>, Status> {
+    ) -> Result<v1::ProbeNowResponse, Status> {
         let deadline = deadline::of(request.metadata(), MEMBERSHIP_TIMEOUT);
         let v1::ProbeNowRequest { r#type, node_id } = request.into_inner();
         let kind = probe_type(r#type).map_err(|error| settings_refused(&error))?;
@@ -83,15 +85,13 @@ impl v1::health_server::Health for HealthService {
             let values = [("node_id", unknown.0.to_string())];
             Reason::UnknownMember.status(unknown.to_string(), values)
         })?;
-        Ok(Response::new(v1::ProbeNowResponse { results }))
+        Ok(v1::ProbeNowResponse { results })
     }
-
-    type WatchHealthStream = Pages<v1::WatchHealthResponse>;
 
     async fn watch_health(
         &self,
         request: Request<v1::WatchHealthRequest>,
-    ) -> Result<Response<Self::WatchHealthStream>, Status> {
+    ) -> Result<Pages<v1::WatchHealthResponse>, Status> {
         let v1::WatchHealthRequest { client } = request.into_inner();
         // Client libraries only use the notices about failed members.
         let memory = (!client).then(|| self.health.memory.notices());
@@ -104,34 +104,34 @@ impl v1::health_server::Health for HealthService {
             let end = watch.send_notices(&health, memory, &answer).await;
             end_answer(answer, end);
         });
-        Ok(Response::new(pages))
+        Ok(pages)
     }
 
     async fn configure_health(
         &self,
         request: Request<v1::ConfigureHealthRequest>,
-    ) -> Result<Response<v1::ConfigureHealthResponse>, Status> {
+    ) -> Result<v1::ConfigureHealthResponse, Status> {
         let configured = self.health.configure(&request.into_inner());
         let settings = configured.map_err(|error| settings_refused(&error))?.to_message();
-        Ok(Response::new(v1::ConfigureHealthResponse { settings: Some(settings) }))
+        Ok(v1::ConfigureHealthResponse { settings: Some(settings) })
     }
 
     async fn check_now(
         &self,
         request: Request<v1::CheckNowRequest>,
-    ) -> Result<Response<v1::CheckNowResponse>, Status> {
+    ) -> Result<v1::CheckNowResponse, Status> {
         let deadline = deadline::of(request.metadata(), MEMBERSHIP_TIMEOUT);
         let wanted = wanted(&request.into_inner().checks)?;
         let member = self.member()?;
         let report = self.run_checks(&member, &wanted, deadline).await?;
         let report = Some(Arc::unwrap_or_clone(report));
-        Ok(Response::new(v1::CheckNowResponse { report }))
+        Ok(v1::CheckNowResponse { report })
     }
 
     async fn consistency(
         &self,
         request: Request<v1::ConsistencyRequest>,
-    ) -> Result<Response<v1::ConsistencyResponse>, Status> {
+    ) -> Result<v1::ConsistencyResponse, Status> {
         let deadline = deadline::of(request.metadata(), MEMBERSHIP_TIMEOUT);
         let member = self.member()?;
         let last = self.health.checker.reports().borrow().clone();
@@ -144,15 +144,13 @@ impl v1::health_server::Health for HealthService {
             None => self.run_checks(&member, &CHECKS, deadline).await?,
         };
         let report = Some(Arc::unwrap_or_clone(report));
-        Ok(Response::new(v1::ConsistencyResponse { report }))
+        Ok(v1::ConsistencyResponse { report })
     }
-
-    type WatchStatusStream = Pages<v1::WatchStatusResponse>;
 
     async fn watch_status(
         &self,
         _request: Request<v1::WatchStatusRequest>,
-    ) -> Result<Response<Self::WatchStatusStream>, Status> {
+    ) -> Result<Pages<v1::WatchStatusResponse>, Status> {
         let slot = self.watches.enter()?;
         let member = self.member()?;
         let (answer, pages) = Answer::new(1);
@@ -162,7 +160,7 @@ impl v1::health_server::Health for HealthService {
             let end = watch.send_reports(&health, &answer).await;
             end_answer(answer, end);
         });
-        Ok(Response::new(pages))
+        Ok(pages)
     }
 }
 

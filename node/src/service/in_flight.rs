@@ -8,7 +8,7 @@ use tonic::Status;
 
 /// The limit of concurrent requests of one kind on this node. Cheap to clone: clones share the limit.
 #[derive(Debug, Clone)]
-pub(super) struct InFlight {
+pub struct InFlight {
     limit: &'static str,
     maximum: usize,
     slots: Arc<Semaphore>,

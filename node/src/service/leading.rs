@@ -3,13 +3,14 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use crate::keys::KeyError;
 use reckon_api::Reason;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use super::admission::{Admission, check_activated};
-use super::forward::Route;
+use super::forward::{Forwarder, Route, deadline_exceeded};
 use super::{consistency, level};
 use crate::engine::FeatureLevel;
 use crate::raft::Member;
@@ -39,7 +40,22 @@ impl Leading {
     }
 }
 
-impl Admission {
+/// Sends calls to the leader.
+#[derive(Debug)]
+pub struct Router {
+    admission: Arc<Admission>,
+    forwarder: Forwarder,
+}
+
+impl Router {
+    pub const fn new(admission: Arc<Admission>, forwarder: Forwarder) -> Self {
+        Self { admission, forwarder }
+    }
+
+    pub const fn forwarder(&self) -> &Forwarder {
+        &self.forwarder
+    }
+
     /// Executes a call with `here` if this node is the leader, otherwise forwards it with `there`. Waits during an
     /// election.
     pub(super) async fn on_leader<M, T, H, F>(
@@ -47,30 +63,69 @@ impl Admission {
         request: Request<M>,
         here: impl Fn(Leading, M) -> H,
         there: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<Response<T>, Status>
+    ) -> Result<T, Status>
     where
         M: Clone,
         H: Future<Output = Result<T, Status>>,
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let arrival = self.arrival(&request);
+        let arrival = self.admission.arrival(&request);
         let message = request.into_inner();
-        let member = self.open_store()?;
-        let _slot = self.reads.enter()?;
+        let member = self.admission.open_store()?;
+        let _slot = self.admission.reads().enter()?;
         let route = Route::new(&self.forwarder, &member, arrival);
         loop {
             if let Some(response) = route.forward(&message, Reason::OutcomeUnknown, &there).await? {
-                return Ok(Response::new(response.into_inner()));
+                return Ok(response.into_inner());
             }
             let answering = async {
                 let leading = Leading::confirm(&member, arrival.deadline).await?;
                 here(leading, message.clone()).await
             };
             let refused = match answering.await {
-                Ok(answer) => return Ok(Response::new(answer)),
+                Ok(answer) => return Ok(answer),
                 Err(status) => status,
             };
             route.pause_if_leader_changed(refused).await?;
         }
     }
+
+    /// Like [`Self::on_leader`], for a service that exists since the feature level `needed`. Counts a refusal.
+    pub(super) async fn on_leader_since<M, T, H, F>(
+        &self,
+        needed: FeatureLevel,
+        request: Request<M>,
+        here: impl Fn(Leading, M) -> H,
+        there: impl Fn(Channel, Request<M>) -> F,
+    ) -> Result<T, Status>
+    where
+        M: Clone,
+        H: Future<Output = Result<T, Status>>,
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let answer = self.on_leader(request, here, there).await;
+        self.admission.count_refusal(answer.map_err(|status| self.of_older_leader(status, needed)))
+    }
+
+    /// Converts the answer of a leader whose version does not have the called service: it returns no reason. `needed`
+    /// is the feature level of the service.
+    pub(super) fn of_older_leader(&self, status: Status, needed: FeatureLevel) -> Status {
+        if status.code() != Code::Unimplemented || Reason::of(&status).is_some() {
+            return status;
+        }
+        let member = self.admission.node().member();
+        level::too_low(
+            needed,
+            member.map_or(FeatureLevel::FIRST, |member| member.levels().current()),
+        )
+    }
+}
+
+/// Waits for a change of the keys until the deadline. The work is boxed, so that it does not enlarge every append.
+pub(super) fn until<T>(
+    deadline: Instant,
+    work: impl Future<Output = Result<T, KeyError>>,
+) -> impl Future<Output = Result<T, Status>> {
+    let work = Box::pin(timeout_at(deadline, work));
+    async move { work.await.map_err(|_elapsed| deadline_exceeded())?.map_err(Status::from) }
 }

@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use reckon_api::v1;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use v1::links_client::LinksClient;
 
 use super::admission::{Admission, read_state};
 use super::forward::deadline_exceeded;
 use super::in_flight::InFlight;
 use super::leading::Leading;
+use super::leading::Router;
+use super::pipeline::Pipeline;
 use super::{outcome_or_status, wire};
 use crate::delivery::interests::Interests;
 use crate::engine::links::{LinkCommand, LinkOutcome, LinkRefusal, LinkState};
@@ -24,17 +26,27 @@ use crate::links::linker::Linker;
 /// The links service of one node.
 #[derive(Debug, Clone)]
 pub struct LinksService {
-    admission: Admission,
+    admission: Arc<Admission>,
+    router: Arc<Router>,
     creations: InFlight,
     linker: Arc<Linker>,
 }
 
+serve!(Links for LinksService, control);
+
 impl LinksService {
     /// Creates the service. On the current runtime it starts the task that runs the links.
-    pub fn new(admission: Admission, interests: Interests) -> Self {
-        let linker = Linker::start(admission.node.clone(), interests, admission.metrics.clone());
+    pub fn new(pipeline: &Pipeline, interests: Interests) -> Self {
+        let admission = &pipeline.admission;
+        let linker =
+            Linker::start(admission.node().clone(), interests, admission.metrics().clone());
         let creations = InFlight::new("link_creations_max", limits::LINK_CREATIONS_MAX);
-        Self { admission, creations, linker }
+        Self {
+            admission: pipeline.admission.clone(),
+            router: pipeline.router.clone(),
+            creations,
+            linker,
+        }
     }
 
     async fn create_here(
@@ -46,7 +58,7 @@ impl LinksService {
         let slot = self.creations.enter()?;
         let (definition, start) = (request.definition.unwrap_or_default(), request.start);
         let name = definition.name.clone();
-        let creation = (self.admission.node.environment().new_id)();
+        let creation = (self.admission.node().environment().new_id)();
         let compiling = leading.member.offload().run(move || {
             let command = wire::create_link_command(definition, start, creation);
             drop(slot);
@@ -153,95 +165,108 @@ fn client(channel: Channel) -> LinksClient<Channel> {
     LinksClient::new(channel).max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
 }
 
-#[tonic::async_trait]
-impl v1::links_server::Links for LinksService {
+impl LinksService {
     async fn create(
         &self,
         request: Request<v1::CreateLinkRequest>,
-    ) -> Result<Response<v1::CreateLinkResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, request| self.create_here(leading, request),
-            |leader, request| async move { client(leader).create(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::CreateLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| self.create_here(leading, request),
+                |leader, request| async move { client(leader).create(request).await },
+            )
+            .await
     }
 
     async fn get(
         &self,
         request: Request<v1::GetLinkRequest>,
-    ) -> Result<Response<v1::GetLinkResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, request| ready(self.get_here(&leading, &request.name)),
-            |leader, request| async move { client(leader).get(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::GetLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| ready(self.get_here(&leading, &request.name)),
+                |leader, request| async move { client(leader).get(request).await },
+            )
+            .await
     }
 
     async fn list(
         &self,
         request: Request<v1::ListLinksRequest>,
-    ) -> Result<Response<v1::ListLinksResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, _request| ready(self.list_here(&leading)),
-            |leader, request| async move { client(leader).list(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::ListLinksResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, _request| ready(self.list_here(&leading)),
+                |leader, request| async move { client(leader).list(request).await },
+            )
+            .await
     }
 
     async fn start(
         &self,
         request: Request<v1::StartLinkRequest>,
-    ) -> Result<Response<v1::StartLinkResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, request| async move {
-                let link = self.set_running(leading, request.name, true).await?;
-                Ok(v1::StartLinkResponse { link: Some(link) })
-            },
-            |leader, request| async move { client(leader).start(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::StartLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| async move {
+                    let link = self.set_running(leading, request.name, true).await?;
+                    Ok(v1::StartLinkResponse { link: Some(link) })
+                },
+                |leader, request| async move { client(leader).start(request).await },
+            )
+            .await
     }
 
     async fn stop(
         &self,
         request: Request<v1::StopLinkRequest>,
-    ) -> Result<Response<v1::StopLinkResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, request| async move {
-                let link = self.set_running(leading, request.name, false).await?;
-                Ok(v1::StopLinkResponse { link: Some(link) })
-            },
-            |leader, request| async move { client(leader).stop(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::StopLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| async move {
+                    let link = self.set_running(leading, request.name, false).await?;
+                    Ok(v1::StopLinkResponse { link: Some(link) })
+                },
+                |leader, request| async move { client(leader).stop(request).await },
+            )
+            .await
     }
 
     async fn delete(
         &self,
         request: Request<v1::DeleteLinkRequest>,
-    ) -> Result<Response<v1::DeleteLinkResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, request| self.delete_here(leading, request),
-            |leader, request| async move { client(leader).delete(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::DeleteLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| self.delete_here(leading, request),
+                |leader, request| async move { client(leader).delete(request).await },
+            )
+            .await
     }
 
     async fn info(
         &self,
         request: Request<v1::LinkInfoRequest>,
-    ) -> Result<Response<v1::LinkInfoResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, request| self.info_here(leading, request.name),
-            |leader, request| async move { client(leader).info(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::LinkInfoResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| self.info_here(leading, request.name),
+                |leader, request| async move { client(leader).info(request).await },
+            )
+            .await
     }
 }

@@ -2,7 +2,7 @@
 
 pub mod admission;
 pub mod aggregates;
-mod answer;
+pub mod answer;
 pub mod archives;
 pub mod backups;
 pub mod causation;
@@ -13,6 +13,7 @@ mod connection_limit;
 pub mod consistency;
 pub mod deadline;
 mod decide;
+mod encrypt;
 pub mod forward;
 pub mod guard;
 mod health;
@@ -22,8 +23,10 @@ mod leading;
 mod level;
 pub mod links;
 pub mod peer;
+pub mod pipeline;
 mod prepare;
 mod refusals;
+pub mod routes;
 pub mod scavenge;
 pub mod schemas;
 pub mod security;
@@ -32,6 +35,7 @@ pub mod snapshots;
 pub mod streams;
 pub mod subscriptions;
 pub mod transfer;
+mod turn;
 mod upcast;
 pub mod wire;
 

@@ -3,26 +3,31 @@
 //! The leader validates the plain events, encrypts them, and stamps the append with the revision of the schemas. If
 //! schemas or keys change before the command is applied, apply refuses it as outdated, and the leader prepares it again.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::channel::oneshot;
+use parking_lot::Mutex;
 use reckon_api::Reason;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
-use super::admission::{Admission, read_state};
+use super::admission::read_state;
+use super::condition::Conditions;
+use super::encrypt::Encrypter;
 use super::forward::deadline_exceeded;
-use super::schemas::violation_status;
+use super::turn::Turn;
+use super::wire::schema::violation_status;
 use super::{consistency, not_decided, outcome_or_status};
 use crate::engine::schemas::Schemas;
 use crate::engine::{Command, Outcome, Refusal, with_schema_revision};
 use crate::event::RecordView;
 use crate::keys::LocalKeys;
+use crate::metrics::Metrics;
+use crate::node::Node;
 use crate::raft::Member;
 use crate::raft::proposer::ProposeError;
-use crate::schemas::{Rejected, Validation};
+use crate::schemas::{Registry, Rejected, Validation};
 
 /// The pause before outdated commands are prepared again.
 const OUTDATED_PAUSE: Duration = Duration::from_millis(5);
@@ -30,41 +35,46 @@ const OUTDATED_PAUSE: Duration = Duration::from_millis(5);
 /// A value or a refusal for each command.
 pub(super) type Results<T> = Vec<Result<T, Status>>;
 
-/// The position of a chunk in its stream of appends. Chunks are prepared concurrently, but proposed in their order.
+/// Prepares the commands of one node.
 #[derive(Debug)]
-pub(super) struct Turn {
-    previous: Option<oneshot::Receiver<()>>,
-    /// Dropped to release the next chunk.
-    next: Option<oneshot::Sender<()>>,
+pub struct Preparer {
+    node: Node,
+    metrics: Metrics,
+    conditions: Conditions,
+    encrypter: Encrypter,
+    schemas: Registry,
+    /// The schemas that were read last. Appends use them, and so do not need the engine's lock.
+    last_schemas: Mutex<Schemas>,
+    /// Whether the revision of `last_schemas` is above 0.
+    needs_stamps: AtomicBool,
+    /// The last term in which this node, as the leader, was ready to prepare appends.
+    prepared_term: AtomicU64,
 }
 
-/// Creates the turns of one stream of appends.
-#[derive(Debug, Default)]
-pub(super) struct Turns(Option<oneshot::Receiver<()>>);
-
-impl Turns {
-    pub fn enqueue(&mut self) -> Turn {
-        let (next, released) = oneshot::channel();
-        Turn { previous: self.0.replace(released), next: Some(next) }
-    }
-}
-
-impl Turn {
-    /// Waits for all earlier chunks. The next chunk runs in the same task, so it continues when the caller waits again.
-    pub async fn pass(&mut self) {
-        self.wait().await;
-        drop(self.next.take());
-    }
-
-    /// Waits for all earlier chunks, and keeps the next one waiting.
-    async fn wait(&mut self) {
-        if let Some(previous) = self.previous.take() {
-            let _ = previous.await;
+impl Preparer {
+    /// `condition_work_max`: how many index entries and records the check of one append condition may read.
+    pub fn new(node: Node, metrics: Metrics, schemas: Registry, condition_work_max: usize) -> Self {
+        Self {
+            encrypter: Encrypter::new(node.clone()),
+            node,
+            metrics,
+            conditions: Conditions::new(condition_work_max),
+            schemas,
+            last_schemas: Mutex::default(),
+            needs_stamps: AtomicBool::default(),
+            prepared_term: AtomicU64::default(),
         }
     }
-}
 
-impl Admission {
+    /// The compiled schemas.
+    pub const fn registry(&self) -> &Registry {
+        &self.schemas
+    }
+
+    pub const fn encrypter(&self) -> &Encrypter {
+        &self.encrypter
+    }
+
     /// Prepares plain commands and proposes them in one group. `turn` is that of a chunk, whose append conditions must
     /// be cheap. After an error with the reason `NOT_LEADER`, no command was executed.
     pub(super) async fn prepare_and_propose(
@@ -299,7 +309,7 @@ impl Admission {
         let (mut indexes, mut keyless) = (Vec::new(), Vec::new());
         for (index, result) in prepared.iter_mut().enumerate() {
             let Ok(command) = result else { continue };
-            if let Some(encrypted) = self.encrypt(member, &recent, command).transpose() {
+            if let Some(encrypted) = self.encrypter.encrypt(member, &recent, command).transpose() {
                 *result = encrypted;
             } else {
                 indexes.push(index);
@@ -309,10 +319,12 @@ impl Admission {
         if keyless.is_empty() {
             return;
         }
-        let created = Box::pin(self.create_keys(member, &keyless, deadline)).await;
+        let created = Box::pin(self.encrypter.create_keys(member, &keyless, deadline)).await;
         for (index, command) in indexes.into_iter().zip(keyless) {
             prepared[index] = match &created {
-                Ok(()) => Box::pin(self.encrypt_or_create(member, &command, deadline)).await,
+                Ok(()) => {
+                    Box::pin(self.encrypter.encrypt_or_create(member, &command, deadline)).await
+                }
                 Err(status) => Err(status.clone()),
             };
         }
@@ -347,24 +359,4 @@ async fn first_result(
     let Ok(Command::Append { appends, .. }) = Command::decode(plain) else { return Ok(None) };
     let first = read_state(member, deadline, move |reader| reader.first_result(&appends)).await?;
     Ok(first.map(Outcome::Appended))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::pin::pin;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn chunk_waits_for_all_earlier_chunks() {
-        let mut turns = Turns::default();
-        let (mut first, mut second, mut third) =
-            (turns.enqueue(), turns.enqueue(), turns.enqueue());
-        let mut last = pin!(third.pass());
-        first.pass().await;
-        second.wait().await;
-        assert!(futures::poll!(last.as_mut()).is_pending());
-        second.pass().await;
-        assert!(futures::poll!(last.as_mut()).is_ready());
-    }
 }

@@ -5,11 +5,15 @@ use tonic::Status;
 
 use super::consistency::no_leader;
 use super::not_decided;
-use super::wire::{read_failed, subscription_not_found, subscriptions_changed};
+use super::wire::{
+    outcome_mismatch, read_failed, refusal_status, subscription_not_found, subscriptions_changed,
+};
+use crate::archive::ArchiveError;
 use crate::delivery::emitter::{EmitterError, Interrupted};
 use crate::delivery::emitters::NoEmitter;
 use crate::delivery::health::HealthError;
 use crate::formation::{ActivateError, JoinError};
+use crate::keys::KeyError;
 use crate::node::NodeError;
 use crate::raft::network::InvalidAddress;
 use crate::raft::wire::InvalidMessage;
@@ -141,6 +145,39 @@ impl From<JoinError> for Status {
             // The client gets the refusal of the member unchanged.
             JoinError::Refused(status) => status,
             JoinError::Node(error) => error.into(),
+        }
+    }
+}
+
+impl From<KeyError> for Status {
+    fn from(error: KeyError) -> Self {
+        match error {
+            KeyError::Propose(error) => not_decided(&error),
+            KeyError::Refused(refusal) => refusal_status(&refusal),
+            KeyError::Unavailable(_) | KeyError::NoCommonMaster(_) => {
+                Reason::KeyUnavailable.plain(error.to_string())
+            }
+            KeyError::Outcome => outcome_mismatch(),
+        }
+    }
+}
+
+impl From<ArchiveError> for Status {
+    fn from(error: ArchiveError) -> Self {
+        let message = error.to_string();
+        match error {
+            ArchiveError::NotConfigured => Reason::ArchiveNotConfigured.plain(message),
+            ArchiveError::Damaged { object, .. } => {
+                Reason::ArchiveDamaged.status(message, [("object", object)])
+            }
+            ArchiveError::ObjectStore(_)
+            | ArchiveError::Timeout
+            | ArchiveError::Unverified { .. }
+            | ArchiveError::Compress(_)
+            | ArchiveError::Superseded => Reason::ArchiveFailed.plain(message),
+            ArchiveError::Read(error) => read_failed(error),
+            ArchiveError::Propose(error) => not_decided(&error),
+            ArchiveError::Outcome => outcome_mismatch(),
         }
     }
 }

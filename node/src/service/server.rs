@@ -1,28 +1,29 @@
 //! The two gRPC servers of a node: for peers and for clients. The caller provides the connections.
 
 use std::io;
+use std::time::Duration;
 
 use futures::Stream;
 use reckon_api::v1;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic_health::pb::health_server as grpc_health;
 
-use super::admission::{self, Admission};
 use super::aggregates::AggregatesService;
 use super::archives::ArchivesService;
 use super::backups::BackupsService;
 use super::causation::CausationService;
 use super::cluster::ClusterService;
-use super::connection_limit::ConnectionLimit;
-use super::forward::Forwarder;
 use super::guard::Guard;
 use super::health::HealthService;
 use super::keys::KeysService;
 use super::links::LinksService;
 use super::peer::PeerService;
+use super::pipeline::{self, Pipeline};
+use super::routes::{ClientRoutes, SERVICES};
 use super::scavenge::ScavengeService;
 use super::schemas::SchemasService;
 use super::security::SecurityService;
@@ -30,31 +31,29 @@ use super::snapshots::SnapshotsService;
 use super::streams::StreamsService;
 use super::subscriptions::SubscriptionsService;
 use super::transfer::TransferService;
+use crate::archive::Archiver;
+use crate::backup::Repository;
 use crate::health::Health;
+use crate::health::settings::Settings;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::node::Node;
 use crate::security::callers::Callers;
 use crate::security::revocations::Revocations;
 
-/// The services of Reckon on the client port.
-pub const SERVICES: &[&str] = &[
-    "reckon.v1.Aggregates",
-    "reckon.v1.Archives",
-    "reckon.v1.Backups",
-    "reckon.v1.Causation",
-    "reckon.v1.Cluster",
-    "reckon.v1.Health",
-    "reckon.v1.Keys",
-    "reckon.v1.Links",
-    "reckon.v1.Scavenge",
-    "reckon.v1.Schemas",
-    "reckon.v1.Security",
-    "reckon.v1.Snapshots",
-    "reckon.v1.Streams",
-    "reckon.v1.Subscriptions",
-    "reckon.v1.Transfer",
-];
+/// The settings of the services on the client port.
+#[derive(Debug, Clone)]
+pub struct Options {
+    pub requests: pipeline::Options,
+    /// The interval at which the leader checks the health of all subscriptions.
+    pub subscription_health_interval: Duration,
+    /// The time between two passes of the retention rules.
+    pub retention_interval: Duration,
+    /// The object store for archived events; `None`: the node has no archive URL.
+    pub archives: Option<Repository>,
+    /// The settings for the health checks of the other members.
+    pub health: Settings,
+}
 
 /// Serves peers until `stop` is cancelled and all requests are answered.
 pub async fn peers<C>(
@@ -103,75 +102,57 @@ pub async fn clients<C>(
     incoming: impl Stream<Item = io::Result<C>>,
     node: Node,
     metrics: Metrics,
-    options: admission::Options,
+    options: Options,
     health: grpc_health::HealthServer<impl grpc_health::Health>,
     stop: CancellationToken,
 ) -> anyhow::Result<()>
 where
     C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
 {
-    let forwarder = Forwarder::new(node.environment().dial.clone());
-    let monitors = Health::start(&node, &metrics, options.health);
-    let cluster = ClusterService::new(node.clone(), forwarder.clone(), monitors.memory.clone());
-    let backups = BackupsService::new(node.clone(), forwarder.clone(), metrics.clone());
-    let looking = HealthService::new(monitors, node.clone());
-    let revocations = Revocations::new(node.clone());
-    let callers = Callers::start(&node, &revocations, &metrics);
-    let guard = Guard::new(node.options().name.clone(), callers.clone(), metrics.clone());
-    let admission = Admission::new(node, forwarder, metrics.clone(), &options);
-    let aggregates = AggregatesService::new(admission.clone());
-    let causation = CausationService::new(admission.clone());
-    let scavenge = ScavengeService::new(admission.clone(), options.retention_interval);
-    let archives =
-        ArchivesService::new(admission.clone(), scavenge.archiver(), options.retention_interval);
-    let schemas = SchemasService::new(admission.clone());
-    let security = SecurityService::new(admission.clone(), callers, revocations);
-    let keys = KeysService::new(admission.clone());
-    let snapshots = SnapshotsService::new(admission.clone());
-    let transfer = TransferService::new(admission.clone());
-    let streams = StreamsService::new(admission.clone());
-    let subscriptions =
-        SubscriptionsService::new(admission.clone(), options.subscription_health_interval);
-    let links = LinksService::new(admission, subscriptions.interests());
-    // A service with small messages, which also answers above the limit of connections.
-    macro_rules! control {
-        ($server:ty, $service:expr) => {
-            guard.authenticate(<$server>::new(guard.protect($service)))
-        };
-    }
-    // A service whose messages may contain events.
-    macro_rules! data {
-        ($server:ty, $service:expr) => {{
-            let server = <$server>::new(guard.protect($service))
-                .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX);
-            guard.authenticate(ConnectionLimit::new(server, &metrics))
-        }};
-    }
     Server::builder()
         .tcp_nodelay(true)
         .http2_keepalive_interval(Some(limits::CLIENT_KEEP_ALIVE_INTERVAL))
         .max_concurrent_streams(Some(limits::CONNECTION_STREAMS_MAX))
+        .add_routes(routes(&node, &metrics, options))
         .add_service(health)
         .add_service(reflection().build_v1()?)
         // Postman and grpcui use this version.
         .add_service(reflection().build_v1alpha()?)
-        .add_service(control!(v1::backups_server::BackupsServer<_>, backups))
-        .add_service(control!(v1::cluster_server::ClusterServer<_>, cluster))
-        .add_service(control!(v1::health_server::HealthServer<_>, looking))
-        .add_service(control!(v1::keys_server::KeysServer<_>, keys))
-        .add_service(control!(v1::links_server::LinksServer<_>, links))
-        .add_service(control!(v1::security_server::SecurityServer<_>, security))
-        .add_service(data!(v1::aggregates_server::AggregatesServer<_>, aggregates))
-        .add_service(data!(v1::archives_server::ArchivesServer<_>, archives))
-        .add_service(data!(v1::causation_server::CausationServer<_>, causation))
-        .add_service(data!(v1::scavenge_server::ScavengeServer<_>, scavenge))
-        .add_service(data!(v1::schemas_server::SchemasServer<_>, schemas))
-        .add_service(data!(v1::snapshots_server::SnapshotsServer<_>, snapshots))
-        .add_service(data!(v1::streams_server::StreamsServer<_>, streams))
-        .add_service(data!(v1::subscriptions_server::SubscriptionsServer<_>, subscriptions))
-        .add_service(data!(v1::transfer_server::TransferServer<_>, transfer))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await?;
     Ok(())
+}
+
+/// Creates the services of Reckon, and starts their tasks on the current runtime.
+fn routes(node: &Node, metrics: &Metrics, options: Options) -> Routes {
+    let monitors = Health::start(node, metrics, options.health);
+    let revocations = Revocations::new(node.clone());
+    let callers = Callers::start(node, &revocations, metrics);
+    let guard = Guard::new(node.options().name.clone(), callers.clone(), metrics.clone());
+    let pipeline = &Pipeline::new(node, metrics, &options.requests);
+    let mut routes = ClientRoutes::new(guard, metrics.clone());
+
+    let forwarder = pipeline.router.forwarder();
+    ClusterService::new(node.clone(), forwarder.clone(), monitors.memory.clone())
+        .add_to(&mut routes);
+    BackupsService::new(node.clone(), forwarder.clone(), metrics.clone()).add_to(&mut routes);
+    HealthService::new(monitors, node.clone()).add_to(&mut routes);
+    SecurityService::new(pipeline, callers, revocations).add_to(&mut routes);
+    KeysService::new(pipeline).add_to(&mut routes);
+
+    let archiver =
+        Archiver::new(node.environment().clone(), options.archives, metrics.archives().clone());
+    ScavengeService::new(pipeline, archiver.clone(), options.retention_interval)
+        .add_to(&mut routes);
+    ArchivesService::new(pipeline, archiver, options.retention_interval).add_to(&mut routes);
+    AggregatesService::new(pipeline).add_to(&mut routes);
+    CausationService::new(pipeline).add_to(&mut routes);
+    SchemasService::new(pipeline).add_to(&mut routes);
+    SnapshotsService::new(pipeline).add_to(&mut routes);
+    TransferService::new(pipeline).add_to(&mut routes);
+    StreamsService::new(pipeline).add_to(&mut routes);
+    let subscriptions = SubscriptionsService::new(pipeline, options.subscription_health_interval);
+    LinksService::new(pipeline, subscriptions.interests()).add_to(&mut routes);
+    subscriptions.add_to(&mut routes);
+    routes.finish()
 }

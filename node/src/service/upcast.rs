@@ -5,7 +5,6 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::admission::Admission;
 use super::level;
 use crate::engine::{FeatureLevel, RecordedEvent};
 use crate::metrics::UpcastMetrics;
@@ -21,9 +20,20 @@ pub(super) struct Upcasting {
     metrics: UpcastMetrics,
 }
 
-impl Admission {
+/// The upcasts of one node.
+#[derive(Debug, Clone)]
+pub struct Upcasts {
+    registry: Registry,
+    metrics: UpcastMetrics,
+}
+
+impl Upcasts {
+    pub const fn new(registry: Registry, metrics: UpcastMetrics) -> Self {
+        Self { registry, metrics }
+    }
+
     /// Admits the field `upcast` of a request. `None`: it is not set.
-    pub(super) async fn upcasts(
+    pub(super) async fn admit(
         &self,
         is_requested: bool,
         member: &Arc<Member>,
@@ -35,8 +45,8 @@ impl Admission {
         level::require_confirmed(member, FeatureLevel::DATA, deadline).await?;
         Ok(Some(Upcasting {
             member: Arc::clone(member),
-            registry: self.schemas.clone(),
-            metrics: self.metrics.upcasts().clone(),
+            registry: self.registry.clone(),
+            metrics: self.metrics.clone(),
         }))
     }
 }

@@ -29,7 +29,7 @@ use reckon_node::node::{self, Node};
 use reckon_node::offload::Offload;
 use reckon_node::raft::{checkpointer, feature_level, intake, member, proposer};
 use reckon_node::security::Security;
-use reckon_node::service::{admission, server};
+use reckon_node::service::{pipeline, server};
 use reckon_node::storage::{self, Identity, Store};
 use reckon_node::{formation, log, shutdown};
 use tokio::runtime::Handle;
@@ -138,8 +138,6 @@ pub struct Machine {
     newest_level: FeatureLevel,
     /// The store's commit index at the start of the node. `None` once the node is ready.
     committed_at_start: Option<u64>,
-    /// `None`: the node has no archives.
-    archives: Option<Repository>,
     /// The keyring of the running node, or of the last one that ran.
     keyring: Keyring,
 }
@@ -158,6 +156,7 @@ pub struct Machines {
     previous_level: FeatureLevel,
     /// The object store of all machines.
     pub objects: Arc<ThrottledStore<InMemory>>,
+    /// `None`: the nodes have no archives.
     archives: Option<Repository>,
 }
 
@@ -210,7 +209,6 @@ impl Machines {
             small_memory: self.small_memory,
             newest_level: FeatureLevel::NEWEST,
             committed_at_start: None,
-            archives: self.archives.clone(),
             keyring: Keyring::default(),
         };
         self.shared.borrow_mut().machines.insert(name.to_owned(), machine);
@@ -382,12 +380,15 @@ impl Machines {
             listen(name, CLIENT_PORT).await?,
             node.clone(),
             self.with(name, |machine| machine.metrics.clone()),
-            admission::Options {
+            server::Options {
+                requests: pipeline::Options {
+                    request_timeout: Duration::from_secs(5),
+                    appends_in_flight_max: 100,
+                    reads_in_flight_max: 100,
+                    condition_work_max: 100_000,
+                },
+                archives: self.archives.clone(),
                 health: HEALTH,
-                request_timeout: Duration::from_secs(5),
-                appends_in_flight_max: 100,
-                reads_in_flight_max: 100,
-                condition_work_max: 100_000,
                 subscription_health_interval: Duration::from_secs(10),
                 retention_interval: Duration::from_secs(1),
             },
@@ -510,7 +511,6 @@ impl Machine {
             memory: Arc::new(ConstantMemory),
             keyring: self.keyring.clone(),
             random: Arc::new(move |bytes: &mut [u8]| bytes.fill_with(|| secrets.lock().random())),
-            archives: self.archives.clone(),
         }
     }
 }

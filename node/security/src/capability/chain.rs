@@ -11,7 +11,7 @@ use crate::limits::{CHAIN_LINKS_MAX, LIFETIME_SECONDS_MAX};
 use crate::policy::check_store;
 use crate::right::{Actions, Rights, Scope};
 
-/// The content of one link.
+/// What one signed token in a chain of delegations grants, and to whom.
 #[derive(Clone)]
 pub struct Capability {
     pub link: Link,

@@ -35,6 +35,7 @@ impl<'a> Jws<'a> {
         self.header.text("typ") == Ok("UCAN")
     }
 
+    /// The id, the issuer and the times of this token. Fails without `iss` or `exp`.
     pub fn link(&self) -> Result<Link, TokenError> {
         let issued_at = self.payload.time("iat")?.unwrap_or(0);
         let missing = || TokenError::malformed("`exp` is missing");

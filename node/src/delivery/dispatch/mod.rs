@@ -33,11 +33,12 @@ use std::sync::Arc;
 
 use foldhash::quality::RandomState;
 
+use crate::metrics::Counters;
 use consumer::Consumer;
 pub use consumer::{ConsumerId, Demand};
 pub use hand_out::Delivery;
 use lane::Lane;
-pub use progress::{Counters, ParkedEvent, Reported};
+pub use progress::{ParkedEvent, Reported};
 pub use settings::{Overflow, Settings};
 pub use settle::Settlement;
 

@@ -21,25 +21,6 @@ pub struct ParkedEvent<E> {
     pub holds_key: bool,
 }
 
-/// The number of events by outcome since the start of the emitter.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counters {
-    pub delivered: u64,
-    /// Deliveries of events that had been delivered before; also counted in `delivered`.
-    pub redelivered: u64,
-    pub acknowledged: u64,
-    pub skipped: u64,
-    pub retried: u64,
-    pub parked: u64,
-    pub dropped: u64,
-    /// Deliveries that were not settled within the ack timeout.
-    pub timed_out: u64,
-    /// Settlements of deliveries that were already settled or taken back from the consumer.
-    pub late: u64,
-    /// When a consumer last settled an event.
-    pub settled_at_ms: Option<u64>,
-}
-
 /// What happened since the last report.
 #[derive(Debug, Clone)]
 pub struct Reported<E> {

@@ -24,7 +24,7 @@ pub use order::{Attached, EmitterHandle, Ended, Interrupted, NewConsumer, Order,
 use report::Reporting;
 
 use super::definition::{Definition, DefinitionError};
-use super::dispatch::{ConsumerId, Counters, Delivery, Dispatch, Offered, Overflow};
+use super::dispatch::{ConsumerId, Delivery, Dispatch, Offered, Overflow};
 use super::interests::{Interests, Registered};
 use super::recorder::Recorder;
 use super::source::{Source, Start};
@@ -33,6 +33,7 @@ use crate::engine::{
 };
 use crate::limits;
 use crate::memory::Pressure;
+use crate::metrics::Counters;
 use crate::metrics::SubscriptionMetrics;
 use crate::offload::Offload;
 

@@ -97,7 +97,7 @@ pub struct Running {
     /// `None`: unlimited.
     pub wanted: Option<u64>,
     pub in_flight: u64,
-    pub counters: crate::delivery::dispatch::Counters,
+    pub counters: crate::metrics::Counters,
     /// Time since a consumer last settled an event, in milliseconds.
     pub settled_ms_ago: Option<u64>,
     /// Time since the start of the emitter, in milliseconds.

@@ -11,6 +11,7 @@ use bytes::{Buf as _, BufMut as _};
 use super::secret::{MAC_BYTES, Secret};
 use crate::discovery::PeerAddress;
 use crate::limits;
+use crate::metrics::Ignored;
 
 /// The first bytes of a datagram. The last one is the format version.
 const MAGIC: &[u8; 5] = b"RKND\x01";
@@ -43,47 +44,6 @@ impl Kind {
         match self {
             Self::Announcement => 1,
             Self::Query => 2,
-        }
-    }
-}
-
-/// Why a datagram is ignored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ignored {
-    /// It is not a message of Reckon, or its format version is not supported.
-    Malformed,
-    /// Its sender does not have the secret of the store.
-    WrongMac,
-    /// It belongs to another store with the same secret.
-    OtherStore,
-    /// Its time is too far in the past or in the future.
-    Stale,
-    /// It was received before.
-    Replayed,
-    /// The limit for peers or nonces is reached.
-    Full,
-}
-
-impl Ignored {
-    /// All reasons.
-    pub const ALL: [Self; 6] = [
-        Self::Malformed,
-        Self::WrongMac,
-        Self::OtherStore,
-        Self::Stale,
-        Self::Replayed,
-        Self::Full,
-    ];
-
-    /// The reason as the label of a metric.
-    pub const fn label(self) -> &'static str {
-        match self {
-            Self::Malformed => "malformed",
-            Self::WrongMac => "wrong_mac",
-            Self::OtherStore => "other_store",
-            Self::Stale => "stale",
-            Self::Replayed => "replayed",
-            Self::Full => "full",
         }
     }
 }

@@ -22,7 +22,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior};
 
-pub use message::Ignored;
+use crate::metrics::Ignored;
 pub use secret::{SECRET_VARIABLE, Secret, SecretError};
 
 use super::{Discovery, DiscoveryError, InvalidPeerAddress, PeerAddress};

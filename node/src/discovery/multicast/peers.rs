@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::message::{Ignored, Message, NONCE_BYTES};
+use super::message::{Message, NONCE_BYTES};
 use crate::limits;
+use crate::metrics::Ignored;
 
 /// The received peer addresses, and the nonces that serve to detect repeated messages.
 #[derive(Debug, Default)]

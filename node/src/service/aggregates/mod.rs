@@ -6,13 +6,17 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use reckon_api::v1;
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
 use super::admission::Admission;
 use super::in_flight::InFlight;
+use super::pipeline::Pipeline;
 use super::upcast::Upcasting;
+use super::upcast::Upcasts;
 use super::wire;
 use crate::aggregate::{Aggregate, Fold, Statistics, Sum};
 use crate::engine::{Direction, Snapshot};
@@ -25,26 +29,34 @@ use snapshot::FromSnapshot;
 /// The aggregation service of one node.
 #[derive(Debug, Clone)]
 pub struct AggregatesService {
-    admission: Admission,
+    admission: Arc<Admission>,
+    upcasts: Upcasts,
     running: InFlight,
 }
 
+serve!(Aggregates for AggregatesService, data);
+
 impl AggregatesService {
-    pub fn new(admission: Admission) -> Self {
-        Self { admission, running: InFlight::new("aggregations_max", limits::AGGREGATIONS_MAX) }
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self {
+            admission: pipeline.admission.clone(),
+            upcasts: pipeline.upcasts.clone(),
+            running: InFlight::new("aggregations_max", limits::AGGREGATIONS_MAX),
+        }
     }
 
-    async fn fold(
+    async fn aggregate(
         &self,
-        request: v1::AggregateRequest,
-        deadline: Instant,
+        request: Request<v1::AggregateRequest>,
     ) -> Result<v1::AggregateResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         wire::check_fold_from_snapshot(&request)?;
         let schema_version = request.snapshot_schema_version;
         let from_snapshot = request.from_snapshot.then_some(FromSnapshot { schema_version });
         let v1::AggregateRequest { events, direction, initial_state, tagged, .. } = request;
         let direction = wire::direction(direction)?;
-        let offload = &self.admission.node.environment().offload;
+        let offload = &self.admission.node().environment().offload;
         let initial = offload.run(move || {
             Fold::starting_with(&initial_state)
                 .map_err(|problem| wire::invalid_initial_state(&problem, &initial_state))
@@ -69,12 +81,9 @@ impl AggregatesService {
         Ok(v1::AggregateResponse { state: state.into(), covered: Some(covered) })
     }
 
-    async fn add_up(
-        &self,
-        request: v1::SumRequest,
-        deadline: Instant,
-    ) -> Result<v1::SumResponse, Status> {
-        let v1::SumRequest { events, field } = request;
+    async fn sum(&self, request: Request<v1::SumRequest>) -> Result<v1::SumResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let v1::SumRequest { events, field } = request.into_inner();
         if field.is_empty() {
             return Err(wire::empty_sum_field());
         }
@@ -86,11 +95,12 @@ impl AggregatesService {
         Ok(v1::SumResponse { sum, numbers, covered: Some(covered) })
     }
 
-    async fn count_names(
+    async fn statistics(
         &self,
-        request: v1::StatisticsRequest,
-        deadline: Instant,
+        request: Request<v1::StatisticsRequest>,
     ) -> Result<v1::StatisticsResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         let kind = ReadKind::Statistics;
         let start = |_: Option<Snapshot>| Ok(Statistics::default());
         let (statistics, covered) = self
@@ -125,40 +135,14 @@ impl AggregatesService {
         let aggregated = async {
             let _running = self.running.enter()?;
             let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
-            let admitted = self.admission.upcasts(is_upcast, &member, deadline).await?;
+            let admitted = self.upcasts.admit(is_upcast, &member, deadline).await?;
             let upcaster = admitted.as_ref().map(Upcasting::current);
-            let run = Run { member: &member, metrics: &self.admission.metrics, deadline, upcaster };
+            let run =
+                Run { member: &member, metrics: self.admission.metrics(), deadline, upcaster };
             run.aggregate(selection, start).await
         };
         let aggregated = aggregated.await;
         observed.finish(&aggregated);
         aggregated
-    }
-}
-
-#[tonic::async_trait]
-impl v1::aggregates_server::Aggregates for AggregatesService {
-    async fn aggregate(
-        &self,
-        request: Request<v1::AggregateRequest>,
-    ) -> Result<Response<v1::AggregateResponse>, Status> {
-        let deadline = self.admission.deadline(&request);
-        self.fold(request.into_inner(), deadline).await.map(Response::new)
-    }
-
-    async fn sum(
-        &self,
-        request: Request<v1::SumRequest>,
-    ) -> Result<Response<v1::SumResponse>, Status> {
-        let deadline = self.admission.deadline(&request);
-        self.add_up(request.into_inner(), deadline).await.map(Response::new)
-    }
-
-    async fn statistics(
-        &self,
-        request: Request<v1::StatisticsRequest>,
-    ) -> Result<Response<v1::StatisticsResponse>, Status> {
-        let deadline = self.admission.deadline(&request);
-        self.count_names(request.into_inner(), deadline).await.map(Response::new)
     }
 }

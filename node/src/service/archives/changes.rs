@@ -47,7 +47,7 @@ impl ArchivesService {
             let mut rest = self.archiver.download(&archive.entry, from, deadline).await?;
             while !rest.is_finished() {
                 let outcome = self
-                    .admission
+                    .importer
                     .restore_events(&leading, &target_stream_id, rest.take_page())
                     .await?;
                 page.restored += outcome.imported;
@@ -64,7 +64,7 @@ impl ArchivesService {
 
     /// Sweeps at each interval and after deletions, while this node is the leader. Ends when the node stops.
     pub(super) async fn sweep(self, interval: Duration) {
-        let node = &self.admission.node;
+        let node = self.admission.node();
         loop {
             tokio::select! {
                 biased;

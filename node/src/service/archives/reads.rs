@@ -5,11 +5,12 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::selection::Selection;
-use super::{ArchivesService, page_end};
+use super::{ArchivesService, admit_call, page_end};
 use crate::engine::{FeatureLevel, ReadError, StateReader};
 use crate::limits;
+use crate::node::Node;
 use crate::raft::Member;
-use crate::service::admission::{self, Admission};
+use crate::service::admission::{self};
 use crate::service::answer::{Answer, Pages, Unread};
 use crate::service::wire;
 
@@ -28,22 +29,16 @@ pub fn archived_ranges(
     Ok(converted.collect())
 }
 
-impl Admission {
-    /// The number of archives of a stream, for the answer to its deletion. `None`: this node is not the leader, whose
-    /// answer has the number, or the number is unknown.
-    pub(in crate::service) async fn remaining_archives(
-        &self,
-        stream_id: String,
-        deadline: Instant,
-    ) -> Option<u64> {
-        let member = self.node.member()?;
-        if !member.leads() || member.levels().current() < FeatureLevel::DATA {
-            return None;
-        }
-        admission::read_state(&member, deadline, move |reader| reader.archive_count(&stream_id))
-            .await
-            .ok()
+/// The number of archives of a stream, for the answer to its deletion. `None`: this node is not the leader, whose answer
+/// has the number, or the number is unknown.
+pub async fn remaining_archives(node: &Node, stream_id: String, deadline: Instant) -> Option<u64> {
+    let member = node.member()?;
+    if !member.leads() || member.levels().current() < FeatureLevel::DATA {
+        return None;
     }
+    admission::read_state(&member, deadline, move |reader| reader.archive_count(&stream_id))
+        .await
+        .ok()
 }
 
 impl ArchivesService {
@@ -55,8 +50,8 @@ impl ArchivesService {
         let v1::ListArchivesRequest { stream_id, page_token } = request;
         wire::check_stream_id(&stream_id)?;
         let from = wire::archive_page_token(&page_token)?;
-        let member = self.admission.admit_archive_call(deadline).await?;
-        let _slot = self.admission.reads.enter()?;
+        let member = admit_call(&self.admission, deadline).await?;
+        let _slot = self.admission.reads().enter()?;
         admission::read_state(&member, deadline, move |reader| {
             let page = reader.archives(&stream_id, from, limits::ARCHIVES_PAGE_MAX)?;
             let end = reader.last_archive(&stream_id)?.map_or(0, |last| last.last_version + 1);
@@ -76,8 +71,8 @@ impl ArchivesService {
         deadline: Instant,
     ) -> Result<v1::ExistsArchiveResponse, Status> {
         let selection = Selection::new(request.stream_id, request.key)?;
-        let member = self.admission.admit_archive_call(deadline).await?;
-        let _slot = self.admission.reads.enter()?;
+        let member = admit_call(&self.admission, deadline).await?;
+        let _slot = self.admission.reads().enter()?;
         Ok(v1::ExistsArchiveResponse {
             exists: selection.find(&member, 0, deadline).await?.is_some(),
         })
@@ -90,7 +85,7 @@ impl ArchivesService {
     ) -> Result<v1::VerifyArchivesResponse, Status> {
         let mut from = wire::archive_page_token(&request.page_token)?;
         let selection = Selection::new(request.stream_id, request.key)?;
-        let member = self.admission.admit_archive_call(deadline).await?;
+        let member = admit_call(&self.admission, deadline).await?;
         let _slot = self.downloads.enter()?;
         selection.require(&member, deadline).await?;
         let (mut page, end) = (v1::VerifyArchivesResponse::default(), page_end(deadline));
@@ -113,7 +108,7 @@ impl ArchivesService {
     ) -> Result<Pages<v1::ReadArchiveResponse>, Status> {
         let v1::ReadArchiveRequest { stream_id, key, from_version } = request;
         let selection = Selection::new(stream_id, key)?;
-        let member = self.admission.admit_archive_call(deadline).await?;
+        let member = admit_call(&self.admission, deadline).await?;
         let slot = self.downloads.enter()?;
         selection.require(&member, deadline).await?;
         let ((answer, pages), service) = (Answer::new(1), self.clone());
@@ -121,7 +116,7 @@ impl ArchivesService {
             let ended = tokio::select! {
                 biased;
                 () = answer.closed() => return,
-                () = service.admission.node.wait_for_drain() => Err(admission::stopping_status()),
+                () = service.admission.node().wait_for_drain() => Err(admission::stopping_status()),
                 ended = service.send_events(&member, &selection, from_version, &answer) => ended,
             };
             drop(slot);

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use reckon_api::v1;
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
 use super::admission::{self, Admission};
+use super::pipeline::Pipeline;
 use super::wire;
 use crate::causation::{Explorer, Start};
 use crate::engine::{AllRead, Page, ReadError, RecordedEvent, Referrers, StateReader};
@@ -19,8 +20,10 @@ use crate::raft::Member;
 /// The causation service of one node.
 #[derive(Debug, Clone)]
 pub struct CausationService {
-    admission: Admission,
+    admission: Arc<Admission>,
 }
+
+serve!(Causation for CausationService, data);
 
 /// A page of the events that name an id.
 struct Asked {
@@ -31,8 +34,8 @@ struct Asked {
 }
 
 impl CausationService {
-    pub const fn new(admission: Admission) -> Self {
-        Self { admission }
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self { admission: pipeline.admission.clone() }
     }
 
     /// Executes one read after this node has applied the state that it requires. `read` returns the answer and the number
@@ -43,7 +46,7 @@ impl CausationService {
         consistency: Option<v1::Consistency>,
         deadline: Instant,
         read: impl FnOnce(Arc<Member>) -> A,
-    ) -> Result<Response<T>, Status>
+    ) -> Result<T, Status>
     where
         A: Future<Output = Result<(T, usize), Status>>,
     {
@@ -56,16 +59,15 @@ impl CausationService {
             observed.events(*events);
         }
         observed.finish(&answer);
-        answer.map(|(answer, _)| Response::new(answer))
+        answer.map(|(answer, _)| answer)
     }
 }
 
-#[tonic::async_trait]
-impl v1::causation_server::Causation for CausationService {
+impl CausationService {
     async fn effects(
         &self,
         request: Request<v1::EffectsRequest>,
-    ) -> Result<Response<v1::EffectsResponse>, Status> {
+    ) -> Result<v1::EffectsResponse, Status> {
         let deadline = self.admission.deadline(&request);
         let v1::EffectsRequest { event_id, page_size, page_token, include_system, consistency } =
             request.into_inner();
@@ -90,10 +92,7 @@ impl v1::causation_server::Causation for CausationService {
         .await
     }
 
-    async fn cause(
-        &self,
-        request: Request<v1::CauseRequest>,
-    ) -> Result<Response<v1::CauseResponse>, Status> {
+    async fn cause(&self, request: Request<v1::CauseRequest>) -> Result<v1::CauseResponse, Status> {
         let deadline = self.admission.deadline(&request);
         let v1::CauseRequest { event_id, include_system, consistency } = request.into_inner();
         wire::check_reference_id("event_id", &event_id)?;
@@ -107,10 +106,7 @@ impl v1::causation_server::Causation for CausationService {
         .await
     }
 
-    async fn chain(
-        &self,
-        request: Request<v1::ChainRequest>,
-    ) -> Result<Response<v1::ChainResponse>, Status> {
+    async fn chain(&self, request: Request<v1::ChainRequest>) -> Result<v1::ChainResponse, Status> {
         let deadline = self.admission.deadline(&request);
         let v1::ChainRequest { event_id, include_system, consistency } = request.into_inner();
         wire::check_reference_id("event_id", &event_id)?;
@@ -125,7 +121,7 @@ impl v1::causation_server::Causation for CausationService {
     async fn correlated(
         &self,
         request: Request<v1::CorrelatedRequest>,
-    ) -> Result<Response<v1::CorrelatedResponse>, Status> {
+    ) -> Result<v1::CorrelatedResponse, Status> {
         let deadline = self.admission.deadline(&request);
         let v1::CorrelatedRequest {
             correlation_id,
@@ -147,10 +143,7 @@ impl v1::causation_server::Causation for CausationService {
         .await
     }
 
-    async fn graph(
-        &self,
-        request: Request<v1::GraphRequest>,
-    ) -> Result<Response<v1::GraphResponse>, Status> {
+    async fn graph(&self, request: Request<v1::GraphRequest>) -> Result<v1::GraphResponse, Status> {
         let deadline = self.admission.deadline(&request);
         let request = request.into_inner();
         let start = wire::graph_start(request.start)?;

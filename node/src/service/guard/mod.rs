@@ -5,11 +5,11 @@
 
 mod audited;
 mod authenticated;
+mod calls;
 mod demand;
 mod holder;
 mod job;
 mod permit;
-mod services;
 #[cfg(test)]
 mod tests;
 
@@ -50,13 +50,6 @@ pub struct Guard {
     audit: Arc<Audit>,
 }
 
-/// A service that receives only permitted calls.
-#[derive(Debug)]
-pub struct Guarded<S> {
-    guard: Arc<Guard>,
-    inner: S,
-}
-
 /// The method of a call, and how it has arrived.
 #[derive(Debug, Clone, Copy)]
 struct Call<'a> {
@@ -78,11 +71,6 @@ impl Guard {
     /// Adds the check of credentials to a gRPC server.
     pub fn authenticate<S>(self: &Arc<Self>, inner: S) -> Authenticated<S> {
         Authenticated { guard: self.is_secured.then(|| Arc::clone(self)), inner }
-    }
-
-    /// Adds the check of rights to a service.
-    pub fn protect<S>(self: &Arc<Self>, inner: S) -> Guarded<S> {
-        Guarded { guard: Arc::clone(self), inner }
     }
 
     /// Checks a decoded call. Afterwards its extensions hold the `Arc<Caller>`. `None`: the node has no security folder.

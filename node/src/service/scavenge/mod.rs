@@ -10,28 +10,32 @@ use parking_lot::Mutex;
 use reckon_api::v1;
 use tokio::time::Instant;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use v1::scavenge_client::ScavengeClient;
 
 use super::admission::{self, Admission};
 use super::forward::deadline_exceeded;
 use super::in_flight::InFlight;
 use super::leading::Leading;
-use super::wire;
+use super::leading::Router;
+use super::pipeline::Pipeline;
+use super::{archives, wire};
 use crate::archive::Archiver;
 use crate::engine::FeatureLevel;
 use crate::limits;
 use crate::metrics::ScavengeCause;
+use crate::metrics::Tally;
 use crate::scavenge::job::{Job, Streams};
 use crate::scavenge::keeper::{Keeper, Shared};
 use crate::scavenge::needs::Needs;
-use crate::scavenge::{Page, Scavenger, Tally};
+use crate::scavenge::{Page, Scavenger};
 use crate::supervise::supervise;
 
 /// The scavenging service of one node.
 #[derive(Debug, Clone)]
 pub struct ScavengeService {
-    admission: Admission,
+    admission: Arc<Admission>,
+    router: Arc<Router>,
     archiver: Archiver,
     running: InFlight,
     /// What subscriptions needed when the last page was chosen, so that not every page reads it again.
@@ -39,44 +43,43 @@ pub struct ScavengeService {
     keeper: Arc<Shared>,
 }
 
+serve!(Scavenge for ScavengeService, data);
+
 impl ScavengeService {
     /// Creates the service. On the current runtime it starts the task that applies the retention rules at this
     /// interval.
-    pub fn new(admission: Admission, retention_interval: Duration) -> Self {
+    pub fn new(pipeline: &Pipeline, archiver: Archiver, retention_interval: Duration) -> Self {
         let running = InFlight::new("scavenges_max", limits::SCAVENGES_MAX);
-        let archiver = Archiver::new(
-            admission.node.environment().clone(),
-            admission.metrics.archives().clone(),
-        );
-        let service =
-            Self { admission, archiver, running, needs: Arc::default(), keeper: Arc::default() };
+        let service = Self {
+            admission: pipeline.admission.clone(),
+            router: pipeline.router.clone(),
+            archiver,
+            running,
+            needs: Arc::default(),
+            keeper: Arc::default(),
+        };
         tokio::spawn(service.clone().keep(retention_interval));
         service
     }
 
-    /// The archiver of this node.
-    pub fn archiver(&self) -> Archiver {
-        self.archiver.clone()
-    }
-
     /// Refuses a request with `archive` before it is forwarded or executed, unless the store can archive.
     async fn check_archiving(&self, deadline: Instant) -> Result<(), Status> {
-        self.admission.admit_archive_call(deadline).await?;
+        archives::admit_call(&self.admission, deadline).await?;
         self.archiver.check_configured().map_err(Status::from)
     }
 
     /// Applies the retention rules from the moment at which this node is a member.
     async fn keep(self, interval: Duration) {
-        let mut member = self.admission.node.watch_member();
+        let mut member = self.admission.node().watch_member();
         let Ok(member) = member.wait_for(Option::is_some).await.map(|member| member.clone()) else {
             return;
         };
         let Some(member) = member else { return };
-        let metrics = self.admission.metrics;
+        let metrics = self.admission.metrics().clone();
         let keeper = Keeper {
             member,
             archiver: self.archiver,
-            clock: Arc::clone(&self.admission.node.environment().clock),
+            clock: Arc::clone(&self.admission.node().environment().clock),
             metrics: metrics.scavenges().clone(),
             interval,
             shared: self.keeper,
@@ -105,8 +108,8 @@ impl ScavengeService {
         let page = self.next_page(&leading, &job, after.as_deref()).await?;
         if !job.dry_run {
             let mut tally = Tally::default();
-            tally.add(&page);
-            self.admission.metrics.scavenges().count(ScavengeCause::Request, &tally);
+            page.add_to(&mut tally);
+            self.admission.metrics().scavenges().count(ScavengeCause::Request, &tally);
         }
         Ok(wire::scavenge_response(page, leading.member.reader().next_position()))
     }
@@ -120,7 +123,8 @@ impl ScavengeService {
         // The first page reads the current progress of subscriptions. The next ones may use that of an earlier page,
         // because subscriptions need fewer events since.
         let needs = after.and_then(|_continued| self.needs.lock().clone());
-        let mut scavenger = Scavenger::new(Arc::clone(&leading.member), self.archiver(), needs);
+        let mut scavenger =
+            Scavenger::new(Arc::clone(&leading.member), self.archiver.clone(), needs);
         let page = scavenger.next_page(job, after, leading.deadline);
         let page = tokio::time::timeout_at(leading.deadline, page).await;
         let page = page.map_err(|_elapsed| deadline_exceeded())??;
@@ -134,57 +138,52 @@ fn client(channel: Channel) -> ScavengeClient<Channel> {
     ScavengeClient::new(channel).max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
 }
 
-#[tonic::async_trait]
-impl v1::scavenge_server::Scavenge for ScavengeService {
+impl ScavengeService {
     async fn run(
         &self,
         request: Request<v1::ScavengeRequest>,
-    ) -> Result<Response<v1::ScavengeResponse>, Status> {
+    ) -> Result<v1::ScavengeResponse, Status> {
         let since = Instant::now();
         if request.get_ref().archive {
             self.check_archiving(self.admission.deadline(&request)).await?;
         }
-        let answer = self.admission.on_leader(
+        let answer = self.router.on_leader(
             request,
             |leading, request| self.run_here(leading, request),
             |leader, request| async move { client(leader).run(request).await },
         );
         let answer = answer
             .await
-            .map_err(|status| self.admission.of_older_leader(status, FeatureLevel::SCAVENGES));
-        self.admission.metrics.scavenges().record_answer(since, &answer);
+            .map_err(|status| self.router.of_older_leader(status, FeatureLevel::SCAVENGES));
+        self.admission.metrics().scavenges().record_answer(since, &answer);
         self.admission.count_refusal(answer)
     }
 
     async fn set_retention(
         &self,
         request: Request<v1::SetRetentionRequest>,
-    ) -> Result<Response<v1::SetRetentionResponse>, Status> {
+    ) -> Result<v1::SetRetentionResponse, Status> {
         let retention = request.get_ref().retention.as_ref();
         if retention.is_some_and(|it| it.rules.iter().any(|rule| rule.archive)) {
             self.check_archiving(self.admission.deadline(&request)).await?;
         }
-        let answer = self.admission.on_leader(
+        let answer = self.router.on_leader(
             request,
             |leading, request| self.set_retention_here(leading, request),
             |leader, request| async move { client(leader).set_retention(request).await },
         );
-        answer
-            .await
-            .map_err(|status| self.admission.of_older_leader(status, FeatureLevel::SCAVENGES))
+        answer.await.map_err(|status| self.router.of_older_leader(status, FeatureLevel::SCAVENGES))
     }
 
     async fn get_retention(
         &self,
         request: Request<v1::GetRetentionRequest>,
-    ) -> Result<Response<v1::GetRetentionResponse>, Status> {
-        let answer = self.admission.on_leader(
+    ) -> Result<v1::GetRetentionResponse, Status> {
+        let answer = self.router.on_leader(
             request,
             |leading, _request| self.get_retention_here(leading),
             |leader, request| async move { client(leader).get_retention(request).await },
         );
-        answer
-            .await
-            .map_err(|status| self.admission.of_older_leader(status, FeatureLevel::SCAVENGES))
+        answer.await.map_err(|status| self.router.of_older_leader(status, FeatureLevel::SCAVENGES))
     }
 }

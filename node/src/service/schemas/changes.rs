@@ -22,7 +22,7 @@ impl SchemasService {
     ) -> Result<v1::RegisterSchemaResponse, Status> {
         let schemas = schemas_of(&leading.member)?;
         let (event_type, version) = (request.event_type.clone(), request.version);
-        let checking = self.admission.schemas.run(leading.member.offload(), move |registry| {
+        let checking = self.preparer.registry().run(leading.member.offload(), move |registry| {
             check_registration(registry, schemas, request)
         });
         let (command, definition) = timeout_at(leading.deadline, checking)
@@ -88,7 +88,7 @@ impl SchemasService {
         let proposing =
             leading.member.proposer().propose_removal(Command::Schema(command).encode());
         let decided = timeout_at(leading.deadline, proposing).await;
-        self.admission.refresh_schemas(&leading.member);
+        self.preparer.refresh_schemas(&leading.member);
         match outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)? {
             Outcome::Schema(outcome) => Ok(outcome),
             _ => Err(outcome_mismatch()),

@@ -4,16 +4,20 @@
 mod changes;
 mod examples;
 
+use std::sync::Arc;
+
 use reckon_api::v1;
 use tokio::time::{Instant, timeout_at};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use v1::schemas_client::SchemasClient;
 
 use super::admission::Admission;
 use super::forward::deadline_exceeded;
+use super::leading::Router;
 use super::level;
+use super::pipeline::Pipeline;
+use super::prepare::Preparer;
 use super::wire::schema as wire;
-pub(super) use super::wire::schema::violation_status;
 use crate::engine::FeatureLevel;
 use crate::engine::schemas::Schemas;
 use crate::raft::Member;
@@ -22,12 +26,20 @@ use crate::schemas::Registry;
 /// The schema service of one node.
 #[derive(Debug, Clone)]
 pub struct SchemasService {
-    admission: Admission,
+    admission: Arc<Admission>,
+    router: Arc<Router>,
+    preparer: Arc<Preparer>,
 }
 
+serve!(Schemas for SchemasService, data);
+
 impl SchemasService {
-    pub const fn new(admission: Admission) -> Self {
-        Self { admission }
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self {
+            admission: pipeline.admission.clone(),
+            router: pipeline.router.clone(),
+            preparer: pipeline.preparer.clone(),
+        }
     }
 
     /// Returns the schemas after all changes that were acknowledged before.
@@ -41,19 +53,16 @@ impl SchemasService {
         &self,
         request: Request<M>,
         answer: fn(&Registry, &Schemas, &M) -> Result<T, Status>,
-    ) -> Result<Response<T>, Status> {
+    ) -> Result<T, Status> {
         let deadline = self.admission.deadline(&request);
         let message = request.into_inner();
         let (_slot, member) = self.admission.admit_read(None, deadline).await?;
         let schemas = schemas_of(&member)?;
         let running = self
-            .admission
-            .schemas
+            .preparer
+            .registry()
             .run(member.offload(), move |registry| answer(registry, &schemas, &message));
-        timeout_at(deadline, running)
-            .await
-            .map_err(|_elapsed| deadline_exceeded())?
-            .map(Response::new)
+        timeout_at(deadline, running).await.map_err(|_elapsed| deadline_exceeded())?
     }
 }
 
@@ -63,86 +72,87 @@ fn schemas_of(member: &Member) -> Result<Schemas, Status> {
     Ok(member.reader().schemas())
 }
 
-#[tonic::async_trait]
-impl v1::schemas_server::Schemas for SchemasService {
+impl SchemasService {
     async fn register(
         &self,
         request: Request<v1::RegisterSchemaRequest>,
-    ) -> Result<Response<v1::RegisterSchemaResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, request| self.register_here(leading, request),
-            |leader, request| async move { SchemasClient::new(leader).register(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::RegisterSchemaResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| self.register_here(leading, request),
+                |leader, request| async move { SchemasClient::new(leader).register(request).await },
+            )
+            .await
     }
 
     async fn unregister(
         &self,
         request: Request<v1::UnregisterSchemaRequest>,
-    ) -> Result<Response<v1::UnregisterSchemaResponse>, Status> {
-        let answer = self.admission.on_leader(
+    ) -> Result<v1::UnregisterSchemaResponse, Status> {
+        self.router.on_leader_since(FeatureLevel::DATA,
             request,
             |leading, request| self.unregister_here(leading, request),
             |leader, request| async move { SchemasClient::new(leader).unregister(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+        ).await
     }
 
     async fn set_enforcement(
         &self,
         request: Request<v1::SetEnforcementRequest>,
-    ) -> Result<Response<v1::SetEnforcementResponse>, Status> {
-        let answer =
-            self.admission.on_leader(
+    ) -> Result<v1::SetEnforcementResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
                 request,
                 |leading, request| self.set_enforcement_here(leading, request),
                 |leader, request| async move {
                     SchemasClient::new(leader).set_enforcement(request).await
                 },
-            );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
+            )
+            .await
     }
 
     async fn get(
         &self,
         request: Request<v1::GetSchemaRequest>,
-    ) -> Result<Response<v1::GetSchemaResponse>, Status> {
+    ) -> Result<v1::GetSchemaResponse, Status> {
         let schemas = self.read_schemas(self.admission.deadline(&request)).await?;
         let v1::GetSchemaRequest { event_type, version } = request.into_inner();
         let schema = Some(wire::find_version(&schemas, event_type, version)?);
-        Ok(Response::new(v1::GetSchemaResponse { schema }))
+        Ok(v1::GetSchemaResponse { schema })
     }
 
     async fn list(
         &self,
         request: Request<v1::ListSchemasRequest>,
-    ) -> Result<Response<v1::ListSchemasResponse>, Status> {
+    ) -> Result<v1::ListSchemasResponse, Status> {
         let schemas = self.read_schemas(self.admission.deadline(&request)).await?;
-        Ok(Response::new(wire::list(&schemas)))
+        Ok(wire::list(&schemas))
     }
 
     async fn get_version(
         &self,
         request: Request<v1::GetSchemaVersionRequest>,
-    ) -> Result<Response<v1::GetSchemaVersionResponse>, Status> {
+    ) -> Result<v1::GetSchemaVersionResponse, Status> {
         let schemas = self.read_schemas(self.admission.deadline(&request)).await?;
         let v1::Schema { version, registered_at_us, .. } =
             wire::find_version(&schemas, request.into_inner().event_type, None)?;
-        Ok(Response::new(v1::GetSchemaVersionResponse { version, registered_at_us }))
+        Ok(v1::GetSchemaVersionResponse { version, registered_at_us })
     }
 
     async fn validate(
         &self,
         request: Request<v1::ValidateEventRequest>,
-    ) -> Result<Response<v1::ValidateEventResponse>, Status> {
+    ) -> Result<v1::ValidateEventResponse, Status> {
         self.admission.count_refusal(self.evaluate(request, examples::validate).await)
     }
 
     async fn upcast(
         &self,
         request: Request<v1::UpcastEventRequest>,
-    ) -> Result<Response<v1::UpcastEventResponse>, Status> {
+    ) -> Result<v1::UpcastEventResponse, Status> {
         self.admission.count_refusal(self.evaluate(request, examples::upcast).await)
     }
 }

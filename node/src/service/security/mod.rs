@@ -9,12 +9,14 @@ use reckon_api::{Reason, v1};
 use reckon_security::revocation::{Change, Revocation, Target};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use v1::security_client::SecurityClient;
 
 use super::admission::Admission;
 use super::forward::deadline_exceeded;
 use super::leading::Leading;
+use super::leading::Router;
+use super::pipeline::Pipeline;
 use super::{consistency, outcome_or_status, wire};
 use crate::engine::FeatureLevel;
 use crate::limits;
@@ -26,16 +28,25 @@ use author::Author;
 /// The security service of one node.
 #[derive(Debug, Clone)]
 pub struct SecurityService {
-    admission: Admission,
+    admission: Arc<Admission>,
+    router: Arc<Router>,
     callers: Callers,
     revocations: Revocations,
     /// Locked from the check of an author until its change is applied.
     changing: Arc<Mutex<()>>,
 }
 
+serve!(Security for SecurityService, control);
+
 impl SecurityService {
-    pub fn new(admission: Admission, callers: Callers, revocations: Revocations) -> Self {
-        Self { admission, callers, revocations, changing: Arc::default() }
+    pub fn new(pipeline: &Pipeline, callers: Callers, revocations: Revocations) -> Self {
+        Self {
+            admission: pipeline.admission.clone(),
+            router: pipeline.router.clone(),
+            callers,
+            revocations,
+            changing: Arc::default(),
+        }
     }
 
     async fn verify_token(&self, token: &[u8]) -> Result<Arc<Caller>, Status> {
@@ -49,7 +60,7 @@ impl SecurityService {
         request: v1::AuthorizeRequest,
     ) -> Result<v1::AuthorizeResponse, Status> {
         let caller = self.verify_token(&request.token).await?;
-        let loaded = self.admission.node.security().current();
+        let loaded = self.admission.node().security().current();
         let store = loaded.as_ref().map_or("", |loaded| loaded.policy.store.as_str());
         messages::check_right(&request, store, caller.rights())?;
         let token = messages::verified_token(&caller, self.now_us());
@@ -111,7 +122,7 @@ impl SecurityService {
     }
 
     async fn propose(&self, leading: &Leading, change: &Change) -> Result<Arc<Known>, Status> {
-        let command = revocations::command(change, (self.admission.node.environment().new_id)());
+        let command = revocations::command(change, (self.admission.node().environment().new_id)());
         // Accepted while appends are refused: the revoked token may have filled the disk.
         let proposing = leading.member.proposer().propose_removal(command);
         let decided = tokio::time::timeout_at(leading.deadline, proposing).await;
@@ -126,7 +137,7 @@ impl SecurityService {
         answer: Result<T, Status>,
         deadline: Instant,
     ) -> Result<T, Status> {
-        let member = self.admission.node.member();
+        let member = self.admission.node().member();
         if let Some(member) = &member
             && answer.is_ok()
             && !member.leads()
@@ -134,7 +145,9 @@ impl SecurityService {
         {
             let _ = self.refresh(member).await;
         }
-        self.admission.finish_call(FeatureLevel::SCAVENGES, answer)
+        self.admission.count_refusal(
+            answer.map_err(|status| self.router.of_older_leader(status, FeatureLevel::SCAVENGES)),
+        )
     }
 
     /// A linearizable read of the revocations.
@@ -151,7 +164,7 @@ impl SecurityService {
     }
 
     fn now_us(&self) -> u64 {
-        (self.admission.node.environment().clock)()
+        (self.admission.node().environment().clock)()
     }
 
     fn now(&self) -> u64 {
@@ -163,34 +176,33 @@ fn in_force<'a>(known: &'a Known, target: &Target, now: u64) -> Option<&'a Revoc
     known.set.get(target).filter(|entry| !entry.is_expired(now))
 }
 
-#[tonic::async_trait]
-impl v1::security_server::Security for SecurityService {
+impl SecurityService {
     async fn verify(
         &self,
         request: Request<v1::VerifyTokenRequest>,
-    ) -> Result<Response<v1::VerifyTokenResponse>, Status> {
+    ) -> Result<v1::VerifyTokenResponse, Status> {
         let caller = self.verify_token(&request.into_inner().token).await;
         let caller = self.admission.count_refusal(caller)?;
         let token = messages::verified_token(&caller, self.now_us());
-        Ok(Response::new(v1::VerifyTokenResponse { token }))
+        Ok(v1::VerifyTokenResponse { token })
     }
 
     async fn authorize(
         &self,
         request: Request<v1::AuthorizeRequest>,
-    ) -> Result<Response<v1::AuthorizeResponse>, Status> {
+    ) -> Result<v1::AuthorizeResponse, Status> {
         let answer = self.authorize_token(request.into_inner()).await;
-        self.admission.count_refusal(answer).map(Response::new)
+        self.admission.count_refusal(answer)
     }
 
     async fn revoke(
         &self,
         request: Request<v1::RevokeRequest>,
-    ) -> Result<Response<v1::RevokeResponse>, Status> {
+    ) -> Result<v1::RevokeResponse, Status> {
         let (author, deadline) = (Author::of(&request)?, self.admission.deadline(&request));
         let target = messages::target(request.get_ref().target.clone());
         self.admission.count_refusal(target.and_then(|target| author.check_can_undo(&target)))?;
-        let answer = self.admission.on_leader(
+        let answer = self.router.on_leader(
             request,
             |leading, request| self.revoke_here(leading, request, &author),
             |leader, mut request: Request<v1::RevokeRequest>| {
@@ -205,30 +217,30 @@ impl v1::security_server::Security for SecurityService {
     async fn list_revocations(
         &self,
         request: Request<v1::ListRevocationsRequest>,
-    ) -> Result<Response<v1::ListRevocationsResponse>, Status> {
+    ) -> Result<v1::ListRevocationsResponse, Status> {
         let known = self.read(self.admission.deadline(&request)).await;
         let page =
             known.and_then(|known| messages::page(&known.set, request.get_ref(), self.now()));
-        self.admission.count_refusal(page).map(Response::new)
+        self.admission.count_refusal(page)
     }
 
     async fn check_revocation(
         &self,
         request: Request<v1::CheckRevocationRequest>,
-    ) -> Result<Response<v1::CheckRevocationResponse>, Status> {
+    ) -> Result<v1::CheckRevocationResponse, Status> {
         let deadline = self.admission.deadline(&request);
         let target = self.admission.count_refusal(messages::target(request.into_inner().target))?;
         let known = self.admission.count_refusal(self.read(deadline).await)?;
         let revocation = in_force(&known, &target, self.now()).map(messages::revocation);
-        Ok(Response::new(v1::CheckRevocationResponse { revocation }))
+        Ok(v1::CheckRevocationResponse { revocation })
     }
 
     async fn undo_revocation(
         &self,
         request: Request<v1::UndoRevocationRequest>,
-    ) -> Result<Response<v1::UndoRevocationResponse>, Status> {
+    ) -> Result<v1::UndoRevocationResponse, Status> {
         let (author, deadline) = (Author::of(&request)?, self.admission.deadline(&request));
-        let answer = self.admission.on_leader(
+        let answer = self.router.on_leader(
             request,
             |leading, request| self.undo_here(leading, request, &author),
             |leader, mut request: Request<v1::UndoRevocationRequest>| {

@@ -18,14 +18,13 @@ impl SnapshotsService {
         let command = wire::save_snapshot_command(&request)?;
         let data_bytes = request.data.len();
         let stream_id = request.stream_id.clone();
-        let answer = self.admission.execute(
+        let answer = self.executor.execute(
             Decision { request, command, effect: Effect::UsesSpace },
             arrival,
             |leader, request| async move {
                 let answer = client(leader).save(request).await;
-                answer.map_err(|status| {
-                    self.admission.of_older_leader(status, FeatureLevel::SNAPSHOTS)
-                })
+                answer
+                    .map_err(|status| self.router.of_older_leader(status, FeatureLevel::SNAPSHOTS))
             },
             |_request, outcome| match outcome {
                 Outcome::SnapshotSaved(saved) => Some(v1::SaveSnapshotResponse {
@@ -39,7 +38,7 @@ impl SnapshotsService {
         let answer = answer.await?;
         // The node that the client called counts the snapshot, not the leader too.
         if !arrival.forwarded {
-            self.admission.metrics.snapshots().count_saved(data_bytes);
+            self.admission.metrics().snapshots().count_saved(data_bytes);
             if data_bytes > limits::SNAPSHOT_LARGE_BYTES {
                 tracing::warn!(
                     stream = stream_id,
@@ -57,14 +56,13 @@ impl SnapshotsService {
         arrival: Arrival,
     ) -> Result<v1::DeleteSnapshotsResponse, Status> {
         let command = wire::delete_snapshots_command(&request)?;
-        let answer = self.admission.execute(
+        let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
             |leader, request| async move {
                 let answer = client(leader).delete(request).await;
-                answer.map_err(|status| {
-                    self.admission.of_older_leader(status, FeatureLevel::SNAPSHOTS)
-                })
+                answer
+                    .map_err(|status| self.router.of_older_leader(status, FeatureLevel::SNAPSHOTS))
             },
             |_request, outcome| match outcome {
                 Outcome::SnapshotsDeleted { snapshots } => {

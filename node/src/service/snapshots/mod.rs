@@ -4,24 +4,37 @@
 mod changes;
 mod reads;
 
+use std::sync::Arc;
+
 use reckon_api::v1;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use v1::snapshots_client::SnapshotsClient;
 
 use super::admission::Admission;
+use super::decide::Executor;
+use super::leading::Router;
+use super::pipeline::Pipeline;
 use crate::limits;
 use crate::metrics::SnapshotOperation;
 
 /// The snapshots service of one node.
 #[derive(Debug, Clone)]
 pub struct SnapshotsService {
-    admission: Admission,
+    admission: Arc<Admission>,
+    router: Arc<Router>,
+    executor: Arc<Executor>,
 }
 
+serve!(Snapshots for SnapshotsService, data);
+
 impl SnapshotsService {
-    pub const fn new(admission: Admission) -> Self {
-        Self { admission }
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self {
+            admission: pipeline.admission.clone(),
+            router: pipeline.router.clone(),
+            executor: pipeline.executor.clone(),
+        }
     }
 }
 
@@ -32,60 +45,59 @@ fn client(channel: Channel) -> SnapshotsClient<Channel> {
         .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
 }
 
-#[tonic::async_trait]
-impl v1::snapshots_server::Snapshots for SnapshotsService {
+impl SnapshotsService {
     async fn save(
         &self,
         request: Request<v1::SaveSnapshotRequest>,
-    ) -> Result<Response<v1::SaveSnapshotResponse>, Status> {
+    ) -> Result<v1::SaveSnapshotResponse, Status> {
         let arrival = self.admission.arrival(&request);
-        let observed = self.admission.metrics.snapshots().observe(SnapshotOperation::Save);
+        let observed = self.admission.metrics().snapshots().observe(SnapshotOperation::Save);
         let answer = self.save_snapshot(request.into_inner(), arrival).await;
         observed.finish(&answer);
-        self.admission.count_refusal(answer).map(Response::new)
+        self.admission.count_refusal(answer)
     }
 
     async fn load(
         &self,
         request: Request<v1::LoadSnapshotRequest>,
-    ) -> Result<Response<v1::LoadSnapshotResponse>, Status> {
+    ) -> Result<v1::LoadSnapshotResponse, Status> {
         let deadline = self.admission.deadline(&request);
-        let observed = self.admission.metrics.snapshots().observe(SnapshotOperation::Load);
+        let observed = self.admission.metrics().snapshots().observe(SnapshotOperation::Load);
         let answer = self.load_snapshot(request.into_inner(), deadline).await;
         observed.finish(&answer);
-        self.admission.count_refusal(answer).map(Response::new)
+        self.admission.count_refusal(answer)
     }
 
     async fn list(
         &self,
         request: Request<v1::ListSnapshotsRequest>,
-    ) -> Result<Response<v1::ListSnapshotsResponse>, Status> {
+    ) -> Result<v1::ListSnapshotsResponse, Status> {
         let deadline = self.admission.deadline(&request);
-        let observed = self.admission.metrics.snapshots().observe(SnapshotOperation::List);
+        let observed = self.admission.metrics().snapshots().observe(SnapshotOperation::List);
         let answer = self.list_snapshots(request.into_inner(), deadline).await;
         observed.finish(&answer);
-        self.admission.count_refusal(answer).map(Response::new)
+        self.admission.count_refusal(answer)
     }
 
     async fn exists(
         &self,
         request: Request<v1::ExistsSnapshotRequest>,
-    ) -> Result<Response<v1::ExistsSnapshotResponse>, Status> {
+    ) -> Result<v1::ExistsSnapshotResponse, Status> {
         let deadline = self.admission.deadline(&request);
-        let observed = self.admission.metrics.snapshots().observe(SnapshotOperation::Exists);
+        let observed = self.admission.metrics().snapshots().observe(SnapshotOperation::Exists);
         let answer = self.snapshot_exists(request.into_inner(), deadline).await;
         observed.finish(&answer);
-        self.admission.count_refusal(answer).map(Response::new)
+        self.admission.count_refusal(answer)
     }
 
     async fn delete(
         &self,
         request: Request<v1::DeleteSnapshotsRequest>,
-    ) -> Result<Response<v1::DeleteSnapshotsResponse>, Status> {
+    ) -> Result<v1::DeleteSnapshotsResponse, Status> {
         let arrival = self.admission.arrival(&request);
-        let observed = self.admission.metrics.snapshots().observe(SnapshotOperation::Delete);
+        let observed = self.admission.metrics().snapshots().observe(SnapshotOperation::Delete);
         let answer = self.delete_snapshots(request.into_inner(), arrival).await;
         observed.finish(&answer);
-        self.admission.count_refusal(answer).map(Response::new)
+        self.admission.count_refusal(answer)
     }
 }

@@ -27,7 +27,7 @@ impl SnapshotsService {
         let Some(snapshot) = found.await? else {
             return Err(wire::no_snapshot(&stream_id, at, schema_version));
         };
-        self.admission.metrics.snapshots().count_loaded(snapshot.data.len());
+        self.admission.metrics().snapshots().count_loaded(snapshot.data.len());
         Ok(v1::LoadSnapshotResponse { snapshot: Some(wire::snapshot(stream_id, snapshot)) })
     }
 

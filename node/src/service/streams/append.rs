@@ -1,7 +1,7 @@
 //! `Append`: one append. The leader proposes it; other nodes forward it.
 
 use reckon_api::v1;
-use tonic::Status;
+use tonic::{Request, Status};
 
 use super::StreamsService;
 use crate::engine::Outcome;
@@ -10,12 +10,13 @@ use crate::service::wire;
 
 impl StreamsService {
     /// Executes one append and records it in the metrics.
-    pub(super) async fn append_one(
+    pub(super) async fn append(
         &self,
-        request: v1::AppendRequest,
-        arrival: Arrival,
+        request: Request<v1::AppendRequest>,
     ) -> Result<v1::AppendResponse, Status> {
-        let observed = self.admission.metrics.observe_append(&request.appends);
+        let arrival = self.admission.arrival(&request);
+        let request = request.into_inner();
+        let observed = self.admission.metrics().observe_append(&request.appends);
         let answer = self.decide_append(request, arrival).await;
         observed.finish(&answer);
         answer
@@ -26,8 +27,8 @@ impl StreamsService {
         request: v1::AppendRequest,
         arrival: Arrival,
     ) -> Result<v1::AppendResponse, Status> {
-        let command = self.admission.append_command(&request)?;
-        self.admission
+        let command = self.executor.append_command(&request)?;
+        self.executor
             .execute(
                 Decision { request, command, effect: Effect::UsesSpace },
                 arrival,

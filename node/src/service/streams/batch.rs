@@ -15,26 +15,28 @@ use reckon_security::right::Action;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::{Request, Status, Streaming};
 
 use super::StreamsService;
 use super::chunk::Chunk;
 use crate::limits;
-use crate::service::admission;
 use crate::service::answer::Pages;
 use crate::service::decide::Arrival;
 use crate::service::guard::{Permit, Somewhere};
-use crate::service::prepare::Turns;
+use crate::service::turn::Turns;
+use crate::service::{admission, forward};
 
 impl StreamsService {
     /// Answers the appends of one stream until the caller closes it or stops reading, its permit lapses, or the node
     /// stops.
-    pub(super) fn answer_batch(
+    #[expect(clippy::unused_async, reason = "`serve!` awaits every handler")]
+    pub(super) async fn append_batch(
         &self,
-        requests: Streaming<v1::AppendBatchRequest>,
-        forwarded: bool,
-        permit: Option<Permit>,
-    ) -> Pages<v1::AppendBatchResponse> {
+        request: Request<Streaming<v1::AppendBatchRequest>>,
+    ) -> Result<Pages<v1::AppendBatchResponse>, Status> {
+        let forwarded = forward::was_forwarded(request.metadata());
+        let permit = request.extensions().get::<Permit>().cloned();
+        let requests = request.into_inner();
         let (answers, receiver) = mpsc::channel(limits::APPEND_BATCH_IN_FLIGHT_MAX);
         let batch = Batch {
             service: self.clone(),
@@ -47,7 +49,7 @@ impl StreamsService {
             in_flight_bytes: 0,
         };
         tokio::spawn(batch.run(requests));
-        Box::pin(ReceiverStream::new(receiver).flat_map(stream::iter))
+        Ok(Box::pin(ReceiverStream::new(receiver).flat_map(stream::iter)))
     }
 }
 
@@ -76,7 +78,7 @@ impl Batch {
     async fn run(mut self, mut requests: Streaming<v1::AppendBatchRequest>) {
         let mut chunks = FuturesOrdered::new();
         let mut turns = Turns::default();
-        let node = self.service.admission.node.clone();
+        let node = self.service.admission.node().clone();
         let drained = node.wait_for_drain();
         tokio::pin!(drained);
         let mut renewals: Pages<Permit> = match self.permit.clone() {
@@ -175,7 +177,7 @@ impl Batch {
 
     fn arrival(&self, now: Instant, timeout_ms: u32) -> Arrival {
         let timeout = match timeout_ms {
-            0 => self.service.admission.request_timeout,
+            0 => self.service.admission.request_timeout(),
             asked => Duration::from_millis(asked.into()),
         };
         Arrival { forwarded: self.forwarded, deadline: now + timeout }

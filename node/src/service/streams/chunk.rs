@@ -17,7 +17,8 @@ use crate::limits;
 use crate::metrics::AppendObserved;
 use crate::service::decide::{Arrival, is_not_leader};
 use crate::service::guard::Permit;
-use crate::service::prepare::{Results, Turn};
+use crate::service::prepare::Results;
+use crate::service::turn::Turn;
 use crate::service::{admission, condition, wire};
 
 /// Appends with one deadline.
@@ -91,12 +92,12 @@ impl StreamsService {
         permit: Option<&Permit>,
     ) -> Checked {
         let appends = append.as_ref().map_or(&[][..], |append| &append.appends);
-        let observed = self.admission.metrics.observe_append(appends);
+        let observed = self.admission.metrics().observe_append(appends);
         let checked = append.ok_or_else(wire::no_append).and_then(|request| {
             if let Some(permit) = permit {
                 permit.check(&request)?;
             }
-            let command = self.admission.append_command(&request)?;
+            let command = self.executor.append_command(&request)?;
             Ok((request, command))
         });
         let (request, command) = match checked {
@@ -122,7 +123,7 @@ impl StreamsService {
                 let mut outcomes = outcomes.into_iter();
                 answers(chunk, |request| match outcomes.next() {
                     Some(outcome) => append_result(request, outcome),
-                    None => Err(self.admission.appends.full()),
+                    None => Err(self.admission.appends().full()),
                 })
             }
             Decided::Refused(status) => answers(chunk, |_request| Err(status.clone())),
@@ -140,7 +141,7 @@ impl StreamsService {
             batch_response(observed, answer)
         });
         let mut answers = join_all(each).await;
-        let leader = self.admission.node.member().and_then(|member| member.other_leader());
+        let leader = self.admission.node().member().and_then(|member| member.other_leader());
         if let Some((_, leader)) = leader {
             for answer in &mut answers {
                 answer.leader.clone_from(&leader.client_address);
@@ -171,12 +172,12 @@ impl StreamsService {
         if !commands.iter().all(|command| condition::is_cheap(&member, command)) {
             return Decided::Elsewhere;
         }
-        let (_slots, entered) = self.admission.appends.enter_some(commands.len());
+        let (_slots, entered) = self.admission.appends().enter_some(commands.len());
         commands.truncate(entered);
         if commands.is_empty() {
             return Decided::Here(Vec::new());
         }
-        match self.admission.prepare_and_propose(&member, &commands, Some(turn), deadline).await {
+        match self.preparer.prepare_and_propose(&member, &commands, Some(turn), deadline).await {
             Ok(results) => Decided::Here(results),
             // The commands were certainly not executed, so they can be sent to the new leader.
             Err(refused) if is_not_leader(&refused) => Decided::Elsewhere,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckon_api::v1;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Request, Status};
 
 use super::StreamsService;
 use super::scan::Scan;
@@ -35,11 +35,12 @@ struct Begun {
 }
 
 impl StreamsService {
-    pub(super) async fn count_events(
+    pub(super) async fn count(
         &self,
-        request: v1::CountRequest,
-        deadline: Instant,
+        request: Request<v1::CountRequest>,
     ) -> Result<v1::CountResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         let asked = Asked {
             positions: wire::positions(request.from_position, request.to_position)?,
             times: wire::times(request.since_us, request.until_us)?,
@@ -48,12 +49,16 @@ impl StreamsService {
             consistency: request.consistency,
         };
         let observed = self.admission.observe_read(ReadKind::Count, asked.consistency.as_ref());
-        let answer = self.count(asked, deadline).await;
+        let answer = self.count_matches(asked, deadline).await;
         observed.finish(&answer);
         answer
     }
 
-    async fn count(&self, asked: Asked, deadline: Instant) -> Result<v1::CountResponse, Status> {
+    async fn count_matches(
+        &self,
+        asked: Asked,
+        deadline: Instant,
+    ) -> Result<v1::CountResponse, Status> {
         let begun = self.begin(asked, deadline).await?;
         let next_position = begun.next_position;
         if let Some(events) = begun.known {
@@ -73,11 +78,12 @@ impl StreamsService {
         Ok(v1::CountResponse { events, next_position })
     }
 
-    pub(super) async fn find_any(
+    pub(super) async fn any(
         &self,
-        request: v1::AnyRequest,
-        deadline: Instant,
+        request: Request<v1::AnyRequest>,
     ) -> Result<v1::AnyResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         let asked = Asked {
             positions: wire::positions(request.from_position, request.to_position)?,
             times: wire::times(request.since_us, request.until_us)?,
@@ -128,11 +134,12 @@ impl StreamsService {
         Ok(Begun { _slot: slot, member, scan: Arc::new(scan), next_position, known })
     }
 
-    pub(super) async fn check_has_events(
+    pub(super) async fn has_events(
         &self,
-        request: v1::HasEventsRequest,
-        deadline: Instant,
+        request: Request<v1::HasEventsRequest>,
     ) -> Result<v1::HasEventsResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         let observed =
             self.admission.observe_read(ReadKind::HasEvents, request.consistency.as_ref());
         let answer = self.admission.admit_read(request.consistency, deadline).await.map(

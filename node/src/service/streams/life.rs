@@ -2,22 +2,24 @@
 //! are also executed while appends are refused because of too little free space, because they free space.
 
 use reckon_api::v1;
-use tonic::Status;
+use tonic::{Request, Status};
 
 use super::StreamsService;
 use crate::engine::{Outcome, Removed};
-use crate::service::decide::{Arrival, Decision, Effect};
+use crate::service::archives::remaining_archives;
+use crate::service::decide::{Decision, Effect};
 use crate::service::wire;
 
 impl StreamsService {
-    pub(super) async fn delete_stream(
+    pub(super) async fn delete(
         &self,
-        request: v1::DeleteRequest,
-        arrival: Arrival,
+        request: Request<v1::DeleteRequest>,
     ) -> Result<v1::DeleteResponse, Status> {
+        let arrival = self.admission.arrival(&request);
+        let request = request.into_inner();
         let command = wire::delete_command(&request)?;
         let stream_id = request.stream_id.clone();
-        let answer = self.admission.execute(
+        let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
             |leader, request| async move { super::client(leader).delete(request).await },
@@ -31,17 +33,18 @@ impl StreamsService {
             },
         );
         let deleted = self.admission.count_refusal(answer.await)?;
-        let archives = self.admission.remaining_archives(stream_id, arrival.deadline).await;
+        let archives = remaining_archives(self.admission.node(), stream_id, arrival.deadline).await;
         Ok(v1::DeleteResponse { archives: archives.unwrap_or(deleted.archives), ..deleted })
     }
 
-    pub(super) async fn tombstone_stream(
+    pub(super) async fn tombstone(
         &self,
-        request: v1::TombstoneRequest,
-        arrival: Arrival,
+        request: Request<v1::TombstoneRequest>,
     ) -> Result<v1::TombstoneResponse, Status> {
+        let arrival = self.admission.arrival(&request);
+        let request = request.into_inner();
         let command = wire::tombstone_command(&request)?;
-        let answer = self.admission.execute(
+        let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
             |leader, request| async move { super::client(leader).tombstone(request).await },
@@ -56,13 +59,14 @@ impl StreamsService {
         self.admission.count_refusal(answer.await)
     }
 
-    pub(super) async fn truncate_stream(
+    pub(super) async fn truncate(
         &self,
-        request: v1::TruncateRequest,
-        arrival: Arrival,
+        request: Request<v1::TruncateRequest>,
     ) -> Result<v1::TruncateResponse, Status> {
+        let arrival = self.admission.arrival(&request);
+        let request = request.into_inner();
         let command = wire::truncate_command(&request)?;
-        let answer = self.admission.execute(
+        let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
             |leader, request| async move { super::client(leader).truncate(request).await },

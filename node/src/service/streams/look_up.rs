@@ -7,7 +7,7 @@ use std::time::Duration;
 use reckon_api::v1;
 use reckon_security::right::{Action, Resource};
 use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Request, Status};
 
 use super::StreamsService;
 use crate::engine::{Listing, StateReader, StreamPage};
@@ -21,12 +21,12 @@ use crate::service::archives::archived_ranges;
 use crate::service::wire;
 
 impl StreamsService {
-    pub(super) async fn describe_stream(
+    pub(super) async fn get_stream(
         &self,
-        request: v1::GetStreamRequest,
-        deadline: Instant,
+        request: Request<v1::GetStreamRequest>,
     ) -> Result<v1::GetStreamResponse, Status> {
-        let v1::GetStreamRequest { stream_id, consistency } = request;
+        let deadline = self.admission.deadline(&request);
+        let v1::GetStreamRequest { stream_id, consistency } = request.into_inner();
         wire::check_stream_id(&stream_id)?;
         self.look_up(ReadKind::StreamInfo, consistency, deadline, move |reader| {
             let state = reader.stream(&stream_id).map_err(wire::read_failed)?;
@@ -37,12 +37,12 @@ impl StreamsService {
         .await
     }
 
-    pub(super) async fn version_at_time(
+    pub(super) async fn version_at(
         &self,
-        request: v1::VersionAtRequest,
-        deadline: Instant,
+        request: Request<v1::VersionAtRequest>,
     ) -> Result<v1::VersionAtResponse, Status> {
-        let v1::VersionAtRequest { stream_id, time_us, consistency } = request;
+        let deadline = self.admission.deadline(&request);
+        let v1::VersionAtRequest { stream_id, time_us, consistency } = request.into_inner();
         wire::check_stream_id(&stream_id)?;
         self.look_up(ReadKind::VersionAt, consistency, deadline, move |reader| {
             let state = reader.stream(&stream_id).map_err(wire::read_failed)?;
@@ -54,12 +54,13 @@ impl StreamsService {
     }
 
     /// An event that the caller may not read gets the same refusal as an unknown id.
-    pub(super) async fn event_by_id(
+    pub(super) async fn get_event(
         &self,
-        request: v1::GetEventRequest,
-        caller: Option<Arc<Caller>>,
-        deadline: Instant,
+        request: Request<v1::GetEventRequest>,
     ) -> Result<v1::GetEventResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let caller = request.extensions().get::<Arc<Caller>>().cloned();
+        let request = request.into_inner();
         let event_id = wire::event_id(&request.event_id)?;
         self.look_up(ReadKind::Event, request.consistency, deadline, move |reader| {
             let found = reader.event(event_id).map_err(wire::read_failed)?;
@@ -73,11 +74,12 @@ impl StreamsService {
         .await
     }
 
-    pub(super) async fn list(
+    pub(super) async fn list_streams(
         &self,
-        request: v1::ListStreamsRequest,
-        deadline: Instant,
+        request: Request<v1::ListStreamsRequest>,
     ) -> Result<v1::ListStreamsResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         let after = wire::page_token(&request.page_token)?;
         let consistency = request.consistency;
         let streams_max = match request.page_size as usize {
@@ -85,7 +87,7 @@ impl StreamsService {
             asked => asked.min(limits::LIST_PAGE_STREAMS_MAX),
         };
         let v1::ListStreamsRequest { include_system, include_deleted, .. } = request;
-        let offload = &self.admission.node.environment().offload;
+        let offload = &self.admission.node().environment().offload;
         let names = offload.run(move || wire::stream_names(&request)).await?;
         let wanted = Arc::new(Wanted { names, include_system, include_deleted, streams_max });
         let observed = self.admission.observe_read(ReadKind::StreamList, consistency.as_ref());
@@ -97,13 +99,13 @@ impl StreamsService {
         answer.map(wire::list_response)
     }
 
-    pub(super) async fn checked_expression(
+    pub(super) async fn check_expression(
         &self,
-        request: v1::CheckExpressionRequest,
+        request: Request<v1::CheckExpressionRequest>,
     ) -> Result<v1::CheckExpressionResponse, Status> {
-        let _slot = self.admission.reads.enter()?;
-        let offload = &self.admission.node.environment().offload;
-        offload.run(move || wire::checked_expression(&request.expression)).await
+        let _slot = self.admission.reads().enter()?;
+        let offload = &self.admission.node().environment().offload;
+        offload.run(move || wire::checked_expression(&request.get_ref().expression)).await
     }
 
     /// Executes one look-up after this node has applied the state that it requires.

@@ -1,8 +1,7 @@
 //! `Read` and `ReadAll`.
 
 use reckon_api::v1;
-use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Request, Status};
 
 use super::StreamsService;
 use super::pages::{PageSource, SentPage, page_events_max};
@@ -17,11 +16,12 @@ use crate::service::upcast::Upcasting;
 use crate::service::wire::{self, Positions};
 
 impl StreamsService {
-    pub(super) async fn read_stream(
+    pub(super) async fn read(
         &self,
-        request: v1::ReadRequest,
-        deadline: Instant,
+        request: Request<v1::ReadRequest>,
     ) -> Result<Pages<v1::ReadResponse>, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         wire::check_stream_id(&request.stream_id)?;
         let direction = wire::direction(request.direction)?;
         let start = wire::start(request.from, direction)?;
@@ -29,7 +29,7 @@ impl StreamsService {
         let observed = self.admission.observe_read(ReadKind::Stream, request.consistency.as_ref());
         let fresh = self.admission.admit_read(request.consistency, deadline).await;
         let (observed, (slot, member)) = continue_read(observed, fresh)?;
-        let admitted = self.admission.upcasts(request.upcast, &member, deadline).await;
+        let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
         let (observed, admitted) = continue_read(observed, admitted)?;
         let upcaster = admitted.as_ref().map(Upcasting::current);
         let convert = page_converter(upcaster, |event| event.version);
@@ -74,11 +74,12 @@ impl StreamsService {
         }))
     }
 
-    pub(super) async fn read_store(
+    pub(super) async fn read_all(
         &self,
-        request: v1::ReadAllRequest,
-        deadline: Instant,
+        request: Request<v1::ReadAllRequest>,
     ) -> Result<Pages<v1::ReadAllResponse>, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         let direction = wire::direction(request.direction)?;
         let start = wire::start(request.from, direction)?;
         let times = wire::times(request.since_us, request.until_us)?;
@@ -86,7 +87,7 @@ impl StreamsService {
         let observed = self.admission.observe_read(ReadKind::All, request.consistency.as_ref());
         let fresh = self.admission.admit_read(request.consistency, deadline).await;
         let (observed, (slot, member)) = continue_read(observed, fresh)?;
-        let admitted = self.admission.upcasts(request.upcast, &member, deadline).await;
+        let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
         let (observed, admitted) = continue_read(observed, admitted)?;
         let upcaster = admitted.as_ref().map(Upcasting::current);
         let convert = page_converter(upcaster, |event| event.position);

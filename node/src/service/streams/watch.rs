@@ -8,8 +8,7 @@ use std::sync::Arc;
 
 use reckon_api::v1;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Request, Status};
 use v1::watch_response::Message;
 
 use super::StreamsService;
@@ -39,11 +38,12 @@ enum End {
 }
 
 impl StreamsService {
-    pub(super) async fn watch_streams(
+    pub(super) async fn watch(
         &self,
-        request: v1::WatchRequest,
-        deadline: Instant,
+        request: Request<v1::WatchRequest>,
     ) -> Result<Pages<v1::WatchResponse>, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         wire::check_features(&request.features)?;
         let slot = self.watches.enter()?;
         let member = self.admission.open_store()?;
@@ -60,8 +60,14 @@ impl StreamsService {
             level::require_confirmed(&member, FeatureLevel::DEFINITION_NOTICES, deadline).await?;
         }
         let next = request.from_position.unwrap_or_else(|| member.reader().next_position());
-        let watch =
-            Watch { _slot: slot, node: self.admission.node.clone(), member, scope, features, next };
+        let watch = Watch {
+            _slot: slot,
+            node: self.admission.node().clone(),
+            member,
+            scope,
+            features,
+            next,
+        };
         let (answer, pages) = Answer::new(limits::WATCH_MESSAGES_AHEAD_MAX);
         tokio::spawn(async move {
             match watch.run(&answer).await {

@@ -29,7 +29,7 @@ use crate::service::upcast::Upcasting;
 use crate::service::wire;
 
 impl SubscriptionsService {
-    pub(super) async fn consume_events(
+    pub(super) async fn consume(
         &self,
         request: Request<Streaming<v1::ConsumeRequest>>,
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
@@ -60,8 +60,8 @@ impl SubscriptionsService {
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         let member = self.admission.open_store()?;
         // Checked before forwarding, because a leader of an older version would ignore the field.
-        let upcasts = self.admission.upcasts(open.upcast, &member, arrival.deadline).await?;
-        let (forwarder, open) = (&self.admission.forwarder, &open);
+        let upcasts = self.upcasts.admit(open.upcast, &member, arrival.deadline).await?;
+        let (forwarder, open) = (self.router.forwarder(), &open);
         // Forward only the first message until the leader has accepted the consumer. If it does not, the other messages
         // can still go to the next leader.
         let attempt = move |leader: Leader| async move {

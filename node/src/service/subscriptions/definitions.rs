@@ -235,7 +235,7 @@ impl SubscriptionsService {
     ) -> Result<v1::SubscriptionDefinition, Status> {
         let mut definition = wire::definition(definition)?;
         let compiling = definition.clone();
-        let offload = &self.admission.node.environment().offload;
+        let offload = &self.admission.node().environment().offload;
         let compiled = offload.run(move || Definition::compile(compiling)).await;
         let compiled = compiled.map_err(wire::definition_status)?;
         compiled.selector.type_name().clone_into(&mut definition.r#type);
@@ -248,7 +248,7 @@ impl SubscriptionsService {
         name: &str,
         state: &SubscriptionState,
     ) -> Result<v1::Subscription, Status> {
-        let consumers = match self.admission.node.member() {
+        let consumers = match self.admission.node().member() {
             None => Vec::new(),
             Some(member) => match self.emitters(&member).running(name).await {
                 None => Vec::new(),

@@ -11,8 +11,7 @@ use futures::stream;
 use reckon_api::v1;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Request, Status};
 use v1::follow_response::Message;
 
 use super::SubscriptionsService;
@@ -29,15 +28,16 @@ use crate::service::upcast::Upcasting;
 use crate::service::{admission, consistency, wire};
 
 impl SubscriptionsService {
-    pub(super) async fn follow_events(
+    pub(super) async fn follow(
         &self,
-        request: v1::FollowRequest,
-        deadline: Instant,
+        request: Request<v1::FollowRequest>,
     ) -> Result<Pages<v1::FollowResponse>, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
         let slot = self.admission.count_refusal(self.followers.enter())?;
         let from = wire::start(request.from, Direction::Forward)?;
         let v1::FollowRequest { selector, filter, include_system, .. } = request;
-        let offload = &self.admission.node.environment().offload;
+        let offload = &self.admission.node().environment().offload;
         let compiled = offload
             .run(move || Selector::compile("", selector.as_ref(), None, filter.as_ref()))
             .await
@@ -46,7 +46,7 @@ impl SubscriptionsService {
         let member = self.admission.open_store()?;
         consistency::ensure(&member, request.consistency, deadline).await?;
         admission::check_activated(&member)?;
-        let upcasts = self.admission.upcasts(request.upcast, &member, deadline).await?;
+        let upcasts = self.upcasts.admit(request.upcast, &member, deadline).await?;
 
         // Register before the first read, so that no event is missed between the last page and the first wait.
         let registered = self.interests.register(selector.interest());
@@ -58,7 +58,7 @@ impl SubscriptionsService {
         });
         let (source, from_position) = opened.await.flatten()?;
         let follower = Follower {
-            node: self.admission.node.clone(),
+            node: self.admission.node().clone(),
             member,
             source: Some(SourceState::Idle(source)),
             registered,
@@ -67,7 +67,7 @@ impl SubscriptionsService {
             is_caught_up: false,
             next: Step::Header { from_position },
             _slot: slot,
-            _observed: self.admission.metrics.subscriptions().count_follower(),
+            _observed: self.admission.metrics().subscriptions().count_follower(),
         };
         Ok(Box::pin(stream::unfold(follower, Follower::next_message)))
     }

@@ -28,7 +28,7 @@ impl SubscriptionsService {
         let emitters = self.emitters(&leading.member);
         let mut subscriptions = Vec::new();
         for (name, state) in asked {
-            let now_us = (self.admission.node.environment().clock)();
+            let now_us = (self.admission.node().environment().clock)();
             let health = emitters.health(&name, &state, now_us).await?;
             subscriptions
                 .push(v1::SubscriptionHealth { key: wire::subscription_key(&name), ..health });

@@ -15,11 +15,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use reckon_api::v1;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Status};
 
 use super::admission::Admission;
-use super::answer::Pages;
 use super::in_flight::InFlight;
+use super::leading::Router;
+use super::pipeline::Pipeline;
+use super::upcast::Upcasts;
 use crate::delivery::emitters::Emitters;
 use crate::delivery::interests::Interests;
 use crate::delivery::monitor;
@@ -30,23 +32,30 @@ use crate::supervise::supervise;
 /// The subscriptions service of one node.
 #[derive(Debug, Clone)]
 pub struct SubscriptionsService {
-    admission: Admission,
+    admission: Arc<Admission>,
+    router: Arc<Router>,
+    upcasts: Upcasts,
     interests: Interests,
     followers: InFlight,
     consumers: InFlight,
     emitters: Arc<OnceLock<Emitters>>,
 }
 
+serve!(Subscriptions for SubscriptionsService, data);
+
 impl SubscriptionsService {
     /// Creates the service. On the current runtime it starts two tasks: the dispatcher, which notifies waiting follower
     /// streams and subscriptions of new events, and the health monitor of the subscriptions.
-    pub fn new(admission: Admission, health_interval: Duration) -> Self {
+    pub fn new(pipeline: &Pipeline, health_interval: Duration) -> Self {
+        let admission = &pipeline.admission;
         let service = Self {
-            interests: waking::start(&admission.node, admission.metrics.clone()),
+            interests: waking::start(admission.node(), admission.metrics().clone()),
             followers: InFlight::new("followers_max", limits::FOLLOWERS_MAX),
             consumers: InFlight::new("node_consumers_max", limits::NODE_CONSUMERS_MAX),
             emitters: Arc::default(),
-            admission,
+            admission: pipeline.admission.clone(),
+            router: pipeline.router.clone(),
+            upcasts: pipeline.upcasts.clone(),
         };
         tokio::spawn(service.clone().begin(health_interval));
         service
@@ -61,34 +70,33 @@ impl SubscriptionsService {
     /// once.
     fn emitters(&self, member: &Arc<Member>) -> &Emitters {
         self.emitters.get_or_init(|| {
-            let node = self.admission.node.clone();
-            let metrics = self.admission.metrics.clone();
+            let node = self.admission.node().clone();
+            let metrics = self.admission.metrics().clone();
             Emitters::start(node, Arc::clone(member), self.interests.clone(), metrics)
         })
     }
 
     /// Starts the health monitor when this node becomes a member. Subscriptions need it even without any requests.
     async fn begin(self, health_interval: Duration) {
-        let mut member = self.admission.node.watch_member();
+        let mut member = self.admission.node().watch_member();
         if let Ok(member) = member.wait_for(Option::is_some).await
             && let Some(member) = member.as_ref()
         {
             let emitters = self.emitters(member).clone();
-            let metrics = self.admission.metrics.subscriptions().clone();
-            let clock = Arc::clone(&self.admission.node.environment().clock);
-            tokio::spawn(supervise("monitor", self.admission.metrics.clone(), move || {
+            let metrics = self.admission.metrics().subscriptions().clone();
+            let clock = Arc::clone(&self.admission.node().environment().clock);
+            tokio::spawn(supervise("monitor", self.admission.metrics().clone(), move || {
                 monitor::run(emitters.clone(), metrics.clone(), Arc::clone(&clock), health_interval)
             }));
         }
     }
 }
 
-#[tonic::async_trait]
-impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
+impl SubscriptionsService {
     async fn create(
         &self,
         request: Request<v1::CreateSubscriptionRequest>,
-    ) -> Result<Response<v1::CreateSubscriptionResponse>, Status> {
+    ) -> Result<v1::CreateSubscriptionResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.create_here(leading, request),
@@ -100,7 +108,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn update(
         &self,
         request: Request<v1::UpdateSubscriptionRequest>,
-    ) -> Result<Response<v1::UpdateSubscriptionResponse>, Status> {
+    ) -> Result<v1::UpdateSubscriptionResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.update_here(leading, request),
@@ -112,7 +120,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn get(
         &self,
         request: Request<v1::GetSubscriptionRequest>,
-    ) -> Result<Response<v1::GetSubscriptionResponse>, Status> {
+    ) -> Result<v1::GetSubscriptionResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.get_here(leading, request),
@@ -124,7 +132,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn list(
         &self,
         request: Request<v1::ListSubscriptionsRequest>,
-    ) -> Result<Response<v1::ListSubscriptionsResponse>, Status> {
+    ) -> Result<v1::ListSubscriptionsResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.list_here(leading, request),
@@ -136,7 +144,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn delete(
         &self,
         request: Request<v1::DeleteSubscriptionRequest>,
-    ) -> Result<Response<v1::DeleteSubscriptionResponse>, Status> {
+    ) -> Result<v1::DeleteSubscriptionResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.delete_here(leading, request),
@@ -148,7 +156,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn exists(
         &self,
         request: Request<v1::ExistsSubscriptionRequest>,
-    ) -> Result<Response<v1::ExistsSubscriptionResponse>, Status> {
+    ) -> Result<v1::ExistsSubscriptionResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.exists_here(leading, request),
@@ -160,7 +168,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn reset(
         &self,
         request: Request<v1::ResetSubscriptionRequest>,
-    ) -> Result<Response<v1::ResetSubscriptionResponse>, Status> {
+    ) -> Result<v1::ResetSubscriptionResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.reset_here(leading, request),
@@ -169,10 +177,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
         .await
     }
 
-    async fn ack(
-        &self,
-        request: Request<v1::AckRequest>,
-    ) -> Result<Response<v1::AckResponse>, Status> {
+    async fn ack(&self, request: Request<v1::AckRequest>) -> Result<v1::AckResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.ack_here(leading, request),
@@ -184,7 +189,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn list_parked(
         &self,
         request: Request<v1::ListParkedRequest>,
-    ) -> Result<Response<v1::ListParkedResponse>, Status> {
+    ) -> Result<v1::ListParkedResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.list_parked_here(leading, request),
@@ -196,7 +201,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn replay_parked(
         &self,
         request: Request<v1::ReplayParkedRequest>,
-    ) -> Result<Response<v1::ReplayParkedResponse>, Status> {
+    ) -> Result<v1::ReplayParkedResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.replay_parked_here(leading, request),
@@ -208,7 +213,7 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn discard_parked(
         &self,
         request: Request<v1::DiscardParkedRequest>,
-    ) -> Result<Response<v1::DiscardParkedResponse>, Status> {
+    ) -> Result<v1::DiscardParkedResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.discard_parked_here(leading, request),
@@ -220,31 +225,12 @@ impl v1::subscriptions_server::Subscriptions for SubscriptionsService {
     async fn health(
         &self,
         request: Request<v1::SubscriptionHealthRequest>,
-    ) -> Result<Response<v1::SubscriptionHealthResponse>, Status> {
+    ) -> Result<v1::SubscriptionHealthResponse, Status> {
         self.on_leader(
             request,
             |leading, request| self.health_here(leading, request),
             |mut leader, request| async move { leader.health(request).await },
         )
         .await
-    }
-
-    type ConsumeStream = Pages<v1::ConsumeResponse>;
-
-    async fn consume(
-        &self,
-        request: Request<Streaming<v1::ConsumeRequest>>,
-    ) -> Result<Response<Self::ConsumeStream>, Status> {
-        self.consume_events(request).await.map(Response::new)
-    }
-
-    type FollowStream = Pages<v1::FollowResponse>;
-
-    async fn follow(
-        &self,
-        request: Request<v1::FollowRequest>,
-    ) -> Result<Response<Self::FollowStream>, Status> {
-        let deadline = self.admission.deadline(&request);
-        self.follow_events(request.into_inner(), deadline).await.map(Response::new)
     }
 }

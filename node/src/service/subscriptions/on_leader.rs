@@ -74,14 +74,14 @@ impl SubscriptionsService {
         request: Request<M>,
         here: impl Fn(Leading, M) -> H,
         there: impl Fn(SubscriptionsClient<Channel>, Request<M>) -> F,
-    ) -> Result<Response<T>, Status>
+    ) -> Result<T, Status>
     where
         M: Clone,
         H: Future<Output = Result<T, Status>>,
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let there = |channel, request| there(client(channel), request);
-        self.admission.on_leader(request, here, there).await
+        self.router.on_leader(request, here, there).await
     }
 }
 

@@ -9,7 +9,7 @@ use super::filter::filter_status;
 use super::refusal::{Limit, empty_field, invalid_field, limit_exceeded};
 use crate::filter::FilterError;
 use crate::limits;
-use crate::scavenge::Tally;
+use crate::metrics::Tally;
 use crate::scavenge::keeper::Report;
 use crate::scavenge::retention::{Retention, RetentionError};
 

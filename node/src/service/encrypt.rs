@@ -9,16 +9,27 @@ use reckon_api::Reason;
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::{key_erased, until};
+use super::leading::until;
+use super::wire::key_erased;
 use crate::encryption::DataKey;
 use crate::engine::keys::Keys;
 use crate::engine::{Command, SnapshotCommand};
 use crate::keys::{self, KeyError};
+use crate::node::Node;
 use crate::raft::Member;
-use crate::service::admission::Admission;
 use crate::service::wire;
 
-impl Admission {
+/// Encrypts commands with the keys of one node.
+#[derive(Debug)]
+pub struct Encrypter {
+    node: Node,
+}
+
+impl Encrypter {
+    pub const fn new(node: Node) -> Self {
+        Self { node }
+    }
+
     /// Encrypts a plain append or snapshot that has no stamp, as the rules demand. Other commands stay unchanged. `None`:
     /// a key must be created first.
     pub(in crate::service) fn encrypt(

@@ -1,71 +1,33 @@
-//! `reckon.v1.Transfer`: imports. The leader drops the events that are already stored, validates and encrypts the
-//! others, and proposes them. Archives are restored in the same way.
+//! Imports events on the leader: drops those that are already stored, validates and encrypts the others, and proposes
+//! them. Archives are restored in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use reckon_api::v1;
-use tonic::{Request, Response, Status};
-use v1::transfer_client::TransferClient;
+use tonic::Status;
 
-use super::admission::{Admission, read_state};
-use super::forward::deadline_exceeded;
-use super::keys::key_erased;
-use super::leading::Leading;
-use super::schemas::violation_status;
-use super::{deadline, outcome_or_status, wire};
 use crate::engine::import::{
     IMPORT_EVENTS_MAX, ImportCommand, ImportEvent, ImportMode, ImportOutcome,
 };
 use crate::engine::keys::Keys;
 use crate::engine::{
-    Command, FeatureLevel, Outcome, ReadError, RecordedEvent, Refusal, StateReader,
-    with_schema_revision,
+    Command, Outcome, ReadError, RecordedEvent, Refusal, StateReader, with_schema_revision,
 };
 use crate::event::{EventDraft, KeyId, RecordView, encode_record};
 use crate::limits;
-
-/// The transfer service of one node.
-#[derive(Debug, Clone)]
-pub struct TransferService {
-    admission: Admission,
-}
-
-impl TransferService {
-    pub const fn new(admission: Admission) -> Self {
-        Self { admission }
-    }
-
-    async fn import_here(
-        &self,
-        leading: Leading,
-        request: v1::ImportRequest,
-    ) -> Result<v1::ImportResponse, Status> {
-        leading.require_level(FeatureLevel::DATA)?;
-        let batch = leading.member.offload().run(move || Batch::of_request(request)).await?;
-        let ImportOutcome { imported, skipped } = self.admission.import(&leading, batch).await?;
-        Ok(v1::ImportResponse { imported, skipped })
-    }
-}
-
-#[tonic::async_trait]
-impl v1::transfer_server::Transfer for TransferService {
-    async fn import(
-        &self,
-        request: Request<v1::ImportRequest>,
-    ) -> Result<Response<v1::ImportResponse>, Status> {
-        let answer = self.admission.on_leader(
-            request,
-            |leading, request| self.import_here(leading, request),
-            |leader, request| async move { TransferClient::new(leader).import(request).await },
-        );
-        self.admission.finish_call(FeatureLevel::DATA, answer.await)
-    }
-}
+use crate::service::admission::{Admission, read_state};
+use crate::service::forward::deadline_exceeded;
+use crate::service::leading::Leading;
+use crate::service::pipeline::Pipeline;
+use crate::service::prepare::Preparer;
+use crate::service::wire::key_erased;
+use crate::service::wire::schema::violation_status;
+use crate::service::{deadline, outcome_or_status, wire};
 
 /// The events of one command, before the leader encrypts them.
 #[derive(Debug)]
-struct Batch {
+pub(super) struct Batch {
     mode: ImportMode,
     events: Vec<ImportEvent>,
     /// The name of the key that each event had in its old store. Absent or empty: the event may be stored plain.
@@ -73,7 +35,7 @@ struct Batch {
 }
 
 impl Batch {
-    fn of_request(request: v1::ImportRequest) -> Result<Self, Status> {
+    pub fn of_request(request: v1::ImportRequest) -> Result<Self, Status> {
         let events = wire::import_events(&request)?;
         let mode = if request.preserve { ImportMode::Preserve } else { ImportMode::Append };
         let old_keys = if request.allow_plain {
@@ -116,9 +78,20 @@ impl Batch {
     }
 }
 
-impl Admission {
+/// Imports batches of events.
+#[derive(Debug, Clone)]
+pub struct Importer {
+    admission: Arc<Admission>,
+    preparer: Arc<Preparer>,
+}
+
+impl Importer {
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self { admission: pipeline.admission.clone(), preparer: pipeline.preparer.clone() }
+    }
+
     /// Appends archived events to a stream, with their ids and keys. Skips those that the stream already has.
-    pub(super) async fn restore_events(
+    pub async fn restore_events(
         &self,
         leading: &Leading,
         stream_id: &str,
@@ -144,15 +117,19 @@ impl Admission {
         }
     }
 
-    async fn import(&self, leading: &Leading, batch: Batch) -> Result<ImportOutcome, Status> {
-        let _slot = self.appends.enter()?;
+    pub(super) async fn import(
+        &self,
+        leading: &Leading,
+        batch: Batch,
+    ) -> Result<ImportOutcome, Status> {
+        let _slot = self.admission.appends().enter()?;
         let batch = Arc::new(batch);
         loop {
             let attempt = Box::pin(self.try_import(leading, &batch));
             let ended = tokio::time::timeout_at(leading.deadline, attempt).await;
             if let Some(imported) = ended.map_err(|_elapsed| deadline_exceeded())?? {
                 let skipped = batch.events.len() as u64 - imported;
-                self.metrics.imports().count_events(imported, skipped);
+                self.admission.metrics().imports().count_events(imported, skipped);
                 return Ok(ImportOutcome { imported, skipped });
             }
             deadline::pause_or_give_up(leading.deadline, deadline_exceeded()).await?;
@@ -176,7 +153,8 @@ impl Admission {
         if batch.mode != ImportMode::Restore {
             let records: Vec<_> =
                 new.iter().map(|&index| batch.events[index].record.clone()).collect();
-            let rejected = self.validate(member, &schemas, &records, leading.deadline).await?;
+            let rejected =
+                self.preparer.validate(member, &schemas, &records, leading.deadline).await?;
             if let Some(first) = rejected.first() {
                 return Err(violation_status(&format!("events[{}]", new[first.record]), first));
             }
@@ -203,7 +181,7 @@ impl Admission {
         let data_keys = if names.is_empty() {
             BTreeMap::new()
         } else {
-            self.data_keys(&leading.member, &names, leading.deadline).await?
+            self.preparer.encrypter().data_keys(&leading.member, &names, leading.deadline).await?
         };
         let mut events = Vec::with_capacity(new.len());
         for &index in new {

@@ -1,63 +1,35 @@
-//! `Streams.Erase`, and the registration of the backup locations that it must reach.
+//! `Erase`: erases a key, and waits until the erasure has reached the backup locations.
 
 use reckon_api::{Reason, v1};
-use tokio::time::{Instant, timeout_at};
-use tonic::{Request, Response, Status};
+use tokio::time::Instant;
+use tonic::{Request, Status};
 use v1::streams_client::StreamsClient;
 
-use super::until;
-use crate::engine::keys::{KeyCommand, Keys};
+use super::StreamsService;
 use crate::engine::{FeatureLevel, ReadError, StateReader, StreamRead};
 use crate::keys::status::{LocationProblem, check_location};
 use crate::keys::{self, reports};
 use crate::limits;
 use crate::node::Node;
-use crate::raft::{Member, wire as peer_wire};
-use crate::service::admission::{Admission, read_state};
-use crate::service::leading::Leading;
-use crate::service::{consistency, wire};
+use crate::raft::Member;
+use crate::service::admission::read_state;
+use crate::service::leading::{Leading, until};
+use crate::service::wire;
 
-impl Admission {
-    pub(in crate::service) async fn erase(
+impl StreamsService {
+    pub(super) async fn erase(
         &self,
         request: Request<v1::EraseRequest>,
-    ) -> Result<Response<v1::EraseResponse>, Status> {
-        let answer = self.on_leader(
-            request,
-            |leading, request| erase_here(&self.node, leading, request),
-            |leader, request| async move { StreamsClient::new(leader).erase(request).await },
-        );
-        self.finish_call(FeatureLevel::DATA, answer.await)
+    ) -> Result<v1::EraseResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| erase_here(self.admission.node(), leading, request),
+                |leader, request| async move { StreamsClient::new(leader).erase(request).await },
+            )
+            .await
     }
-}
-
-/// Registers a backup location. Returns the keys to copy there: they include every erasure that does not reach the
-/// location by itself.
-pub(in crate::service) async fn register_location(
-    node: &Node,
-    member: &Member,
-    url: &str,
-) -> Result<Keys, Status> {
-    let deadline = Instant::now() + limits::BACKUP_SEAL_TIMEOUT;
-    if let Some((leader, peer)) = member.other_leader() {
-        let envelope = Some(peer_wire::envelope(member.identity(), leader));
-        let mut client = member.connections().control(&peer.peer_address)?;
-        let call =
-            client.add_key_location(v1::AddKeyLocationRequest { envelope, url: url.to_owned() });
-        match timeout_at(deadline, call).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(status)) if Reason::of(&status).is_some() => return Err(status),
-            Ok(Err(_)) | Err(_) => {
-                member.connections().drop_control(&peer.peer_address);
-                return Err(Reason::NoQuorum.plain("the leader cannot be reached from this node"));
-            }
-        }
-    } else {
-        until(deadline, keys::propose(node, member, KeyCommand::AddLocation(url.to_owned())))
-            .await?;
-    }
-    consistency::ensure(member, None, deadline).await?;
-    Ok(member.reader().keys())
 }
 
 async fn erase_here(

@@ -2,6 +2,8 @@
 //!
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
+mod location;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,13 +14,12 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 use v1::cluster_client::ClusterClient;
 
 use super::answer::Pages;
 use super::decide::Arrival;
 use super::forward::{Forwarder, Route};
-use super::keys::register_location;
 use super::outcome_or_status;
 use crate::backup::{
     self, BackupError, Created, Folder, Job, Keep, Manifest, Phase, Point, Progress, Removed,
@@ -31,6 +32,7 @@ use crate::metrics::Metrics;
 use crate::node::{Node, NodeError, Restored};
 use crate::raft::Member;
 use crate::storage::{Origin, Pin};
+use location::register_location;
 
 /// The backup service of one node.
 #[derive(Debug, Clone)]
@@ -40,6 +42,8 @@ pub struct BackupsService {
     metrics: Metrics,
     jobs: Arc<Semaphore>,
 }
+
+serve!(Backups for BackupsService, control);
 
 impl BackupsService {
     pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics) -> Self {
@@ -294,19 +298,17 @@ impl BackupsService {
     }
 }
 
-#[tonic::async_trait]
-impl v1::backups_server::Backups for BackupsService {
-    type CreateStream = Pages<v1::CreateBackupResponse>;
-
+#[expect(clippy::unused_async, reason = "`serve!` awaits every handler")]
+impl BackupsService {
     async fn create(
         &self,
         request: Request<v1::CreateBackupRequest>,
-    ) -> Result<Response<Self::CreateStream>, Status> {
+    ) -> Result<Pages<v1::CreateBackupResponse>, Status> {
         use v1::create_backup_response::Message;
         let (service, request) = (self.clone(), request.into_inner());
         let (tell, told) = watch::channel(Progress::default());
         let answer = |message| v1::CreateBackupResponse { message: Some(message) };
-        Ok(Response::new(stream_job(
+        Ok(stream_job(
             async move { service.create_backup(request, tell).await },
             told,
             move |progress| answer(Message::Progress(progress)),
@@ -318,13 +320,13 @@ impl v1::backups_server::Backups for BackupsService {
                     uploaded_files,
                 }))
             },
-        )))
+        ))
     }
 
     async fn list(
         &self,
         request: Request<v1::ListBackupsRequest>,
-    ) -> Result<Response<v1::ListBackupsResponse>, Status> {
+    ) -> Result<v1::ListBackupsResponse, Status> {
         let v1::ListBackupsRequest { url, cluster_id } = request.into_inner();
         let cluster_id = self.cluster_id(cluster_id);
         let listing = self.run_job(url, watch::Sender::default(), |repository, job| async move {
@@ -344,31 +346,29 @@ impl v1::backups_server::Backups for BackupsService {
             }
             Ok(listed)
         });
-        listing.await.map(Response::new)
+        listing.await
     }
-
-    type VerifyStream = Pages<v1::VerifyBackupResponse>;
 
     async fn verify(
         &self,
         request: Request<v1::VerifyBackupRequest>,
-    ) -> Result<Response<Self::VerifyStream>, Status> {
+    ) -> Result<Pages<v1::VerifyBackupResponse>, Status> {
         use v1::verify_backup_response::Message;
         let (service, request) = (self.clone(), request.into_inner());
         let (tell, told) = watch::channel(Progress::default());
         let answer = |message| v1::VerifyBackupResponse { message: Some(message) };
-        Ok(Response::new(stream_job(
+        Ok(stream_job(
             async move { service.verify_backup(request, tell).await },
             told,
             move |progress| answer(Message::Progress(progress)),
             move |(id, manifest)| answer(Message::Verified(describe_backup(id, &manifest))),
-        )))
+        ))
     }
 
     async fn delete(
         &self,
         request: Request<v1::DeleteBackupRequest>,
-    ) -> Result<Response<v1::DeleteBackupResponse>, Status> {
+    ) -> Result<v1::DeleteBackupResponse, Status> {
         let v1::DeleteBackupRequest { url, backup_id } = request.into_inner();
         check_id(&backup_id)?;
         let (cluster_id, volume_id) =
@@ -378,13 +378,13 @@ impl v1::backups_server::Backups for BackupsService {
             backup::delete(&folder, &volume_id, &backup_id, &job).await
         });
         let Removed { files, bytes, .. } = removing.await?;
-        Ok(Response::new(v1::DeleteBackupResponse { removed_files: files, removed_bytes: bytes }))
+        Ok(v1::DeleteBackupResponse { removed_files: files, removed_bytes: bytes })
     }
 
     async fn prune(
         &self,
         request: Request<v1::PruneBackupsRequest>,
-    ) -> Result<Response<v1::PruneBackupsResponse>, Status> {
+    ) -> Result<v1::PruneBackupsResponse, Status> {
         let v1::PruneBackupsRequest { url, keep_last, keep_within_ms, dry_run } =
             request.into_inner();
         if keep_last == 0 && keep_within_ms == 0 {
@@ -400,30 +400,28 @@ impl v1::backups_server::Backups for BackupsService {
                 backup::prune(&folder, &volume_id, keep, now_us, dry_run, &job).await
             });
         let Removed { ids, kept, files, bytes } = pruning.await?;
-        Ok(Response::new(v1::PruneBackupsResponse {
+        Ok(v1::PruneBackupsResponse {
             removed: ids,
             kept,
             removed_files: files,
             removed_bytes: bytes,
-        }))
+        })
     }
-
-    type RestoreStream = Pages<v1::RestoreResponse>;
 
     async fn restore(
         &self,
         request: Request<v1::RestoreRequest>,
-    ) -> Result<Response<Self::RestoreStream>, Status> {
+    ) -> Result<Pages<v1::RestoreResponse>, Status> {
         use v1::restore_response::Message;
         let (service, request) = (self.clone(), request.into_inner());
         let (tell, told) = watch::channel(Progress::default());
         let answer = |message| v1::RestoreResponse { message: Some(message) };
-        Ok(Response::new(stream_job(
+        Ok(stream_job(
             async move { service.restore_backup(request, tell).await },
             told,
             move |progress| answer(Message::Progress(progress)),
             move |restored| answer(Message::Restored(restored)),
-        )))
+        ))
     }
 }
 

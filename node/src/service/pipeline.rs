@@ -1,0 +1,53 @@
+//! The stages that requests pass. All services of a node share them, and each service keeps those that it uses.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::admission::Admission;
+use super::decide::Executor;
+use super::forward::Forwarder;
+use super::leading::Router;
+use super::prepare::Preparer;
+use super::upcast::Upcasts;
+use crate::metrics::Metrics;
+use crate::node::Node;
+use crate::schemas::Registry;
+
+/// The limits of client requests.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The timeout of a request that has no deadline.
+    pub request_timeout: Duration,
+    pub appends_in_flight_max: usize,
+    pub reads_in_flight_max: usize,
+    /// How many index entries and records the check of one append condition may read.
+    pub condition_work_max: usize,
+}
+
+/// The stages of one node.
+#[derive(Debug)]
+pub struct Pipeline {
+    pub admission: Arc<Admission>,
+    pub router: Arc<Router>,
+    pub preparer: Arc<Preparer>,
+    pub executor: Arc<Executor>,
+    pub upcasts: Upcasts,
+}
+
+impl Pipeline {
+    pub fn new(node: &Node, metrics: &Metrics, options: &Options) -> Self {
+        let admission = Arc::new(Admission::new(node.clone(), metrics.clone(), options));
+        let forwarder = Forwarder::new(node.environment().dial.clone());
+        let router = Arc::new(Router::new(Arc::clone(&admission), forwarder));
+        let registry = Registry::default();
+        let upcasts = Upcasts::new(registry.clone(), metrics.upcasts().clone());
+        let preparer = Arc::new(Preparer::new(
+            node.clone(),
+            metrics.clone(),
+            registry,
+            options.condition_work_max,
+        ));
+        let executor = Arc::new(Executor::new(admission.clone(), router.clone(), preparer.clone()));
+        Self { admission, router, preparer, executor, upcasts }
+    }
+}
