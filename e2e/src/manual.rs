@@ -25,7 +25,7 @@ helm uninstall reckon --namespace reckon-system --ignore-not-found --wait
 helm uninstall reckon-crds --ignore-not-found
 ";
 
-/// The images are on the nodes already. `crds/tests/manual.rs` checks the arguments of docker.
+/// The images are on the nodes already. `crds/tests/it/manual.rs` checks the arguments of docker.
 const IMAGES: [(&str, &str); 2] =
     [("registry.example.com/reckon", "reckon.dev"), ("docker buildx", ": docker buildx")];
 

@@ -1,12 +1,10 @@
 //! Checks that the charts match the workspace, the API types and the metrics.
 
-mod resources;
-
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use resources::check;
+use crate::resources::check;
 
 fn charts() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts")

@@ -1,11 +1,6 @@
 //! Tests of complete reconciles of stores, with a simulated API server and simulated nodes that serve the real protocol
 //! on loopback.
 
-// Each test binary uses only a part of the shared modules.
-#[allow(dead_code)]
-#[path = "../support/mod.rs"]
-mod support;
-
 mod backups;
 mod members;
 mod objects;
@@ -23,8 +18,9 @@ use reckon_operator::nodes::Nodes;
 use reckon_operator::store::controller::{Context, Error, reconcile};
 use reckon_operator::store::resources::PodDefaults;
 use serde_json::{Value, json};
-use support::api_server::ApiServer;
-use support::nodes::FakeStore;
+
+use crate::support::api_server::ApiServer;
+use crate::support::nodes::FakeStore;
 
 const STORE: &str = "/apis/reckon.dev/v1alpha1/namespaces/shop/eventstores/orders";
 const SET: &str = "/apis/apps/v1/namespaces/shop/statefulsets/orders";

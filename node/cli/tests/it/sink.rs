@@ -1,7 +1,5 @@
 //! Tests `reckon sink` with a broker in memory and a small HTTP server.
 
-#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
-
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::SocketAddr;
@@ -455,8 +453,8 @@ async fn got(address: &str, path: &str) -> String {
 /// `certificates/issuer`, and is valid until 2120.
 fn answer_over_tls(socket: std::net::TcpStream) -> io::Result<()> {
     let certificate =
-        CertificateDer::from_pem_slice(include_bytes!("certificates/server.crt")).unwrap();
-    let key = PrivateKeyDer::from_pem_slice(include_bytes!("certificates/server.key")).unwrap();
+        CertificateDer::from_pem_slice(include_bytes!("../certificates/server.crt")).unwrap();
+    let key = PrivateKeyDer::from_pem_slice(include_bytes!("../certificates/server.key")).unwrap();
     let config = rustls::ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(vec![certificate], key)

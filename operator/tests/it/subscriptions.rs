@@ -1,10 +1,6 @@
 //! Tests of complete reconciles of subscriptions, with a simulated API server and a simulated store that serves the
 //! real protocol on loopback.
 
-// Each test binary uses only a part of the shared modules.
-#[allow(dead_code)]
-mod support;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,9 +16,10 @@ use reckon_operator::store::resources::PodDefaults;
 use reckon_operator::subscription;
 use reckon_operator::subscription::controller::{Context, Error, reconcile};
 use serde_json::{Value, json};
-use support::api_server::ApiServer;
-use support::nodes::FakeStore;
-use support::subscriptions::FakeSubscriptions;
+
+use crate::support::api_server::ApiServer;
+use crate::support::nodes::FakeStore;
+use crate::support::subscriptions::FakeSubscriptions;
 
 const OURS: &str = "/apis/reckon.dev/v1alpha1/namespaces/shop";
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/shop/deployments/billing-sink";

@@ -1,7 +1,5 @@
 //! Tests the program from outside: exit codes, standard error and pipes.
 
-#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
-
 use std::io::Write as _;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;

@@ -1,18 +1,14 @@
 //! Tests of the leader election: two replicas of the operator and one lease.
 
-// Each test binary uses only a part of the shared modules.
-#[allow(dead_code)]
-#[path = "support/api_server.rs"]
-mod api_server;
-
 use std::time::Duration;
 
-use api_server::ApiServer;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 use reckon_operator::lease::{Candidate, Leadership};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
+
+use crate::support::api_server::ApiServer;
 
 /// A timeout that no step of these tests reaches.
 const DEADLINE: Duration = Duration::from_mins(1);

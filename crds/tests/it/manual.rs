@@ -1,12 +1,12 @@
 //! Checks that links, paths and manifests in the manual are valid, and that its commands are tested.
 
-mod resources;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
+
+use crate::resources;
 
 /// The starts of the commands that no test runs, each with the reason.
 const NOT_RUN: &str = "node/tests/manual/not_run.txt";

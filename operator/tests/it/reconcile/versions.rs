@@ -1,7 +1,7 @@
 //! Tests of image changes and feature levels.
 
-use super::support::nodes::LEVEL_MAX;
 use super::*;
+use crate::support::nodes::LEVEL_MAX;
 
 #[tokio::test]
 async fn refused_version_is_reported_and_changes_no_object() {

@@ -1,8 +1,5 @@
 //! Tests `kubectl reckon` with a server that forwards ports as the Kubernetes API server does.
 
-#![cfg(feature = "kubectl")]
-#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
-
 use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};

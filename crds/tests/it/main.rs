@@ -1,0 +1,10 @@
+//! Tests of the resource definitions, the charts and the manual.
+
+mod argocd;
+mod charts;
+mod definition;
+mod manual;
+mod resources;
+mod rules;
+mod subscription_rules;
+mod wording;

@@ -1,0 +1,9 @@
+//! Runs the program `reckon` against simulated servers.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
+mod command_line;
+mod consume;
+#[cfg(feature = "kubectl")]
+mod kubectl;
+mod sink;
