@@ -12,7 +12,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use reckon_e2e_launcher::cargo;
+use reckon_e2e_launcher::{BUILD_AS_TESTED, cargo};
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -113,22 +113,18 @@ impl Profile {
                 arguments
             }
             Self::Tested => {
-                // Build the whole workspace, as `cargo test` does: for some packages alone, cargo would select other
-                // features.
-                let mut arguments = vec!["test", "--workspace", "--no-run"];
-                arguments.extend(PACKAGES.iter().flat_map(|(_, test)| ["--test", test]));
-                arguments
+                let programs = PACKAGES.iter().flat_map(|(_, program)| ["--bin", program]);
+                BUILD_AS_TESTED.into_iter().chain(programs).collect()
             }
         }
     }
 }
 
-/// The packages of the programs, each with the name of one of its tests. When cargo builds this test, it also builds
-/// the program.
+/// The packages with their programs.
 const PACKAGES: [(&str, &str); 4] = [
-    ("reckon-node", "discovery"),
-    ("reckon-operator", "lease"),
-    ("reckon-cli", "command_line"),
+    ("reckon-node", "reckon-node"),
+    ("reckon-operator", "reckon-operator"),
+    ("reckon-cli", "reckon"),
     ("reckon-e2e-receiver", "receiver"),
 ];
 

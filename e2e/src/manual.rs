@@ -12,7 +12,7 @@ pub struct Page {
     /// A script that creates what the page assumes.
     before: &'static str,
     /// Parts of the commands and manifests, each with its replacement. A command after `:` does not run: another
-    /// test runs it, or `node/tests/manual/not_run.txt` lists it.
+    /// test runs it, or `node/tests/it/manual/not_run.txt` lists it.
     changes: &'static [(&'static str, &'static str)],
 }
 
@@ -35,13 +35,13 @@ pub const INSTALLATION: [Page; 3] = [
     Page {
         path: "README.md",
         before: START_OVER,
-        // These start a store without Kubernetes. `node/tests/manual` runs them.
+        // These start a store without Kubernetes. `node/tests/it/manual` runs them.
         changes: &[IMAGES[0], IMAGES[1], ("cargo run", ": cargo run")],
     },
     Page {
         path: "operator/docs/upgrade.md",
         before: "",
-        // For stores without an operator. `node/tests/manual` runs it.
+        // For stores without an operator. `node/tests/it/manual` runs it.
         changes: &[("reckon raise-feature-level", ": reckon raise-feature-level")],
     },
 ];
@@ -67,7 +67,7 @@ pub const STORE: [Page; 10] = [
     Page {
         path: "node/docs/fenced-members.md",
         before: "",
-        // No member has data that is set aside. `node/tests/manual` runs the command without kubectl.
+        // No member has data that is set aside. `node/tests/it/manual` runs the command without kubectl.
         changes: &[("kubectl reckon aside delete", ": kubectl reckon aside delete")],
     },
     Page {

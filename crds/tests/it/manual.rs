@@ -9,9 +9,9 @@ use serde_json::Value;
 use crate::resources;
 
 /// The starts of the commands that no test runs, each with the reason.
-const NOT_RUN: &str = "node/tests/manual/not_run.txt";
+const NOT_RUN: &str = "node/tests/it/manual/not_run.txt";
 
-/// The only command of `node/docs/discovery.md`. `node/tests/discovery.rs` runs it.
+/// The only command of `node/docs/discovery.md`. `node/tests/it/discovery.rs` runs it.
 const CREATE_SECRET: &str = "head -c 32 /dev/urandom ";
 
 /// The files whose first lines show how to use them with docker.
@@ -160,7 +160,7 @@ fn install_commands_have_the_workspace_version() {
 #[test]
 fn every_page_with_commands_is_run() {
     let mut tests = read(Path::new("e2e/src/manual.rs"));
-    for entry in fs::read_dir(root().join("node/tests/manual")).unwrap() {
+    for entry in fs::read_dir(root().join("node/tests/it/manual")).unwrap() {
         let path = entry.unwrap().path();
         if path.is_file() {
             tests.push_str(&read(&path));

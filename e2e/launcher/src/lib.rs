@@ -5,6 +5,10 @@ use std::process::Command;
 /// The environment variable that selects an existing cluster: the name of a context in the kubeconfig.
 pub const CONTEXT_VARIABLE: &str = "RECKON_E2E_CONTEXT";
 
+/// The arguments of cargo that build programs, named with `--bin`, exactly as `cargo test --workspace` does. Cargo
+/// selects the features of tests only if it builds a test, and `receiver` is the smallest one.
+pub const BUILD_AS_TESTED: [&str; 3] = ["build", "--workspace", "--test=receiver"];
+
 /// The prefixes of the environment variables with which cargo describes the package of a running program.
 const PACKAGE_VARIABLE_PREFIXES: [&str; 4] =
     ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_", "CARGO_CRATE_"];

@@ -9,7 +9,7 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use reckon_e2e_launcher::{CONTEXT_VARIABLE, cargo};
+use reckon_e2e_launcher::{BUILD_AS_TESTED, CONTEXT_VARIABLE, cargo};
 
 /// The harness and the programs for three processes on loopback. Without the default features, they do not depend on a
 /// client of Kubernetes.
@@ -23,17 +23,9 @@ const FOR_LOOPBACK: [&str; 7] = [
     "--bin=reckon",
 ];
 
-/// The harness and the programs for a cluster.
-const FOR_KUBERNETES: [&str; 8] = [
-    "--package=reckon-e2e",
-    "--package=reckon-node",
-    "--package=reckon-cli",
-    "--package=reckon-operator",
-    "--bin=demo",
-    "--bin=reckon-node",
-    "--bin=reckon",
-    "--bin=reckon-operator",
-];
+/// The harness and the programs for a cluster. They are built as for tests, so that `cargo test` does not build them
+/// again.
+const FOR_KUBERNETES: [&str; 4] = ["--bin=demo", "--bin=reckon-node", "--bin=reckon", "--bin=reckon-operator"];
 
 fn main() -> ExitCode {
     match start() {
@@ -59,9 +51,13 @@ fn start() -> io::Result<ExitCode> {
         arguments.push("--loopback".into());
     }
     print("step 1 of 3: building Reckon (takes minutes the first time)");
-    let packages = if place == Place::Kubernetes { &FOR_KUBERNETES[..] } else { &FOR_LOOPBACK[..] };
-    let built = cargo().arg("build").args(packages).status()?;
-    if !built.success() {
+    let mut build = cargo();
+    if place == Place::Kubernetes {
+        build.args(BUILD_AS_TESTED).args(FOR_KUBERNETES);
+    } else {
+        build.arg("build").args(FOR_LOOPBACK);
+    }
+    if !build.status()?.success() {
         return Ok(ExitCode::FAILURE);
     }
     let mut harness = Command::new(harness()?);

@@ -3,10 +3,6 @@
 //! This crate does not depend on Raft, gRPC services or delivery. Its engine and filters use no clock, no randomness, no
 //! network and no `async`.
 
-// The support code of tests refers to this crate by name, in unit tests and in integration tests.
-#[cfg(test)]
-extern crate self as reckon_engine;
-
 /// The target of log messages: filters for the node's messages, such as `reckon_node=warn`, include them.
 const LOG_TARGET: &str = "reckon_node::storage";
 
@@ -18,3 +14,5 @@ pub mod filter;
 pub mod limits;
 pub mod open_files;
 pub mod storage;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;

@@ -36,13 +36,13 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
+use reckon_engine::testing::FaultyVolume;
 
 use crate::bugs::Bug;
 use crate::log_disk::VolumeDisk;
 use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedDial, listen};
 use crate::scenario::Scenario;
 use crate::trace::{self, Kind};
-use crate::volume::FaultyVolume;
 use crate::world::EPOCH_SECONDS;
 
 /// Small log files, so that the log starts new files often.

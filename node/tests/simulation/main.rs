@@ -26,6 +26,7 @@ mod data;
 mod delivery;
 mod faults;
 mod history;
+mod log_disk;
 mod machine;
 mod nemesis;
 mod network;
@@ -38,11 +39,6 @@ mod snapshots;
 mod trace;
 mod workload;
 mod world;
-
-#[path = "../support/log_disk.rs"]
-mod log_disk;
-#[path = "../../engine/tests/support/volume.rs"]
-mod volume;
 
 use std::process::ExitCode;
 

@@ -8,6 +8,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use reckon_node::node::Node;
 use turmoil::Sim;
+use reckon_engine::testing::{self, Calls, Survival};
 
 use crate::bugs::Bug;
 use crate::faults::Fault;
@@ -15,7 +16,6 @@ use crate::machine::{DISK_MARGIN_BYTES, Machines};
 use crate::operator::{Operator, Task};
 use crate::scenario::Scenario;
 use crate::trace::{self, Kind};
-use crate::volume::{self, Calls, Survival};
 
 /// A scheduled action, which mostly undoes a fault.
 #[derive(Debug, Clone)]
@@ -413,7 +413,7 @@ impl Nemesis {
         let calls = calls[self.rng.random_range(0..calls.len())];
         let (after, times) = (self.rng.random_range(0..100), self.rng.random_range(1..=3));
         self.machines.with(victim, |machine| {
-            machine.volume.fail(calls, after, times, volume::Fault::Eio);
+            machine.volume.fail(calls, after, times, testing::Fault::Eio);
         });
         self.schedule(now, 1_000..=4_000, Scheduled::EndDiskErrors(victim.to_owned()));
     }
@@ -423,7 +423,7 @@ impl Nemesis {
     fn fail_sync(&mut self, now: Duration, victim: &str) {
         let after = self.rng.random_range(0..10);
         self.machines.with(victim, |machine| {
-            machine.volume.fail(Calls::Syncs, after, 1, volume::Fault::Eio);
+            machine.volume.fail(Calls::Syncs, after, 1, testing::Fault::Eio);
         });
         self.schedule(now, 500..=1_000, Scheduled::EndDiskErrors(victim.to_owned()));
         self.schedule(now, 1_500..=6_000, Scheduled::CutPower(victim.to_owned()));

@@ -1,9 +1,5 @@
 //! A disk that loses unsynced data, that can fail at any operation, and whose syncs can be held.
 
-#[allow(clippy::duplicate_mod, reason = "the tests of `storage` use it too")]
-#[path = "../../../engine/tests/support/contents.rs"]
-mod contents;
-
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -12,8 +8,8 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use reckon_engine::testing::Contents;
 
-use self::contents::Contents;
 use crate::log::files::{Disk, FileNumber, LogFile, Space};
 
 /// The timeout after which a broken test fails.

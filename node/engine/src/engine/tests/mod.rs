@@ -1,4 +1,4 @@
-//! Tests of single decisions and reads of the engine. Long random histories are in `tests/engine_model`.
+//! Tests of single decisions and reads of the engine. Long random histories are in `tests/it/engine_model`.
 
 mod appends;
 mod causation;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use redb::{Database, TableDefinition};
 use uuid::Uuid;
 
-use super::faulty::{FaultyVolume, Survival};
 use crate::storage::volume::Volume as _;
 use crate::storage::{CatalogueError, FORMAT_VERSION, Identity, OpenError, Options, Store};
+use crate::testing::{FaultyVolume, Survival};
 
 const FILE_NAME: &str = "store.redb";
 

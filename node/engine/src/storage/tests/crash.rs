@@ -2,8 +2,8 @@
 //! has its state from before or after the interrupted change.
 
 use super::driven::{self, Model};
-use super::faulty::{Calls, FaultyVolume, Image, Survival};
 use crate::storage::{FORMAT_VERSION, Identity, Origin, Store};
+use crate::testing::{Calls, FaultyVolume, Image, Survival};
 
 /// All subsets of unsynced data that are tested for one image.
 fn survivals(number: u64) -> [Survival; 6] {

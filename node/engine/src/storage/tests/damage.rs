@@ -8,9 +8,9 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::driven::{self, Model};
-use super::faulty::{FaultyVolume, Survival};
 use crate::event::StoredRecord;
 use crate::storage::{Checkpoint, Files, ReadError, RecordsReader, RunReader, keys};
+use crate::testing::{FaultyVolume, Survival};
 
 const DAMAGES: usize = 1000;
 const DAMAGED_BYTES: usize = 64;

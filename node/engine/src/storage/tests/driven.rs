@@ -7,13 +7,13 @@ use bytes::Bytes;
 use ring::digest;
 use uuid::Uuid;
 
-use super::faulty::FaultyVolume;
 use super::sample::{self, Feed};
 use crate::event::StoredRecord;
 use crate::storage::{
     Checkpoint, FileMeta, LogPosition, OpenError, Options, Reclaimed, RemovedPart, SealInput,
     SealedRecords, Share, Store, StoreError, keys,
 };
+use crate::testing::FaultyVolume;
 
 /// The expected state of a store after a number of seals.
 #[derive(Debug, Clone)]

@@ -2,8 +2,8 @@
 //! error, and continues when it can.
 
 use super::driven::{self, Model};
-use super::faulty::{Calls, Fault, FaultyVolume, Image, Survival};
 use crate::storage::{Store, StoreError};
+use crate::testing::{Calls, Fault, FaultyVolume, Image, Survival};
 
 /// A disk after seven seals, so that the next seal makes a merge due, and the model of its state.
 fn prepared() -> (Image, Model) {

@@ -1,8 +1,5 @@
 //! Tests of the sealed files and of the store.
 
-#[path = "../../../tests/support/volume.rs"]
-pub mod faulty;
-
 mod catalogue;
 mod crash;
 mod damage;

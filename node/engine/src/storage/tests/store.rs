@@ -1,9 +1,9 @@
 //! Tests of seals, merges, reclaims and installations without disk errors.
 
 use super::driven::{self, Model, named, paths};
-use super::faulty::{FaultyVolume, Survival};
 use crate::event::StoredRecord;
 use crate::storage::{RemovedPart, Share, Store, StoreError};
+use crate::testing::{FaultyVolume, Survival};
 
 /// A store after a number of seals, and the model of its state.
 pub(super) fn sealed(seals: u64) -> (FaultyVolume, Store, Model) {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::faulty::FaultyVolume;
 use super::sample;
 use crate::event::StoredRecord;
 use crate::storage::records::RecordsJoiner;
 use crate::storage::run::MergedEntries;
 use crate::storage::{Files, RecordsReader, RecordsWriter, RunReader, RunWriter, WriteError, keys};
+use crate::testing::FaultyVolume;
 
 const CACHE_BYTES: u64 = 1 << 20;
 

@@ -1,0 +1,19 @@
+//! Code that the tests of several packages share: real node processes, an S3 server, and the model of the engine.
+
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
+pub mod engine_model;
+mod folders;
+mod node_process;
+mod ports;
+mod programs;
+mod requests;
+mod s3_server;
+mod store;
+
+pub use folders::{copy_folder, only_folder, sorted_entries};
+pub use node_process::{DEADLINE, NodeProcess, eventually};
+pub use programs::{command_line, reckon, reckon_fails};
+pub use requests::{append, count_subscriptions, create_subscriptions_beyond_one_message, envelope, read_all};
+pub use s3_server::S3Server;
+pub use store::{Store, one_node, three_nodes};

@@ -1,0 +1,7 @@
+//! Tests subscriptions and their consumers against real nodes.
+
+mod definitions;
+mod failover;
+mod parking;
+mod versions;
+mod working;

@@ -1,0 +1,217 @@
+//! Archives in a folder. `tests/it/backup/archives.rs` tests S3, crashes, new epochs and restored stores.
+
+use std::fs;
+use std::path::Path;
+
+use futures::TryStreamExt as _;
+use reckon_api::client::{Client, Error};
+use reckon_api::v1::scavenge_client::ScavengeClient;
+use reckon_api::{Reason, v1};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use reckon_testkit::{eventually, one_node, reckon, three_nodes};
+
+use super::append;
+use crate::client_calls::{event, self, read_stream};
+
+fn setting(folder: &Path) -> String {
+    format!("archive.url=file://{}", folder.display())
+}
+
+/// Archives the events of all streams below a version.
+fn below(version: u64) -> v1::ScavengeRequest {
+    v1::ScavengeRequest {
+        streams: Some(v1::scavenge_request::Streams::Pattern("*".to_owned())),
+        before_version: Some(version),
+        require_snapshot: Some(false),
+        archive: true,
+        ..Default::default()
+    }
+}
+
+async fn archive(client: &Client, version: u64) -> Result<Vec<v1::ScavengedStream>, Error> {
+    client.scavenge(below(version)).try_collect().await
+}
+
+async fn list(client: &Client, stream: &str) -> Vec<v1::Archive> {
+    let request = v1::ListArchivesRequest { stream_id: stream.to_owned(), ..Default::default() };
+    client.list_archives(request).try_collect().await.expect("a list")
+}
+
+async fn read(client: &Client, stream: &str, key: &str) -> Result<Vec<v1::Event>, Error> {
+    let request = v1::ReadArchiveRequest {
+        stream_id: stream.to_owned(),
+        key: key.to_owned(),
+        from_version: 0,
+    };
+    client.read_archive(request).try_collect().await
+}
+
+async fn restore(client: &Client, target: &str) -> Result<(u64, u64), Error> {
+    let request = v1::RestoreArchiveRequest {
+        stream_id: "a".to_owned(),
+        target_stream_id: target.to_owned(),
+        ..Default::default()
+    };
+    client.restore_archive(request).await.map(|total| (total.restored, total.skipped))
+}
+
+async fn wait_for_events(client: &Client, stream: &str, events: usize) {
+    eventually("the stream has this number of events", || async {
+        (read_stream(client, stream).await.len() == events).then_some(())
+    })
+    .await;
+}
+
+fn reason<T>(answer: Result<T, Error>) -> Option<Reason> {
+    answer.err()?.reason()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn archives_are_read_and_restored_after_failover() {
+    let folder = TempDir::new().unwrap();
+    let (mut store, client) = three_nodes(&[&setting(folder.path())]).await;
+    client_calls::append(&client, &["a"; 5]).await;
+    let before = read_stream(&client, "a").await;
+    let leader = store.ready().await;
+    let follower = store.nodes[(leader + 1) % 3].connect();
+    archive(&follower, 2).await.unwrap();
+    let key = archive(&follower, 4).await.unwrap().remove(0).archive_key;
+    store.nodes[leader].kill();
+
+    assert_eq!(read_stream(&client, "a").await, before[4..]);
+    assert_eq!(read(&client, "a", "").await.unwrap(), before[..4]);
+    assert_eq!(read(&client, "a", &key).await.unwrap(), before[2..4]);
+    assert_eq!(reason(read(&client, "b", &key).await), Some(Reason::ArchiveNotFound));
+    assert_eq!(restore(&client, "old").await.unwrap(), (4, 0));
+    assert_eq!(restore(&client, "old").await.unwrap(), (0, 4));
+    let restored = read_stream(&client, "old").await;
+    assert!(restored.iter().map(|it| &it.event_id).eq(before[..4].iter().map(|it| &it.event_id)));
+    for target in ["", "a", "$old"] {
+        assert_eq!(reason(restore(&client, target).await), Some(Reason::InvalidArgument));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_stream_gets_several_archives() {
+    let folder = TempDir::new().unwrap();
+    let (_store, client) = one_node(&[&setting(folder.path())]).await;
+    for _ in 0..11 {
+        append(&client, "a", vec![event("Large", &"1".repeat(900_000))]).await;
+    }
+    client_calls::append(&client, &["b"]).await;
+    let entries = archive(&client, 99).await.unwrap();
+    let sizes: Vec<_> = entries.iter().map(|it| (it.stream_id.as_str(), it.events)).collect();
+    assert_eq!(sizes, [("a", 5), ("a", 5), ("a", 1), ("b", 1)]);
+    assert!(read(&client, "a", "").await.unwrap().iter().map(|it| it.version).eq(0..11));
+    assert!(list(&client, "a").await.iter().all(|it| it.compressed_bytes < it.original_bytes));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn object_is_deleted_with_its_last_archive() {
+    let folder = TempDir::new().unwrap();
+    let (_store, client) = one_node(&[&setting(folder.path())]).await;
+    client_calls::append(&client, &["a", "b"]).await;
+    archive(&client, 1).await.unwrap();
+    let object = folder.path().join(&list(&client, "a").await[0].object);
+    let foreign = object.with_file_name("of-an-earlier-store");
+    fs::copy(&object, &foreign).unwrap();
+    for (stream, stays) in [("a", true), ("b", false)] {
+        let request = v1::DeleteArchivesRequest { stream_id: stream.to_owned(), before_version: 1 };
+        assert_eq!(client.delete_archives(request).await.unwrap().archives.len(), 1);
+        assert_eq!(reason(read(&client, stream, "").await), Some(Reason::ArchiveNotFound));
+        wait_for_events(&client, "$archives", 0).await;
+        assert_eq!((object.exists(), foreign.exists()), (stays, true));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_archive_returns_no_event() {
+    let folder = TempDir::new().unwrap();
+    let (_store, client) = one_node(&[&setting(folder.path())]).await;
+    client_calls::append(&client, &["a"]).await;
+    archive(&client, 1).await.unwrap();
+    let object = folder.path().join(&list(&client, "a").await[0].object);
+    let mut changed = fs::read(&object).unwrap();
+    changed[20] ^= 1;
+    for contents in [Some(changed), Some(Vec::new()), None] {
+        contents.map_or_else(|| fs::remove_file(&object), |it| fs::write(&object, it)).unwrap();
+        let request = v1::VerifyArchivesRequest { stream_id: "a".to_owned(), ..Default::default() };
+        assert_eq!(
+            reason(client.verify_archives(request).try_next().await),
+            Some(Reason::ArchiveDamaged)
+        );
+        assert_eq!(reason(read(&client, "a", "").await), Some(Reason::ArchiveDamaged));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn store_without_url_removes_nothing() {
+    let (store, client) = one_node(&[]).await;
+    client_calls::append(&client, &["a"]).await;
+    assert_eq!(reason(archive(&client, 1).await), Some(Reason::ArchiveNotConfigured));
+    let refused = ScavengeClient::new(store.nodes[0].channel()).run(below(1)).await.unwrap_err();
+    assert_eq!(Reason::of(&refused), Some(Reason::ArchiveNotConfigured));
+    assert_eq!(read_stream(&client, "a").await.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_object_store_stops_only_archiving() {
+    let folder = TempDir::new().unwrap();
+    let blocked = folder.path().join("archives");
+    fs::write(&blocked, "a file instead of a folder").unwrap();
+    let (store, client) =
+        one_node(&[&setting(&blocked), "storage.retention_interval_ms=1000"]).await;
+    client_calls::append(&client, &["a", "a", "b", "b"]).await;
+    let refused = ScavengeClient::new(store.nodes[0].channel()).run(below(1)).await.unwrap_err();
+    assert_eq!(Reason::of(&refused), Some(Reason::ArchiveFailed));
+
+    let rule = |pattern: &str, archive| v1::RetentionRule {
+        pattern: pattern.to_owned(),
+        events_max: 1,
+        require_snapshot: Some(false),
+        archive,
+        ..Default::default()
+    };
+    let retention = Some(v1::Retention {
+        rules: vec![rule("a", true), rule("b", false)],
+        ..Default::default()
+    });
+    client.set_retention(v1::SetRetentionRequest { retention }).await.unwrap();
+    wait_for_events(&client, "b", 1).await;
+    assert_eq!(read_stream(&client, "a").await.len(), 2);
+
+    fs::remove_file(&blocked).unwrap();
+    wait_for_events(&client, "a", 1).await;
+    assert_eq!(read(&client, "a", "").await.unwrap().len(), 1);
+    assert!(list(&client, "b").await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn json_output_has_ranges_and_remaining_archives() {
+    let folder = TempDir::new().unwrap();
+    let (store, client) = one_node(&[&setting(folder.path())]).await;
+    let run = |command| -> Value {
+        let printed = reckon(&store.nodes[0], &["stream", command, "a", "--output", "json"]);
+        serde_json::from_str(&printed).unwrap()
+    };
+    client_calls::append(&client, &["a"; 3]).await;
+    assert_eq!(run("show").get("archived"), None);
+    archive(&client, 1).await.unwrap();
+    archive(&client, 2).await.unwrap();
+    assert_eq!(run("show")["archived"], json!([{"first_version": 0, "last_version": 1}]));
+    assert_eq!(run("delete")["archives"], 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stream_with_longest_name_is_archived() {
+    let folder = TempDir::new().unwrap();
+    let (store, client) = one_node(&[&setting(folder.path())]).await;
+    let name = "a".repeat(reckon_node::limits::STREAM_ID_BYTES_MAX);
+    append(&client, &name, vec![event("Named", "{}")]).await;
+    archive(&client, 1).await.unwrap();
+    store.nodes[0].cluster().checkpoint(v1::CheckpointRequest { wait: true }).await.unwrap();
+    assert_eq!(read(&client, &name, "").await.unwrap().len(), 1);
+    let request = v1::DeleteArchivesRequest { stream_id: name, before_version: 1 };
+    assert_eq!(client.delete_archives(request).await.unwrap().archives.len(), 1);
+}

@@ -1,0 +1,182 @@
+//! Upcasts in every way of reading.
+
+use futures::TryStreamExt as _;
+use reckon_api::client::{Client, Followed, Following};
+use reckon_api::v1;
+use serde_json::{Value, json};
+use reckon_testkit::{one_node, reckon, reckon_fails, three_nodes};
+
+use super::links::wait_for_metric;
+use super::append;
+use crate::client_calls::{event, self, TestConsumer};
+
+const TO_AMOUNT: &str = "{'data': {'amount': event.data.total}}";
+const WITH_CURRENCY: &str = "{'data': merge(event.data, {'currency': 'EUR'})}";
+
+/// Registers a version of `Placed` with the step that leads to it.
+async fn register(client: &Client, version: u32, transform: &str) {
+    let step = v1::UpcastStep { from_version: version - 1, transform: transform.to_owned() };
+    let request = v1::RegisterSchemaRequest {
+        event_type: "Placed".to_owned(),
+        version,
+        definition: Some(v1::SchemaDefinition { upcasts: vec![step], ..Default::default() }),
+        ..Default::default()
+    };
+    client.register_schema(request).await.expect("a registration");
+}
+
+fn follow(client: &Client) -> Following {
+    client.follow(v1::FollowRequest { upcast: true, ..Default::default() })
+}
+
+async fn next_events(following: &mut Following) -> Vec<v1::Event> {
+    loop {
+        let next = following.try_next().await.expect("no error").expect("no end");
+        if let Followed::Events(events) = next {
+            return events;
+        }
+    }
+}
+
+async fn consumer(client: &Client) -> TestConsumer {
+    client_calls::create(client, client_calls::all_events("all")).await.expect("a subscription");
+    let open = v1::OpenConsumer { upcast: true, key_window: 64, ..client_calls::open_request("all") };
+    TestConsumer::open(client, open).await
+}
+
+fn printed_data(output: &str) -> Vec<Value> {
+    let data = |line: &str| serde_json::from_str::<Value>(line).expect("JSON")["data"].take();
+    output.lines().map(data).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_command_upcasts_on_request() {
+    let (store, client) = three_nodes(&[]).await;
+    let total = r#"{"total":5}"#;
+    let events = vec![event("Placed", total), event("Placed", "{}"), event("Other", total)];
+    append(&client, "orders-1", events).await;
+    register(&client, 2, TO_AMOUNT).await;
+    register(&client, 3, WITH_CURRENCY).await;
+    client_calls::create(&client, client_calls::all_events("all")).await.expect("a subscription");
+
+    let follower = &store.nodes[(store.ready().await + 1) % 3];
+    let run = |command: &str| reckon(follower, &command.split(' ').collect::<Vec<_>>());
+    let expected = [json!({"amount": 5, "currency": "EUR"}), json!({}), json!({"total": 5})];
+    for command in
+        ["read orders-1", "read-all", "follow --until-caught-up", "consume all --limit 3"]
+    {
+        let output = run(&format!("{command} --upcast --output json"));
+        assert_eq!(printed_data(&output), expected, "{command}");
+    }
+    assert_eq!(printed_data(&run("read orders-1 --output json"))[0], json!({"total": 5}));
+    let filtered = run("read-all --where has(event.data.total) --limit 1 --upcast --output json");
+    assert_eq!(printed_data(&filtered)[0], expected[0]);
+    assert_eq!(run("aggregate orders-1 --sum amount --upcast").trim(), "5");
+    assert_eq!(run("aggregate orders-1 --sum amount").trim(), "0");
+    let refusal = reckon_fails(follower, &["aggregate", "orders-1", "--from-snapshot", "--upcast"]);
+    assert!(refusal.contains("snapshots are not upcast"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_count_converted_and_failed_events() {
+    let (store, client) = one_node(&[]).await;
+    let valid = event("Placed", r#"{"total":5}"#);
+    let events = vec![valid.clone(), valid, event("Placed", "{}"), event("Other", "{}")];
+    append(&client, "orders-1", events).await;
+    register(&client, 2, TO_AMOUNT).await;
+    let node = &store.nodes[0];
+    reckon(node, &["read", "orders-1", "--upcast"]);
+    wait_for_metric(node, "reckon_upcast_events_total", |events| events == 2).await;
+    wait_for_metric(node, "reckon_upcast_failures_total", |events| events == 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_calls_use_newly_registered_steps() {
+    let (_store, client) = one_node(&[]).await;
+    let (mut following, mut consumer) = (follow(&client), consumer(&client).await);
+    for (version, transform) in [(2, TO_AMOUNT), (3, WITH_CURRENCY)] {
+        register(&client, version, transform).await;
+        append(&client, "orders-1", vec![event("Placed", r#"{"total":5}"#)]).await;
+        assert_eq!(next_events(&mut following).await[0].schema_version, version);
+        let delivery = consumer.next().await;
+        consumer.ack(&delivery);
+        assert_eq!(delivery.event.unwrap().schema_version, version);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn grown_pages_are_split_without_gaps() {
+    const EVENTS: u64 = 18;
+    let (store, client) = one_node(&[]).await;
+    // Each event grows from 500 bytes to 250,000. Together they exceed the 4 MiB that `streams()` accepts.
+    let grows = "{'data': {'n': 1, 'text': event.data.replace('a', event.data)}}";
+    register(&client, 2, grows).await;
+    let small = event("Placed", &format!("\"{}\"", "a".repeat(500)));
+    append(&client, "orders-1", vec![small; EVENTS as usize]).await;
+    let check = |events: &[v1::Event]| {
+        assert!(events.iter().map(|event| event.version).eq(0..EVENTS));
+        assert!(events.iter().all(|event| event.data.len() > 250_000));
+    };
+
+    let stream_id = "orders-1".to_owned();
+    let request = v1::ReadRequest { stream_id, upcast: true, ..Default::default() };
+    let mut answers = store.nodes[0].streams().read(request).await.unwrap().into_inner();
+    let mut events = Vec::new();
+    while let Some(answer) = answers.message().await.unwrap() {
+        if let Some(v1::read_response::Message::Events(batch)) = answer.message {
+            events.extend(batch.events);
+        }
+    }
+    check(&events);
+
+    let direction = v1::Direction::Backward.into();
+    let request = v1::ReadAllRequest { direction, upcast: true, ..Default::default() };
+    events = client.read_all(request).await.unwrap().try_collect().await.unwrap();
+    events.reverse();
+    check(&events);
+
+    events.clear();
+    let mut following = follow(&client);
+    while events.len() < EVENTS as usize {
+        let batch = next_events(&mut following).await;
+        assert!(batch.len() < EVENTS as usize);
+        events.extend(batch);
+    }
+    check(&events);
+
+    events.clear();
+    let mut consumer = consumer(&client).await;
+    for _ in 0..EVENTS {
+        let delivery = consumer.next().await;
+        consumer.ack(&delivery);
+        events.extend(delivery.event);
+    }
+    check(&events);
+
+    let sum = reckon(&store.nodes[0], &["aggregate", "--sum", "n", "--upcast"]);
+    assert_eq!(sum.trim(), EVENTS.to_string());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erased_events_are_neither_upcast_nor_aggregated() {
+    let keys = tempfile::tempdir().unwrap();
+    std::fs::write(keys.path().join("1"), "0123456789abcdef".repeat(4)).unwrap();
+    let setting = format!("encryption.master_keys_dir={}", keys.path().display());
+    let (store, client) = one_node(&[&setting]).await;
+    let run = |command: &str| reckon(&store.nodes[0], &command.split(' ').collect::<Vec<_>>());
+    run("key encrypt --prefix user-");
+    register(&client, 2, WITH_CURRENCY).await;
+    for stream in ["user-1", "user-2"] {
+        append(&client, stream, vec![event("Placed", r#"{"total":5}"#)]).await;
+    }
+    run(r#"snapshot save user-1 --version 0 --data {"total":5}"#);
+    run("erase --stream user-1 --yes");
+
+    let request = v1::ReadAllRequest { upcast: true, ..Default::default() };
+    let events: Vec<_> = client.read_all(request).await.unwrap().try_collect().await.unwrap();
+    assert_eq!((events[0].erased, events[0].schema_version, events[0].data.len()), (true, 1, 0));
+    assert_eq!(events[1].data, r#"{"currency":"EUR","total":5}"#);
+    let sum: Value = serde_json::from_str(&run("aggregate --sum total --output json")).unwrap();
+    assert_eq!((sum["sum"].as_u64(), sum["events"].as_u64()), (Some(5), Some(1)));
+    assert_eq!(run("aggregate user-1 --from-snapshot").trim(), "{}");
+}

@@ -1,0 +1,27 @@
+//! Tests the node as real processes on loopback. Each test starts its own store, so tests can run at the same time.
+
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod aggregates;
+mod backup;
+mod causation;
+mod client_calls;
+mod consumers;
+mod data;
+mod discovery;
+mod failover;
+mod health;
+mod input_files;
+mod joining;
+mod manual;
+mod memory;
+mod older_copies;
+mod open_files;
+mod remediation;
+mod scavenges;
+mod sealed_state;
+mod security;
+mod snapshots;
+mod sources;
+mod stored;
+mod three_nodes;

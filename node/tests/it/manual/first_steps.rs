@@ -1,0 +1,64 @@
+//! The pages that start their own nodes: the README, the tutorial and the installation.
+
+use reckon_testkit::Store;
+
+use super::page::{Page, assert_contains, endpoint, prepare_dev_store, wait_until_ready};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_commands_of_readme_succeed() {
+    let store = prepare_dev_store();
+    let node = &store.nodes[0];
+    let mut page = Page::open("README.md", node);
+    page.change("cargo run -p reckon-node -- ", "reckon-node ");
+    page.change("cargo run -p reckon-cli -- ", "reckon ");
+    page.start_dev_node(node).await;
+    wait_until_ready(node).await;
+    assert_contains(&page.run_until("reckon read-all --follow").await, &["ItemAdded"]);
+    page.start_next("ItemAdded").await;
+    assert_eq!(page.take_until("REGISTRY="), "", "the remaining commands run on a cluster");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tutorial_commands_succeed() {
+    let store = prepare_dev_store();
+    let mut page = Page::open("node/docs/tutorial.md", &store.nodes[0]);
+    page.start_dev_node(&store.nodes[0]).await;
+    wait_until_ready(&store.nodes[0]).await;
+    let printed = page.run_rest().await;
+    assert_eq!(printed.matches("refused\n").count(), 2, "{printed}");
+    assert_contains(&printed, &["bill for orders-1\n", "bill for orders-2\n"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn installation_commands_form_stores() {
+    let single = prepare_dev_store();
+    let three = Store::prepare(3, 3, &[]);
+    let mut page = Page::open("node/docs/install.md", &single.nodes[0]);
+    page.change("/var/lib/reckon", "single");
+    page.start_dev_node(&single.nodes[0]).await;
+    wait_until_ready(&single.nodes[0]).await;
+
+    let names = ["store-1", "store-2", "store-3"];
+    let mut file = page.blocks("yaml").concat();
+    for (name, node) in names.iter().zip(&three.nodes) {
+        let documented = format!("{name}:7431");
+        assert_contains(&file, &[documented.as_str()]);
+        file = file.replace(&documented, &format!("127.0.0.1:{}", node.peer));
+    }
+    std::fs::write(page.folder().join("reckon.yaml"), file).expect("a file");
+    let line = page.take_line();
+    for (name, node) in names.iter().zip(&three.nodes) {
+        // The nodes share one machine, so each needs its own name, folder and ports.
+        let command = format!(
+            "{line} --name {name} --data-dir {name} --listen-client 127.0.0.1:{} \
+             --listen-peer 127.0.0.1:{} --listen-http 127.0.0.1:{}",
+            node.client, node.peer, node.http
+        );
+        page.start_node(&command, node).await;
+    }
+    for node in &three.nodes {
+        wait_until_ready(node).await;
+    }
+    page.change("store-1:7430", &endpoint(&three.nodes[0]));
+    assert_contains(&page.run_rest().await, &names);
+}

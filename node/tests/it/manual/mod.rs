@@ -1,0 +1,13 @@
+//! Runs the commands of the manual that need no Kubernetes, with real nodes on loopback. `not_run.txt` lists the
+//! exceptions.
+
+mod archives;
+mod demo;
+mod erasure;
+mod events;
+mod export;
+mod first_steps;
+mod lost_quorum;
+mod operations;
+mod page;
+mod security;

@@ -1,0 +1,7 @@
+//! Tests TLS, rights and tokens on stores of real processes.
+
+mod consumer;
+mod rights;
+mod store;
+mod tls;
+mod tokens;

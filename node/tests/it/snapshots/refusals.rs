@@ -1,0 +1,133 @@
+//! The refusals of all calls.
+
+use futures::TryStreamExt as _;
+use reckon_api::client::Error;
+use reckon_api::v1::delete_snapshots_request::Which;
+use reckon_api::{Reason, v1};
+use reckon_node::limits;
+use reckon_testkit::{Store, one_node};
+
+use crate::client_calls::append_events;
+use super::{delete, latest, save};
+
+/// Asserts that a call was refused, and returns the error.
+#[track_caller]
+fn refused<T: std::fmt::Debug>(answer: Result<T, Error>, reason: Reason) -> Error {
+    let error = answer.expect_err("a refusal");
+    assert_eq!(error.reason(), Some(reason), "{error}");
+    error
+}
+
+/// Asserts that a call was refused because of a field.
+#[track_caller]
+fn refused_field<T: std::fmt::Debug>(answer: Result<T, Error>, reason: Reason, field: &str) {
+    let error = refused(answer, reason);
+    assert_eq!(error.value("field"), Some(field), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn invalid_fields_are_named_in_refusals() {
+    use Reason::{InvalidArgument, LimitExceeded};
+    let (_store, client) = one_node(&[]).await;
+    append_events(&client, "s", 1).await;
+    for (stream, reason) in
+        [("", InvalidArgument), ("$streams", InvalidArgument), (&"s".repeat(513), LimitExceeded)]
+    {
+        refused_field(client.save_snapshot(save(stream, 0, "")).await, reason, "stream_id");
+    }
+    let request = |change: &dyn Fn(&mut v1::SaveSnapshotRequest)| {
+        let mut request = save("s", 0, "");
+        change(&mut request);
+        request
+    };
+    for (request, reason, field) in [
+        (save("s", 1, ""), InvalidArgument, "version"),
+        (save("s", 0, vec![0_u8; limits::SNAPSHOT_BYTES_MAX + 1]), LimitExceeded, "data"),
+        (request(&|it| it.metadata = vec![0; 65_537].into()), LimitExceeded, "metadata"),
+        (request(&|it| it.content_type = "a\n".to_owned()), InvalidArgument, "content_type"),
+        (request(&|it| it.source = "s".repeat(513)), LimitExceeded, "source"),
+        (request(&|it| it.schema_version = Some(0)), InvalidArgument, "schema_version"),
+        (request(&|it| it.keep = Some(0)), InvalidArgument, "keep"),
+    ] {
+        refused_field(client.save_snapshot(request).await, reason, field);
+    }
+    let request = v1::LoadSnapshotRequest { schema_version: Some(0), ..latest("s") };
+    refused_field(client.load_snapshot(request).await, InvalidArgument, "schema_version");
+    refused_field(client.load_snapshot(latest("")).await, InvalidArgument, "stream_id");
+    refused_field(
+        client.snapshot_exists(v1::ExistsSnapshotRequest::default()).await,
+        InvalidArgument,
+        "stream_id",
+    );
+    for (which, field) in [(Which::All(false), "all"), (Which::AllButNewest(0), "all_but_newest")] {
+        refused_field(client.delete_snapshots(delete("s", which)).await, InvalidArgument, field);
+    }
+    let request = v1::DeleteSnapshotsRequest { which: None, ..delete("s", Which::All(true)) };
+    refused_field(client.delete_snapshots(request).await, InvalidArgument, "version");
+    for (page_size, page_token, reason, field) in
+        [(101, "", LimitExceeded, "page_size"), (0, "next", InvalidArgument, "page_token")]
+    {
+        let request = v1::ListSnapshotsRequest {
+            stream_id: "s".to_owned(),
+            page_size,
+            page_token: page_token.to_owned(),
+            consistency: None,
+        };
+        let listed: Result<Vec<_>, _> = client.list_snapshots(request).try_collect().await;
+        refused_field(listed, reason, field);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missing_streams_and_snapshots_are_refused() {
+    let (_store, client) = one_node(&[]).await;
+    refused(client.load_snapshot(latest("s")).await, Reason::SnapshotNotFound);
+    refused(client.save_snapshot(save("s", 0, "")).await, Reason::StreamNotFound);
+    append_events(&client, "s", 3).await;
+    client.save_snapshot(save("s", 1, "")).await.expect("a snapshot");
+    let error = refused(
+        client.delete_snapshots(delete("s", Which::Version(2))).await,
+        Reason::SnapshotNotFound,
+    );
+    assert_eq!((error.value("stream"), error.value("version")), (Some("s"), Some("2")));
+    let request =
+        v1::TruncateRequest { stream_id: "s".to_owned(), before_version: 2, expectation: None };
+    client.truncate(request).await.expect("a truncation");
+    let request = delete("s", Which::All(true));
+    let error = refused(client.delete_snapshots(request.clone()).await, Reason::SnapshotRequired);
+    assert_eq!(error.value("first_version"), Some("2"));
+    let request = v1::DeleteSnapshotsRequest { force: true, ..request };
+    assert_eq!(client.delete_snapshots(request).await.expect("a deletion").deleted, 1);
+
+    let request = v1::DeleteRequest { stream_id: "s".to_owned(), expectation: None };
+    client.delete(request).await.expect("a deletion");
+    refused(client.save_snapshot(save("s", 0, "")).await, Reason::StreamDeleted);
+    append_events(&client, "s", 1).await;
+    let late = client.save_snapshot(save("s", 2, "")).await;
+    refused_field(late, Reason::InvalidArgument, "version");
+    let request = v1::TombstoneRequest { stream_id: "s".to_owned(), expectation: None };
+    client.tombstone(request).await.expect("a tombstone");
+    refused(client.save_snapshot(save("s", 0, "")).await, Reason::StreamTombstoned);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_calls_need_the_feature_level() {
+    let mut store = Store::start_with(1, &["updates.hold_feature_level=true"]);
+    store.ready().await;
+    let client = store.nodes[0].connect();
+    append_events(&client, "s", 1).await;
+    let level = Reason::FeatureLevel;
+    refused(client.save_snapshot(save("s", 0, "")).await, level);
+    refused(client.load_snapshot(latest("s")).await, level);
+    refused(client.delete_snapshots(delete("s", Which::All(true))).await, level);
+    let stream_id = || "s".to_owned();
+    let request = v1::ExistsSnapshotRequest { stream_id: stream_id(), ..Default::default() };
+    refused(client.snapshot_exists(request).await, level);
+    let request = v1::ListSnapshotsRequest { stream_id: stream_id(), ..Default::default() };
+    let listed: Result<Vec<_>, _> = client.list_snapshots(request).try_collect().await;
+    let error = refused(listed, level);
+    assert_eq!((error.value("needed"), error.value("known")), (Some("3"), Some("1")));
+
+    client.raise_feature_level().await.expect("the only member supports the newest level");
+    client.save_snapshot(save("s", 0, "")).await.expect("a snapshot");
+}

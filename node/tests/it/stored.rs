@@ -1,0 +1,176 @@
+//! Checks that the current release opens the data and the backups of every earlier release.
+//!
+//! Each stored format has a folder in `node/tests/stored`, which `make` creates with the programs of the first release
+//! that writes it. It has `data.tar.zst` and `backup.tar.zst`, and for each of them the answers of that release: one
+//! file for each command in its `asked`. A release with a new format adds its folder. Existing folders are never
+//! changed or removed.
+//! Since 0.2.1, `external.tar.zst` has the archive objects and the master key for both.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use reckon_api::{Reason, v1};
+use reckon_node::engine::FeatureLevel;
+use serde_json::Value;
+use tempfile::TempDir;
+use uuid::Uuid;
+use reckon_testkit::{reckon, NodeProcess, Store, command_line, eventually};
+
+/// The stream to which the test appends.
+const OWN_STREAM: &str = "opened-by-test";
+
+/// The folders of all stored formats.
+fn releases() -> Vec<PathBuf> {
+    let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored");
+    let entries = fs::read_dir(here).expect("the folder of stored data");
+    let paths = entries.map(|entry| entry.expect("an entry").path());
+    let folders: Vec<_> = paths.filter(|path| path.is_dir()).collect();
+    assert!(!folders.is_empty(), "there is no stored data");
+    folders
+}
+
+fn unpack(archive: &Path, into: &Path) {
+    let file = File::open(archive).expect("an archive");
+    let plain = zstd::Decoder::new(file).expect("zstd");
+    tar::Archive::new(plain).unpack(into).expect("the archive can be unpacked");
+}
+
+/// Prepares one node, with the archive objects and the master key of a release that has them.
+fn prepare(release: &Path, settings: &[&str]) -> Store {
+    let mut store = Store::prepare(1, 1, settings);
+    let (packed, node) = (release.join("external.tar.zst"), &mut store.nodes[0]);
+    if packed.exists() {
+        let folder = node.data.with_extension("external");
+        unpack(&packed, &folder);
+        node.set(&format!("archive.url=file://{}/archives", folder.display()));
+        node.set(&format!("encryption.master_keys_dir={}/master-keys", folder.display()));
+    }
+    store
+}
+
+/// Runs a command of the command line on a node. Returns the lines of its output.
+fn run_command(node: &NodeProcess, command: &str) -> Vec<String> {
+    let words: Vec<&str> = command.split_whitespace().chain(["--output", "json"]).collect();
+    reckon(node, &words).lines().map(str::to_owned).collect()
+}
+
+/// Asserts that a node gives the stored answer to every command. Ignores the events of this test.
+fn compare(written: &Path, node: &NodeProcess) {
+    let asked = fs::read_to_string(written.join("../asked")).expect("the commands");
+    for (name, command) in asked.lines().filter_map(|line| line.split_once(' ')) {
+        let then = fs::read_to_string(written.join(format!("{name}.jsonl"))).expect("answers");
+        let own = format!("\"stream\":\"{OWN_STREAM}\"");
+        let mut now = run_command(node, command.trim());
+        now.retain(|line| !line.contains(&own));
+        assert_eq!(now.len(), then.lines().count(), "{command}");
+        for (then, now) in then.lines().zip(&now) {
+            // Lines must be equal, except for fields that the old release did not have.
+            let kept = then == now || is_kept(&parsed(then), &parsed(now));
+            assert!(kept, "{command}:\nthen {then}\nnow  {now}");
+        }
+    }
+}
+
+fn parsed(line: &str) -> Value {
+    serde_json::from_str(line).expect("a line is JSON")
+}
+
+/// Whether `now` has all values of `then`. Objects may have additional fields, except those that users write.
+fn is_kept(then: &Value, now: &Value) -> bool {
+    let (Value::Object(then), Value::Object(now)) = (then, now) else { return then == now };
+    then.iter().all(|(name, then)| {
+        let written_by_user = matches!(name.as_str(), "data" | "metadata");
+        now.get(name).is_some_and(|now| then == now || !written_by_user && is_kept(then, now))
+    })
+}
+
+async fn append(node: &NodeProcess) {
+    let request = processes::append(OWN_STREAM, &Uuid::now_v7().to_string(), "{}");
+    node.streams().append(request).await.expect("an append");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stored_data_opens_and_accepts_new_events() {
+    for release in releases() {
+        let mut store = prepare(&release, &[]);
+        unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
+        store.nodes[0].start();
+        store.ready().await;
+        compare(&release.join("data"), &store.nodes[0]);
+
+        append(&store.nodes[0]).await;
+        let request = v1::CheckpointRequest { wait: true };
+        store.nodes[0].cluster().checkpoint(request).await.expect("a seal");
+        append(&store.nodes[0]).await;
+        store.nodes[0].kill();
+        store.nodes[0].start();
+        store.ready().await;
+        compare(&release.join("data"), &store.nodes[0]);
+        assert_eq!(run_command(&store.nodes[0], &format!("read {OWN_STREAM}")).len(), 2);
+    }
+}
+
+/// Releases may encrypt the same event to different bytes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retry_of_stored_encrypted_append_is_recognised() {
+    for release in releases().iter().filter(|it| it.join("external.tar.zst").exists()) {
+        let mut store = prepare(release, &[]);
+        unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
+        store.nodes[0].start();
+        store.ready().await;
+        let stored = parsed(&run_command(&store.nodes[0], "read profile-1")[0]);
+        assert_eq!(stored["encryption_key"], "user-1");
+        let send = async |data: &str| {
+            let event_id = stored["event_id"].as_str().expect("an id");
+            let mut request = processes::append("profile-1", event_id, data);
+            "Noted".clone_into(&mut request.appends[0].events[0].event_type);
+            store.nodes[0].streams().append(request).await
+        };
+        let answer = send(r#"{"n": 1}"#).await.expect("the first result").into_inner();
+        assert_eq!(stored["position"], answer.first_position);
+        let refusal = send(r#"{"n": 3}"#).await.expect_err("a refusal");
+        assert_eq!(Reason::of(&refusal), Some(Reason::EventIdReused));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stored_data_can_be_scavenged() {
+    for release in releases() {
+        let mut store = prepare(&release, &[]);
+        unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
+        store.nodes[0].start();
+        store.at_newest_level().await;
+        let scavenge = "scavenge --pattern * --keep 1 --without-snapshot --ignore-subscriptions";
+        assert!(!run_command(&store.nodes[0], scavenge).is_empty());
+        for restart in [false, true] {
+            if restart {
+                store.nodes[0].kill();
+                store.nodes[0].start();
+                store.ready().await;
+            }
+            for line in run_command(&store.nodes[0], "streams") {
+                let events = parsed(&line)["events"].as_u64().expect("a number");
+                assert!(events <= 1, "{line}");
+            }
+            let listed = run_command(&store.nodes[0], "streams").len();
+            assert!(run_command(&store.nodes[0], "read-all").len() <= listed);
+            assert!(run_command(&store.nodes[0], scavenge).is_empty(), "nothing is left to remove");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stored_backup_is_restored_completely() {
+    for release in releases() {
+        let backup_folder = TempDir::new().expect("a folder");
+        unpack(&release.join("backup.tar.zst"), backup_folder.path());
+        let mut store = prepare(&release, &["formation.mode=operator"]);
+        store.nodes[0].start();
+        eventually("the node answers", || async { store.nodes[0].status().await.ok() }).await;
+        let from = format!("restore --from file://{}", backup_folder.path().display());
+        run_command(&store.nodes[0], &format!("{from} --cluster-id {} --activate", Uuid::new_v4()));
+        store.ready().await;
+        compare(&release.join("backup"), &store.nodes[0]);
+    }
+}

@@ -1,0 +1,93 @@
+//! Runs the programs of `docs/clients.md` as the page describes it, each with its own node. A test is ignored if its
+//! toolchain is missing, or if its packages cannot be installed. With `RECKON_E2E=require` a failed installation fails
+//! the test.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, ExitCode, Output};
+
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+use reckon_testkit::{copy_folder, Store};
+
+/// The address in the programs.
+const DOCUMENTED_ADDRESS: &str = "127.0.0.1:7430";
+
+/// What each program prints.
+const EXPECTED: [&str; 4] = [
+    "appended at position 0\n",
+    "read OrderPlaced {\"total\": 12}\n",
+    "consumed OrderPlaced\n",
+    "refused: WRONG_EXPECTED_VERSION",
+];
+
+pub fn trials() -> Vec<Trial> {
+    let test = |name: &str, language: &'static str, tools: &'static [&'static str]| {
+        Trial::ignorable_test(format!("clients::{name}"), move || run_documented_program(language, tools))
+    };
+    vec![
+        test("python_program_runs_as_documented", "python", &["python3"]),
+        test("typescript_program_runs_as_documented", "typescript", &["node", "npm"]),
+        test("go_program_runs_as_documented", "go", &["go", "protoc"]),
+    ]
+}
+
+fn run_documented_program(language: &str, tools: &[&str]) -> Result<Completion, Failed> {
+    if let Some(missing) = tools.iter().find(|tool| !is_installed(tool)) {
+        return Ok(Completion::ignored_with(format!("skipped: no {missing}")));
+    }
+    let store = Store::start(1);
+    Runtime::new()?.block_on(store.ready());
+    // npm refuses names of packages that begin with a dot, and takes that of the folder.
+    let folder = TempDir::with_prefix("reckon-")?;
+    copy_folder(&node_folder().join("proto"), &folder.path().join("proto"));
+    let address = store.nodes[0].endpoint();
+    for (name, text) in documented_files() {
+        fs::write(folder.path().join(name), text.replace(DOCUMENTED_ADDRESS, &address))?;
+    }
+
+    let installed = run_script(folder.path(), &format!("install-{language}.sh"));
+    if !installed.status.success() {
+        let errors = String::from_utf8_lossy(&installed.stderr);
+        let required = std::env::var("RECKON_E2E").is_ok_and(|value| value == "require");
+        assert!(!required, "RECKON_E2E is require, but install-{language}.sh failed:\n{errors}");
+        let error = errors.trim().lines().next().unwrap_or_default();
+        return Ok(Completion::ignored_with(format!("skipped: cannot install packages: {error}")));
+    }
+    let ran = run_script(folder.path(), &format!("run-{language}.sh"));
+    let (printed, errors) =
+        (String::from_utf8_lossy(&ran.stdout), String::from_utf8_lossy(&ran.stderr));
+    assert!(ran.status.success(), "{printed}{errors}");
+    for expected in EXPECTED {
+        assert!(printed.contains(expected), "no `{expected}` in:\n{printed}{errors}");
+    }
+    Ok(Completion::Completed)
+}
+
+fn is_installed(tool: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join(tool).exists())
+}
+
+fn run_script(folder: &Path, script: &str) -> Output {
+    Command::new("sh").args(["-e", script]).current_dir(folder).output().unwrap()
+}
+
+fn node_folder() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// The code blocks of the page that have a file name, as name and text.
+fn documented_files() -> Vec<(String, String)> {
+    let page = fs::read_to_string(node_folder().join("docs/clients.md")).unwrap();
+    let blocks = page.split("\n```").skip(1).step_by(2);
+    blocks
+        .map(|block| {
+            let (header, text) = block.split_once('\n').unwrap();
+            let (_language, name) = header.split_once(' ').expect("a block has a file name");
+            (name.to_owned(), format!("{text}\n"))
+        })
+        .collect()
+}
+
