@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
+use reckon_net::security::find_folder;
 
 use crate::config::{Config, ConfigArgs};
-use crate::security::find_folder;
 
 /// The store node of Reckon, a replicated event store.
 #[derive(Debug, Parser)]

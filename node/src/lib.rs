@@ -1,50 +1,36 @@
 //! The store node of Reckon: one member of a replicated event store.
 //!
-//! A request passes `service` → `raft::proposer` → `log` → `engine`, and the answer returns. The engine uses no clock,
-//! no randomness and no network; `serve` connects it to them.
+//! This crate reads the configuration and connects the other crates in `node/`. It re-exports their modules, so that a
+//! test can build a node with another clock, network or disk.
 
-// Integration tests' support code refers to this crate by name, and unit tests use that code too.
-#[cfg(test)]
-extern crate self as reckon_node;
-
-pub use reckon_engine::{compaction, encryption, engine, event, filter, open_files, storage};
-
-include!(concat!(env!("OUT_DIR"), "/serve.rs"));
-
-pub mod aggregate;
-pub mod archive;
-pub mod backup;
-pub mod causation;
 pub mod command;
 pub mod config;
-mod dedicated_thread;
-pub mod delivery;
-pub mod discovery;
-pub mod environment;
-pub mod formation;
-#[cfg(test)]
-mod generated;
-pub mod health;
-pub mod keys;
-pub mod limits;
-pub mod links;
-pub mod log;
 pub mod logging;
-pub mod memory;
-pub mod metrics;
-pub mod node;
-pub mod offload;
-mod opaque;
-pub mod pace;
-#[cfg(feature = "planted-bugs")]
-pub mod planted;
-pub mod port;
-pub mod raft;
-pub mod recovery;
-pub mod scavenge;
-pub mod schemas;
-pub mod security;
 pub mod serve;
-pub mod service;
-pub mod shutdown;
-pub mod supervise;
+pub mod server;
+
+pub use reckon_backup as backup;
+#[cfg(feature = "planted-bugs")]
+pub use reckon_base::planted;
+pub use reckon_base::{environment, limits, memory, metrics, offload, pace, supervise};
+pub use reckon_data::{aggregate, causation, schemas};
+pub use reckon_delivery::{self as delivery, links};
+pub use reckon_engine::{compaction, encryption, engine, event, filter, open_files, storage};
+pub use reckon_health as health;
+pub use reckon_log as log;
+pub use reckon_member::{formation, keys, node, raft, recovery, shutdown};
+pub use reckon_net::{discovery, port};
+pub use reckon_retention::{archive, scavenge};
+
+/// The security folder and TLS, the identity of callers, revocations and the audit log.
+pub mod security {
+    pub use reckon_net::security::*;
+    pub use reckon_requests::{audit, callers, revocations};
+}
+
+/// The gRPC servers, and the way of a request through them.
+pub mod service {
+    pub use reckon_requests::*;
+
+    pub use crate::server;
+}

@@ -10,6 +10,29 @@ use crate::config::{LogFormat, LoggingConfig};
 /// Libraries that log details at `info`. A setting for the same library in `logging.level` overrides this one.
 const QUIET: &str = "openraft=warn,hickory_resolver=warn,hickory_net=warn,hickory_proto=warn,h2=info,hyper=info,tower=info";
 
+/// The name under which `logging.level` addresses all crates of the node.
+const NODE: &str = "reckon_node";
+
+/// Where each crate or module is below [`NODE`]. So `reckon_node::raft` also selects `reckon_member::raft`.
+const MODULES: [(&str, &str); 16] = [
+    ("", "reckon_base"),
+    ("", "reckon_net"),
+    ("", "reckon_data"),
+    ("", "reckon_member"),
+    ("", "reckon_retention"),
+    ("::log", "reckon_log"),
+    ("::backup", "reckon_backup"),
+    ("::health", "reckon_health"),
+    ("::delivery", "reckon_delivery"),
+    ("::links", "reckon_delivery::links"),
+    ("::service", "reckon_requests"),
+    ("::service", "reckon_grpc_data"),
+    ("::service", "reckon_grpc_admin"),
+    ("::security::audit", "reckon_requests::audit"),
+    ("::security::callers", "reckon_requests::callers"),
+    ("::security::revocations", "reckon_requests::revocations"),
+];
+
 /// Why logging could not be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum LoggingError {
@@ -51,12 +74,52 @@ pub(crate) fn filter(level: &str) -> Result<EnvFilter, LoggingError> {
     let invalid = |source| LoggingError::Level { level: level.to_owned(), source: Some(source) };
     // The setting is checked alone first, so that an error refers only to what the user wrote.
     EnvFilter::try_new(level).map_err(invalid)?;
-    EnvFilter::try_new(format!("{QUIET},{level}")).map_err(invalid)
+    EnvFilter::try_new(format!("{QUIET},{}{level}", for_all_crates(level))).map_err(invalid)
+}
+
+/// Repeats the directives for [`NODE`] and its modules for the crates that contain these. Each ends with a comma.
+fn for_all_crates(level: &str) -> String {
+    let mut directives: Vec<(&str, &str)> = level
+        .split(',')
+        .filter_map(|directive| directive.strip_prefix(NODE))
+        .filter_map(|rest| Some(rest.split_at(rest.find(['=', '['])?)))
+        .collect();
+    // Of two directives with the same target the later one counts, and that must be the more specific one.
+    directives.sort_by_key(|(module, _)| module.len());
+    let mut repeated = String::new();
+    for (module, setting) in directives {
+        for (place, target) in MODULES {
+            let below = module.strip_prefix(place).or(place.starts_with(module).then_some(""));
+            if let Some(below) = below {
+                repeated.extend([target, below, setting, ","]);
+            }
+        }
+    }
+    repeated
 }
 
 #[cfg(test)]
 mod tests {
+    use tracing::Level;
+    use tracing_subscriber::layer::SubscriberExt as _;
+
     use super::*;
+
+    #[test]
+    fn levels_of_node_modules_reach_their_crates() {
+        let level = "error,reckon_node::raft=debug,reckon_node::security=info,reckon_node::log=trace,reckon_node=warn";
+        let subscriber = tracing_subscriber::registry().with(filter(level).unwrap());
+        tracing::subscriber::with_default(subscriber, || {
+            assert!(tracing::enabled!(target: "reckon_member::raft::proposer", Level::DEBUG));
+            assert!(tracing::enabled!(target: "reckon_log::writer", Level::TRACE));
+            assert!(tracing::enabled!(target: "reckon_net::security::reload", Level::INFO));
+            assert!(tracing::enabled!(target: "reckon_requests::callers", Level::INFO));
+            assert!(tracing::enabled!(target: "reckon_grpc_data::streams", Level::WARN));
+            assert!(!tracing::enabled!(target: "reckon_requests::forward", Level::INFO));
+            assert!(!tracing::enabled!(target: "reckon_member::node", Level::INFO));
+            assert!(!tracing::enabled!(target: "tonic", Level::WARN));
+        });
+    }
 
     #[test]
     fn library_logs_are_limited_unless_named() {

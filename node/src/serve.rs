@@ -12,31 +12,37 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use reckon_api::v1;
+use reckon_backup::{BackupError, Repository};
+use reckon_base::environment::Environment;
+use reckon_base::limits;
+use reckon_base::memory::{MemorySource as _, SystemMemory, Thresholds};
+use reckon_base::metrics::Metrics;
+use reckon_base::supervise::supervise;
+use reckon_engine::engine::FeatureLevel;
+use reckon_engine::storage::Store;
+use reckon_engine::{open_files, storage};
+use reckon_health as health;
+use reckon_health::http;
+use reckon_health::raft::NodeProbes;
+use reckon_log as log;
+use reckon_log::files::{Directory, Disk, Space};
+use reckon_member::node::Node;
+use reckon_member::raft::{checkpointer, feature_level, intake, member, proposer};
+use reckon_member::{formation, node, shutdown};
+use reckon_net::discovery;
+use reckon_net::discovery::Discovery;
+use reckon_net::port::Port;
+use reckon_net::security::acceptor::Side;
+use reckon_net::security::{Security, acceptor};
+use reckon_requests::{pipeline, routes};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 
-use crate::backup::{BackupError, Repository};
-use crate::config::{self, Config, FormationMode, HealthConfig, ProbeType};
-use crate::discovery::Discovery;
-use crate::engine::FeatureLevel;
-use crate::environment::Environment;
-use crate::health::http;
-use crate::health::raft::NodeProbes;
-use crate::log::files::{Directory, Disk, Space};
-use crate::memory::{MemorySource as _, SystemMemory, Thresholds};
-use crate::metrics::Metrics;
-use crate::node::{self, Node};
-use crate::port::Port;
-use crate::raft::{checkpointer, feature_level, intake, member, proposer};
-use crate::security::Security;
-use crate::security::acceptor::{self, Side};
-use crate::service::{pipeline, routes, server};
-use crate::storage::{self, Store};
-use crate::supervise::supervise;
-use crate::{discovery, formation, health, limits, log, open_files, shutdown};
+use crate::config::{Config, FormationMode, HealthConfig, ProbeType};
+use crate::{config, server};
 
 /// Runs a node in this process until SIGTERM or SIGINT. Returns an error if Raft fails. `release_memory` returns memory
 /// that the allocator keeps for reuse to the system.
@@ -128,7 +134,7 @@ async fn serve(
         closed.clone(),
     ));
     let peers = consensus.spawn(server::peers(peer_port, node.clone(), closed.clone()));
-    crate::keys::folder::watch(&config.encryption.master_keys_dir, &node, &metrics).await;
+    reckon_member::keys::folder::watch(&config.encryption.master_keys_dir, &node, &metrics).await;
     let (health, health_service) = tonic_health::server::health_reporter();
     let clients = tokio::spawn(server::clients(
         client_port,
@@ -328,11 +334,13 @@ fn server_options(config: &Config, archives: Option<Repository>) -> server::Opti
             reads_in_flight_max: config.limits.reads_in_flight_max,
             condition_work_max: config.limits.condition_work_max,
         },
-        archives,
-        subscription_health_interval: Duration::from_millis(
-            config.subscriptions.health_interval_ms,
-        ),
-        retention_interval: Duration::from_millis(config.storage.retention_interval_ms),
+        data: server::DataOptions {
+            subscription_health_interval: Duration::from_millis(
+                config.subscriptions.health_interval_ms,
+            ),
+            retention_interval: Duration::from_millis(config.storage.retention_interval_ms),
+            archives,
+        },
         health: health_settings(&config.health),
     }
 }

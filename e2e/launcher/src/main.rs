@@ -25,7 +25,8 @@ const FOR_LOOPBACK: [&str; 7] = [
 
 /// The harness and the programs for a cluster. They are built as for tests, so that `cargo test` does not build them
 /// again.
-const FOR_KUBERNETES: [&str; 4] = ["--bin=demo", "--bin=reckon-node", "--bin=reckon", "--bin=reckon-operator"];
+const FOR_KUBERNETES: [&str; 4] =
+    ["--bin=demo", "--bin=reckon-node", "--bin=reckon", "--bin=reckon-operator"];
 
 fn main() -> ExitCode {
     match start() {

@@ -3,13 +3,13 @@
 
 use std::net::SocketAddr;
 
+use reckon_net::discovery::PeerAddress;
 use serde_json::Value;
 use uuid::Uuid;
 
 use super::layers::{at, leaves};
 use super::reference::{property, schema_tree};
 use super::{Config, DiscoveryMode, FormationMode, Problem};
-use crate::discovery::PeerAddress;
 use crate::logging;
 
 /// The number of nodes that can form a store. Only odd numbers: an even number survives no more failures than

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Config, DiscoveryMode};
-use crate::discovery::{
+use reckon_base::environment::Environment;
+use reckon_base::metrics::Metrics;
+use reckon_net::discovery::{
     Discovery, DiscoveryError, DnsDiscovery, FixedDiscovery, MulticastDiscovery, MulticastError,
     MulticastOptions, Resolver, Secret,
 };
-use crate::environment::Environment;
-use crate::metrics::Metrics;
+
+use super::{Config, DiscoveryMode};
 
 /// A configured method of discovery.
 #[derive(Debug, Clone)]

@@ -19,15 +19,14 @@ mod reference;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
-use crate::discovery::PeerAddress;
-use crate::limits;
-use crate::memory::CGROUP;
 pub use args::ConfigArgs;
 pub use layers::{ConfigError, Problem};
 use reckon_api::everywhere;
+use reckon_base::limits;
+use reckon_base::memory::CGROUP;
+use reckon_net::discovery::PeerAddress;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// The default port for clients.
 const CLIENT_PORT: u16 = 7430;

@@ -354,5 +354,5 @@ fn documented_files_are_valid() {
 
 #[test]
 fn the_reference_is_up_to_date() {
-    crate::generated::check("docs/configuration.md", &Config::reference());
+    reckon_testkit::generated::check("docs/configuration.md", &Config::reference());
 }

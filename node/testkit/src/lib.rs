@@ -4,6 +4,7 @@
 
 pub mod engine_model;
 mod folders;
+pub mod generated;
 mod node_process;
 mod ports;
 mod programs;
@@ -14,6 +15,8 @@ mod store;
 pub use folders::{copy_folder, only_folder, sorted_entries};
 pub use node_process::{DEADLINE, NodeProcess, eventually};
 pub use programs::{command_line, reckon, reckon_fails};
-pub use requests::{append, count_subscriptions, create_subscriptions_beyond_one_message, envelope, read_all};
+pub use requests::{
+    append, count_subscriptions, create_subscriptions_beyond_one_message, envelope, read_all,
+};
 pub use s3_server::S3Server;
 pub use store::{Store, one_node, three_nodes};

@@ -2,10 +2,11 @@
 
 #![allow(clippy::print_stderr, reason = "a failing test prints the end of its nodes' logs")]
 
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
-use std::path::{Path, PathBuf};
 
+use reckon_api::client::{Client, Options};
 use reckon_api::v1;
 use reckon_api::v1::backups_client::BackupsClient;
 use reckon_api::v1::cluster_client::ClusterClient;
@@ -13,9 +14,8 @@ use reckon_api::v1::health_client::HealthClient;
 use reckon_api::v1::peer_client::PeerClient;
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
-use tonic::transport::{Channel, Endpoint};
-use reckon_api::client::{Client, Options};
 use reckon_engine::engine::FeatureLevel;
+use tonic::transport::{Channel, Endpoint};
 
 use crate::ports::Ports;
 use crate::programs::node_program;
@@ -47,7 +47,13 @@ pub struct NodeProcess {
 
 impl NodeProcess {
     /// A node with its volume in `folder`. It discovers the peer ports `peers`, and `expect` nodes form its store.
-    pub(crate) fn new(folder: &Path, index: usize, ports: Ports, peers: &[u16], expect: usize) -> Self {
+    pub(crate) fn new(
+        folder: &Path,
+        index: usize,
+        ports: Ports,
+        peers: &[u16],
+        expect: usize,
+    ) -> Self {
         let [client, peer, http] = ports.numbers;
         Self {
             name: format!("node-{index}"),
@@ -320,4 +326,3 @@ where
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
-

@@ -23,7 +23,9 @@ impl Ports {
         let attempts = (0..RESERVATIONS_MAX).map(|_| TURN.fetch_add(1, Ordering::Relaxed));
         // Each program starts at another port, so that it seldom takes the ports of a node that has just stopped.
         let mut turns = attempts.map(|turn| (turn + std::process::id() * 97) % RESERVATIONS_MAX);
-        turns.find_map(|turn| Self::try_reserve((FIRST_PORT + 3 * turn) as u16)).expect("free ports")
+        turns
+            .find_map(|turn| Self::try_reserve((FIRST_PORT + 3 * turn) as u16))
+            .expect("free ports")
     }
 
     fn try_reserve(first: u16) -> Option<Self> {

@@ -1,8 +1,8 @@
 //! A real S3 server that stores objects in a folder. Tests can delay its requests.
 
 use std::convert::Infallible;
-use std::path::PathBuf;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;

@@ -9,10 +9,10 @@ use reckon_api::v1::snapshots_client::SnapshotsClient;
 use reckon_api::{Reason, v1};
 use reckon_node::engine::FeatureLevel;
 use reckon_node::limits;
+use reckon_testkit::{NodeProcess, Store, eventually, one_node};
 use tonic::Status;
 use tonic::transport::Channel;
 use tonic_types::StatusExt as _;
-use reckon_testkit::{one_node, NodeProcess, Store, eventually};
 
 fn client(node: &NodeProcess) -> AggregatesClient<Channel> {
     AggregatesClient::new(node.channel())

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use rand::RngExt as _;
 use reckon_api::client::{Consumed, Consumption, Error, Expect, Options};
 use reckon_api::v1::{self, demand, selector};
 use reckon_api::{Client, Reason};
-use rand::RngExt as _;
 use reckon_testkit::{DEADLINE, NodeProcess, Store};
 
 /// How long a test waits before it concludes that no event is delivered.

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use reckon_api::v1::DiscoverRequest;
+use reckon_testkit::{NodeProcess, Store, append, eventually, read_all};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, append, eventually, read_all};
 
 /// Prepares `size` nodes with their own multicast group and the secret in this file.
 fn prepare(size: usize, secret: &Path) -> Store {

@@ -7,12 +7,12 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use reckon_api::client::{Expect, Options};
 use reckon_api::{Client, Reason, v1};
+use reckon_testkit::{NodeProcess, Store, append, eventually, read_all};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 use uuid::Uuid;
 use v1::append_batch_response::Outcome;
-use reckon_testkit::{NodeProcess, Store, append, eventually, read_all};
 
 /// An append to a new stream. A repetition succeeds only if the store recognises it as a retry.
 fn first_append(stream: &str) -> v1::AppendRequest {

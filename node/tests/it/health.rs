@@ -7,9 +7,9 @@ use reckon_api::Reason;
 use reckon_api::client::{Client, Options};
 use reckon_api::v1::watch_health_response::Message;
 use reckon_api::v1::{self, CheckKind, ConsistencyResult, HealthState, ProbeType, check::Data};
+use reckon_testkit::{NodeProcess, Store, append, envelope, eventually};
 use tonic::{Status, Streaming};
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, append, envelope, eventually};
 
 /// The shortest intervals that are allowed, so that tests do not wait for probes.
 const SHORT_INTERVALS: [&str; 4] = [

@@ -4,9 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use reckon_testkit::{
+    NodeProcess, Store, command_line, count_subscriptions, one_node, read_all, reckon,
+};
 use tempfile::TempDir;
 use uuid::Uuid;
-use reckon_testkit::{one_node, reckon, NodeProcess, Store, command_line, count_subscriptions, read_all};
 
 /// Runs a command on a node. `FILE` in its words is replaced with the path.
 fn run(node: &NodeProcess, command: &str, file: &Path) {

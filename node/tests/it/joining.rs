@@ -8,11 +8,11 @@ use std::net::TcpListener;
 use futures::stream::Empty;
 use reckon_api::v1::peer_server::{Peer, PeerServer};
 use reckon_api::{Reason, v1};
+use reckon_testkit::{NodeProcess, Store, eventually};
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, eventually};
 
 /// Starts nodes without a store, and initialises one on the first node. Other members reach that node at `peer_address`;
 /// empty: at its own address.

@@ -6,10 +6,10 @@ use reckon_api::Reason;
 use reckon_api::client::{Client, Options};
 use reckon_api::v1::watch_health_response::Message;
 use reckon_api::v1::{self, MemoryLevel};
+use reckon_testkit::{DEADLINE, NodeProcess, Store, append, eventually, read_all};
 use tonic::{Code, Status, Streaming};
 use tonic_types::StatusExt as _;
 use uuid::Uuid;
-use reckon_testkit::{DEADLINE, NodeProcess, Store, append, eventually, read_all};
 
 /// The shortest interval that is allowed, so that tests do not wait for checks.
 const SHORT_INTERVAL: [&str; 1] = ["health.memory_interval_ms=100"];

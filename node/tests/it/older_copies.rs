@@ -5,9 +5,9 @@
 use std::path::Path;
 
 use reckon_api::{Reason, v1};
+use reckon_testkit::{NodeProcess, Store, append, copy_folder, envelope, eventually, read_all};
 use tempfile::TempDir;
 use uuid::Uuid;
-use reckon_testkit::{copy_folder, NodeProcess, Store, append, envelope, eventually, read_all};
 
 /// Appends an event and waits for the acknowledgement.
 async fn append_event(node: &NodeProcess) {

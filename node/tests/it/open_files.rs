@@ -5,9 +5,9 @@ use std::net::TcpStream;
 
 use reckon_api::{CLIENT_CONNECTIONS, Reason, v1};
 use reckon_node::{limits, open_files};
+use reckon_testkit::{NodeProcess, Store, append, eventually};
 use tonic_types::StatusExt as _;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, append, eventually};
 
 /// The hard limit of these nodes, and a soft limit that is too low for any client connection.
 const OPEN_FILES: u32 = 256;

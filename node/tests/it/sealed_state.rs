@@ -11,8 +11,10 @@ use std::path::{Path, PathBuf};
 use rand::RngExt as _;
 use reckon_api::client::{Client, Consumed, Options};
 use reckon_api::{Reason, v1};
+use reckon_testkit::{
+    DEADLINE, NodeProcess, Store, create_subscriptions_beyond_one_message, eventually, read_all,
+};
 use uuid::Uuid;
-use reckon_testkit::{DEADLINE, NodeProcess, Store, create_subscriptions_beyond_one_message, eventually, read_all};
 
 /// Settings for frequent seals and no log below a seal, so that a lagging member needs a snapshot installation.
 const FREQUENT_SEALS: [&str; 3] =

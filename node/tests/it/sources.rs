@@ -12,13 +12,15 @@ use reckon_node::delivery::source::{Source, Start};
 use reckon_node::filter::selector::Interest;
 use reckon_node::filter::selector::Selector;
 use reckon_node::raft::state_machine::Applied;
-use tokio::sync::watch;
 use reckon_testkit::engine_model::apply_steps;
 use reckon_testkit::engine_model::checks::equals_model;
 use reckon_testkit::engine_model::history::History;
-use reckon_testkit::engine_model::model::{Content, Model, SCAVENGE_TYPE, STREAMS, Stored, TAGS, TYPES, is_system, notice_type};
+use reckon_testkit::engine_model::model::{
+    Content, Model, SCAVENGE_TYPE, STREAMS, Stored, TAGS, TYPES, is_system, notice_type,
+};
 use reckon_testkit::engine_model::node::Node;
-use reckon_testkit::engine_model::plan::{command, step, Step};
+use reckon_testkit::engine_model::plan::{Step, command, step};
+use tokio::sync::watch;
 
 /// The selector and start of a source, and how it is read.
 #[derive(Debug, Clone)]

@@ -12,10 +12,10 @@ use std::process::Command;
 
 use reckon_api::{Reason, v1};
 use reckon_node::engine::FeatureLevel;
+use reckon_testkit::{NodeProcess, Store, command_line, eventually, reckon};
 use serde_json::Value;
 use tempfile::TempDir;
 use uuid::Uuid;
-use reckon_testkit::{reckon, NodeProcess, Store, command_line, eventually};
 
 /// The stream to which the test appends.
 const OWN_STREAM: &str = "opened-by-test";

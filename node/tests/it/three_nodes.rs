@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use reckon_api::v1::append_batch_response::Outcome;
 use reckon_api::{Reason, v1};
+use reckon_testkit::{NodeProcess, Store, append, eventually, read_all};
 use tonic::Code;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, append, eventually, read_all};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_events_survive_leader_failures() {

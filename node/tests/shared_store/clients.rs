@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Output};
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use reckon_testkit::{Store, copy_folder};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-use reckon_testkit::{copy_folder, Store};
 
 /// The address in the programs.
 const DOCUMENTED_ADDRESS: &str = "127.0.0.1:7430";
@@ -24,7 +24,9 @@ const EXPECTED: [&str; 4] = [
 
 pub fn trials() -> Vec<Trial> {
     let test = |name: &str, language: &'static str, tools: &'static [&'static str]| {
-        Trial::ignorable_test(format!("clients::{name}"), move || run_documented_program(language, tools))
+        Trial::ignorable_test(format!("clients::{name}"), move || {
+            run_documented_program(language, tools)
+        })
     };
     vec![
         test("python_program_runs_as_documented", "python", &["python3"]),
@@ -90,4 +92,3 @@ fn documented_files() -> Vec<(String, String)> {
         })
         .collect()
 }
-

@@ -40,7 +40,11 @@ impl Suite {
     }
 
     /// Defines a test that starts its own store.
-    pub fn with_own_store<W: Future<Output = ()> + 'static>(&self, name: &str, test: fn() -> W) -> Trial {
+    pub fn with_own_store<W: Future<Output = ()> + 'static>(
+        &self,
+        name: &str,
+        test: fn() -> W,
+    ) -> Trial {
         self.define(name, move |suite| suite.run(test()))
     }
 

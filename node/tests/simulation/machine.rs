@@ -17,6 +17,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use reckon_api::v1;
 use reckon_engine::encryption::{Keyring, MasterKeys};
+use reckon_engine::testing::FaultyVolume;
 use reckon_node::backup::Repository;
 use reckon_node::discovery::FixedDiscovery;
 use reckon_node::engine::FeatureLevel;
@@ -36,7 +37,6 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
-use reckon_engine::testing::FaultyVolume;
 
 use crate::bugs::Bug;
 use crate::log_disk::VolumeDisk;
@@ -387,10 +387,12 @@ impl Machines {
                     reads_in_flight_max: 100,
                     condition_work_max: 100_000,
                 },
-                archives: self.archives.clone(),
                 health: HEALTH,
-                subscription_health_interval: Duration::from_secs(10),
-                retention_interval: Duration::from_secs(1),
+                data: server::DataOptions {
+                    subscription_health_interval: Duration::from_secs(10),
+                    retention_interval: Duration::from_secs(1),
+                    archives: self.archives.clone(),
+                },
             },
             health,
             stop,

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use reckon_engine::testing::{self, Calls, Survival};
 use reckon_node::node::Node;
 use turmoil::Sim;
-use reckon_engine::testing::{self, Calls, Survival};
 
 use crate::bugs::Bug;
 use crate::faults::Fault;

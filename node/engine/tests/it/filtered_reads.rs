@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use uuid::Uuid;
-use reckon_engine::engine::{AllRead, Command, Direction, Engine, Expectation, LogPosition, Page, QueryItem, RecordedEvent, Select, SelectError, StateReader, StreamAppend, encode_group};
+use reckon_engine::engine::{
+    AllRead, Command, Direction, Engine, Expectation, LogPosition, Page, QueryItem, RecordedEvent,
+    Select, SelectError, StateReader, StreamAppend, encode_group,
+};
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_engine::limits::{QUERY_ITEM_TAGS_MAX, READ_BATCH_RECORDS_MAX};
+use uuid::Uuid;
 
 /// Selects the events that any of the items matches.
 #[derive(Debug)]

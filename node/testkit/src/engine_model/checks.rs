@@ -2,8 +2,12 @@
 
 use proptest::prelude::*;
 use proptest::sample::Index;
+use reckon_engine::engine::{
+    AllRead, Direction, Found, Listing, Notice, NoticePage, NoticeScope, Page, QueryItem,
+    RecordedEvent, Select, SelectError, StateReader, StreamChange, StreamRead, StreamState,
+    StreamStatus,
+};
 use uuid::Uuid;
-use reckon_engine::engine::{AllRead, Direction, Found, Listing, Notice, NoticePage, NoticeScope, Page, QueryItem, RecordedEvent, Select, SelectError, StateReader, StreamChange, StreamRead, StreamState, StreamStatus};
 
 use super::history::{History, query_of};
 use super::model::{Content, Items, Model, SCAVENGE_TYPE, STREAMS, Stored, is_system, notice_type};

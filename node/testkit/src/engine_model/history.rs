@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use proptest::sample::Index;
-use uuid::Uuid;
-use reckon_engine::engine::{AppendCondition, Command, Expectation, Outcome, Query, QueryItem, StreamAppend, encode_group};
+use reckon_engine::engine::{
+    AppendCondition, Command, Expectation, Outcome, Query, QueryItem, StreamAppend, encode_group,
+};
 use reckon_engine::event::{EventDraft, encode_record};
+use uuid::Uuid;
 
 use super::model::{Condition, Event, Items, Model, Part, STREAMS, TAGS, TYPES};
 use super::plan::{EventPlan, ExpectationPlan, PartPlan, QueryPlan, Retry, Step};

@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckon_engine::engine::{
+    Appended, Expectation, FeatureLevel, NOTICES_STREAM, Outcome, Refusal, Removed, StreamChange,
+    StreamStatus,
+};
 use uuid::Uuid;
-use reckon_engine::engine::{Appended, Expectation, FeatureLevel, NOTICES_STREAM, Outcome, Refusal, Removed, StreamChange, StreamStatus};
 
 use super::snapshots::Snapshots;
 

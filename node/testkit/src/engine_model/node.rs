@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use uuid::Uuid;
 use reckon_engine::compaction::{Allowed, Compaction, Step};
-use reckon_engine::engine::{ApplyError, Engine, LogPosition, Outcome, Sealing, SharedEngine, StateReader};
+use reckon_engine::engine::{
+    ApplyError, Engine, LogPosition, Outcome, Sealing, SharedEngine, StateReader,
+};
 use reckon_engine::storage::{Amount, Checkpoint, Options, SealInput, Share, Store};
 use reckon_engine::testing::{Calls, Fault, FaultyVolume, Survival};
+use uuid::Uuid;
 
 use super::history::Group;
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use proptest::sample::Index;
-use reckon_engine::engine::{CutOutcome, FeatureLevel, NOTICES_STREAM, Outcome, Refusal, Scavenge, StreamCut, StreamStatus};
+use reckon_engine::engine::{
+    CutOutcome, FeatureLevel, NOTICES_STREAM, Outcome, Refusal, Scavenge, StreamCut, StreamStatus,
+};
 
 use super::model::{Content, Model, STREAMS, ScavengedStream};
 

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use proptest::sample::Index;
-use reckon_engine::engine::{DeletedSnapshots, FeatureLevel, Outcome, Refusal, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotCommand, SnapshotDraft, SnapshotRefusal, SnapshotSaved, StateReader, StreamStatus};
+use reckon_engine::engine::{
+    DeletedSnapshots, FeatureLevel, Outcome, Refusal, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt,
+    SnapshotCommand, SnapshotDraft, SnapshotRefusal, SnapshotSaved, StateReader, StreamStatus,
+};
 
 use super::model::{Content, Model, STREAMS, Stored, Stream};
 

@@ -5,8 +5,8 @@ use reckon_api::client::{Client, Options};
 use reckon_api::v1;
 use reckon_api::v1::scavenge_client::ScavengeClient;
 use reckon_node::engine::FeatureLevel;
+use reckon_testkit::{S3Server, Store, eventually};
 use uuid::Uuid;
-use reckon_testkit::{Store, eventually, S3Server};
 
 use super::support::{EVENTS_PER_APPEND, append, back_up, empty_nodes, restore, start_founder};
 

@@ -4,9 +4,15 @@ use std::collections::BTreeSet;
 
 use reckon_api::Reason;
 use reckon_api::v1::{self, restore_request, selector, subscription_ref};
-use reckon_testkit::{NodeProcess, Store, count_subscriptions, create_subscriptions_beyond_one_message, eventually, sorted_entries};
+use reckon_testkit::{
+    NodeProcess, Store, count_subscriptions, create_subscriptions_beyond_one_message, eventually,
+    sorted_entries,
+};
 
-use super::support::{BackupFolder, FREQUENT_SEALS, add_replicas, append, append_request, back_up, empty_nodes, expect_events_on_all_nodes, list, read_everything, restore, send, start_founder, verify};
+use super::support::{
+    BackupFolder, FREQUENT_SEALS, add_replicas, append, append_request, back_up, empty_nodes,
+    expect_events_on_all_nodes, list, read_everything, restore, send, start_founder, verify,
+};
 
 #[allow(clippy::unnecessary_wraps, reason = "the field is an option")]
 fn named(name: &str) -> Option<v1::SubscriptionRef> {

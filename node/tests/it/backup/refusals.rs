@@ -8,10 +8,13 @@ use reckon_api::v1::{self, restore_request};
 use reckon_node::backup::{Manifest, digest};
 use reckon_node::engine::FeatureLevel;
 use reckon_node::storage::Checkpoint;
-use tonic_types::StatusExt as _;
 use reckon_testkit::{NodeProcess, Store, sorted_entries};
+use tonic_types::StatusExt as _;
 
-use super::support::{BackupFolder, FREQUENT_SEALS, append, back_up, empty_nodes, list, read_everything, restore, start_founder, verify};
+use super::support::{
+    BackupFolder, FREQUENT_SEALS, append, back_up, empty_nodes, list, read_everything, restore,
+    start_founder, verify,
+};
 
 async fn store_with_event() -> Store {
     let mut store = Store::start_with(1, &FREQUENT_SEALS);

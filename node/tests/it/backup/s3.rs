@@ -1,9 +1,13 @@
 //! Backups to an S3 server.
 
 use reckon_api::{Reason, v1};
-use reckon_testkit::{Store, eventually, S3Server};
+use reckon_testkit::{S3Server, Store, eventually};
 
-use super::support::{FREQUENT_SEALS, add_replicas, append, append_request, back_up, empty_nodes, expect_events_on_all_nodes, list, read_everything, restore, send, start_founder, verify, wait_for_answer};
+use super::support::{
+    FREQUENT_SEALS, add_replicas, append, append_request, back_up, empty_nodes,
+    expect_events_on_all_nodes, list, read_everything, restore, send, start_founder, verify,
+    wait_for_answer,
+};
 
 /// Starts one node with access to the server, and appends some events.
 async fn store_with_event(server: &S3Server, settings: &[&str]) -> Store {

@@ -4,10 +4,13 @@ use reckon_api::v1;
 use reckon_api::v1::scavenge_client::ScavengeClient;
 use reckon_api::v1::scavenge_request::Streams;
 use reckon_node::engine::FeatureLevel;
-use uuid::Uuid;
 use reckon_testkit::{NodeProcess, Store, eventually};
+use uuid::Uuid;
 
-use super::support::{BackupFolder, EVENTS_PER_APPEND, FREQUENT_SEALS, append, back_up, empty_nodes, read_everything, restore, start_founder};
+use super::support::{
+    BackupFolder, EVENTS_PER_APPEND, FREQUENT_SEALS, append, back_up, empty_nodes, read_everything,
+    restore, start_founder,
+};
 
 const STREAMS: usize = 100;
 

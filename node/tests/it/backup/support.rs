@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use reckon_api::v1::{
     self, create_backup_response, restore_request, restore_response, verify_backup_response,
 };
+use reckon_testkit::{NodeProcess, Store, eventually};
 use tempfile::TempDir;
 use tonic::Status;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, eventually};
 
 /// Settings for frequent seals, no log below a seal, and reclaims after 1 s.
 pub const FREQUENT_SEALS: [&str; 4] = [

@@ -4,9 +4,9 @@ use futures::TryStreamExt as _;
 use reckon_api::client::Options;
 use reckon_api::v1::causation_client::CausationClient;
 use reckon_api::{Client, v1};
+use reckon_testkit::{NodeProcess, Store, eventually};
 use tonic::transport::Channel;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, eventually};
 
 pub fn causation(node: &NodeProcess) -> CausationClient<Channel> {
     CausationClient::new(node.channel()).max_decoding_message_size(16 << 20)

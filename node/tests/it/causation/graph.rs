@@ -2,8 +2,8 @@
 
 use reckon_api::v1;
 use reckon_api::v1::graph_request::Start;
-use tonic::Status;
 use reckon_testkit::{NodeProcess, Store};
+use tonic::Status;
 
 use super::calls::{append, causation, event, id};
 

@@ -2,9 +2,9 @@
 
 use reckon_api::v1::graph_request::Start;
 use reckon_api::{Reason, v1};
+use reckon_testkit::{NodeProcess, Store, eventually};
 use tonic::Status;
 use tonic_types::StatusExt as _;
-use reckon_testkit::{NodeProcess, Store, eventually};
 
 use super::calls::{append, causation, event, id};
 

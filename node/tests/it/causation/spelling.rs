@@ -3,8 +3,8 @@
 use futures::TryStreamExt as _;
 use reckon_api::client::Options;
 use reckon_api::{Client, v1};
-use v1::filter_term::Kind;
 use reckon_testkit::Store;
+use v1::filter_term::Kind;
 
 use super::calls::{append, causation, event, id, ids, wait_for_canonical_ids};
 

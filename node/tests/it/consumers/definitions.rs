@@ -1,11 +1,14 @@
 //! Creates, updates, resets, lists and deletes subscriptions.
 
+use futures::TryStreamExt as _;
 use reckon_api::Reason;
 use reckon_api::v1::{self, SubscriptionRef, selector};
-use futures::TryStreamExt as _;
 use reckon_testkit::{Store, one_node};
 
-use crate::client_calls::{TestConsumer, ack_upto, all_events, append, create, delete, events, exists, get, reason_of, reset, selects, update};
+use crate::client_calls::{
+    TestConsumer, ack_upto, all_events, append, create, delete, events, exists, get, reason_of,
+    reset, selects, update,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn create_is_idempotent_and_refuses_other_definitions() {

@@ -7,12 +7,14 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use reckon_api::client::Options;
 use reckon_api::{Client, v1};
 use reckon_node::limits::SUBSCRIPTION_LOSSES_MIN;
+use reckon_testkit::{NodeProcess, eventually, one_node};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::TcpListenerStream;
-use reckon_testkit::{NodeProcess, eventually, one_node};
 
-use crate::client_calls::{TestConsumer, all_events, append, create, event, events, get, health, selects, stream_version};
+use crate::client_calls::{
+    TestConsumer, all_events, append, create, event, events, get, health, selects, stream_version,
+};
 
 async fn parked(client: &Client) -> Vec<v1::ParkedEvent> {
     let subscription = Some("mail".into());

@@ -2,11 +2,14 @@
 
 use reckon_api::Reason;
 use reckon_api::v1::{self, demand, selector};
+use reckon_testkit::{Store, eventually, one_node};
 use v1::BufferStrategy::{DropNewest, DropOldest, Error};
 use v1::start_from::Kind;
-use reckon_testkit::{Store, eventually, one_node};
 
-use crate::client_calls::{TestConsumer, all_events, append, create, event, events, get, health, open_request, read_stream, reason_of, selects, stream_version};
+use crate::client_calls::{
+    TestConsumer, all_events, append, create, event, events, get, health, open_request,
+    read_stream, reason_of, selects, stream_version,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unacknowledged_events_are_redelivered_after_crash() {

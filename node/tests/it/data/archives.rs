@@ -7,12 +7,12 @@ use futures::TryStreamExt as _;
 use reckon_api::client::{Client, Error};
 use reckon_api::v1::scavenge_client::ScavengeClient;
 use reckon_api::{Reason, v1};
+use reckon_testkit::{eventually, one_node, reckon, three_nodes};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use reckon_testkit::{eventually, one_node, reckon, three_nodes};
 
 use super::append;
-use crate::client_calls::{event, self, read_stream};
+use crate::client_calls::{self, event, read_stream};
 
 fn setting(folder: &Path) -> String {
     format!("archive.url=file://{}", folder.display())

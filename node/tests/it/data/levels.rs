@@ -5,8 +5,8 @@ use std::fs;
 use futures::TryStreamExt as _;
 use reckon_api::v1::scavenge_client::ScavengeClient;
 use reckon_api::{Reason, v1};
-use tempfile::TempDir;
 use reckon_testkit::{NodeProcess, Store, read_all, reckon, reckon_fails};
+use tempfile::TempDir;
 
 use crate::client_calls::{self, read_stream};
 

@@ -12,14 +12,14 @@ use reckon_node::engine::{Command, encode_group};
 use reckon_node::log::files::Directory;
 use reckon_node::log::types::{Entry, Group, Payload};
 use reckon_node::log::{LogStore, Options, entry};
+use reckon_testkit::{NodeProcess, Store, eventually, one_node, reckon, reckon_fails, three_nodes};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, eventually, one_node, reckon, reckon_fails, three_nodes};
 
 use super::append;
-use crate::client_calls::{event, self, TestConsumer};
+use crate::client_calls::{self, TestConsumer, event};
 
 const STREAM: &str = "$link:paid";
 
@@ -80,7 +80,8 @@ async fn subscription_receives_only_events_that_pass() {
     let filtered = request(|link| link.filter = "event.data.n == 1".into());
     client.create_link(filtered).await.unwrap();
     let selector = client_calls::selects(v1::selector::Kind::Stream(STREAM.to_owned()));
-    let subscription = v1::SubscriptionDefinition { selector, ..client_calls::all_events("billing") };
+    let subscription =
+        v1::SubscriptionDefinition { selector, ..client_calls::all_events("billing") };
     client_calls::create(&client, subscription).await.unwrap();
     let mut consumer = TestConsumer::connect(&client, "billing").await;
     append_numbers(&client, 0..2).await;

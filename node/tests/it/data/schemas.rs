@@ -4,11 +4,11 @@ use futures::TryStreamExt as _;
 use reckon_api::client::{Client, Expect};
 use reckon_api::v1::append_batch_response::Outcome;
 use reckon_api::{Reason, v1};
-use uuid::Uuid;
 use reckon_testkit::{one_node, reckon, reckon_fails, three_nodes};
+use uuid::Uuid;
 
-use super::links::wait_for_metric;
 use super::append;
+use super::links::wait_for_metric;
 use crate::client_calls::event;
 
 const TOTAL: &str = r#"{"properties":{"total":{"type":"integer"}},"required":["total"]}"#;

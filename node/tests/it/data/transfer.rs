@@ -3,9 +3,9 @@
 use std::fs;
 
 use reckon_api::{Reason, v1};
+use reckon_testkit::{NodeProcess, one_node, read_all, reckon, reckon_fails, three_nodes};
 use tempfile::TempDir;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, read_all, one_node, reckon, reckon_fails, three_nodes};
 
 use super::append;
 use crate::client_calls::{event, read_stream};

@@ -3,12 +3,12 @@
 use futures::TryStreamExt as _;
 use reckon_api::client::{Client, Followed, Following};
 use reckon_api::v1;
-use serde_json::{Value, json};
 use reckon_testkit::{one_node, reckon, reckon_fails, three_nodes};
+use serde_json::{Value, json};
 
-use super::links::wait_for_metric;
 use super::append;
-use crate::client_calls::{event, self, TestConsumer};
+use super::links::wait_for_metric;
+use crate::client_calls::{self, TestConsumer, event};
 
 const TO_AMOUNT: &str = "{'data': {'amount': event.data.total}}";
 const WITH_CURRENCY: &str = "{'data': merge(event.data, {'currency': 'EUR'})}";
@@ -40,7 +40,8 @@ async fn next_events(following: &mut Following) -> Vec<v1::Event> {
 
 async fn consumer(client: &Client) -> TestConsumer {
     client_calls::create(client, client_calls::all_events("all")).await.expect("a subscription");
-    let open = v1::OpenConsumer { upcast: true, key_window: 64, ..client_calls::open_request("all") };
+    let open =
+        v1::OpenConsumer { upcast: true, key_window: 64, ..client_calls::open_request("all") };
     TestConsumer::open(client, open).await
 }
 

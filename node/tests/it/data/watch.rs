@@ -3,8 +3,8 @@
 use futures::StreamExt as _;
 use reckon_api::client::Watched;
 use reckon_api::{Client, v1};
-use v1::Change::{Created, Deleted, Updated};
 use reckon_testkit::{one_node, reckon, three_nodes};
+use v1::Change::{Created, Deleted, Updated};
 
 fn request(features: &[v1::Feature], from_position: Option<u64>) -> v1::WatchRequest {
     let features = features.iter().copied().map(i32::from).collect();

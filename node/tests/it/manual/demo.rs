@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use tempfile::TempDir;
 use reckon_testkit::command_line;
+use tempfile::TempDir;
 
 use super::page::assert_contains;
 

@@ -4,10 +4,10 @@ use std::fs;
 
 use axum::Router;
 use axum::routing::post;
+use reckon_testkit::{DEADLINE, NodeProcess, append, read_all};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
-use reckon_testkit::{DEADLINE, NodeProcess, append, read_all};
 
 use super::page::{assert_contains, open_with_store};
 

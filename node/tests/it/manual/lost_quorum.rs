@@ -4,9 +4,9 @@
 
 use std::process::Command;
 
+use reckon_testkit::{NodeProcess, Store, append, command_line, eventually, read_all};
 use serde_json::Value;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, append, command_line, eventually, read_all};
 
 use super::page::{self, Page, endpoint};
 

@@ -3,7 +3,9 @@
 use reckon_testkit::{Store, eventually, read_all};
 
 use super::events::append_order;
-use super::page::{Page, assert_contains, endpoint, open_with_store, prepare_dev_store, wait_until_ready};
+use super::page::{
+    Page, assert_contains, endpoint, open_with_store, prepare_dev_store, wait_until_ready,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn health_commands_succeed() {

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use reckon_node::engine::FeatureLevel;
-use tempfile::TempDir;
 use reckon_testkit::{DEADLINE, NodeProcess, Store, command_line, eventually};
+use tempfile::TempDir;
 
 /// The starts of the commands that are left out, each with the reason.
 const NOT_RUN: &str = include_str!("not_run.txt");

@@ -6,8 +6,8 @@ use reckon_api::v1;
 use reckon_api::v1::KeptReason::NoSnapshot;
 use reckon_testkit::one_node;
 
-use crate::client_calls::append_events;
 use super::{below, kept, matching, removed, save_snapshot, scavenge, versions};
+use crate::client_calls::append_events;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dry_run_shows_exactly_what_is_removed() {

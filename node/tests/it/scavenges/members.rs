@@ -7,7 +7,7 @@ use reckon_api::v1;
 use reckon_testkit::{NodeProcess, Store, eventually, one_node};
 
 use super::{below, matching, removed, scavenge, versions};
-use crate::client_calls::{random, append_events};
+use crate::client_calls::{append_events, random};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_forwards_scavenges_to_the_leader() {
@@ -58,4 +58,3 @@ async fn scavenged_events_leave_the_disk() {
     .await;
     assert_eq!(versions(&client, "s").await, [45, 46, 47, 48, 49]);
 }
-

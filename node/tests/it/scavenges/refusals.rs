@@ -6,8 +6,8 @@ use reckon_api::{Reason, v1};
 use reckon_node::limits;
 use reckon_testkit::{Store, one_node};
 
-use crate::client_calls::append_events;
 use super::{below, matching, scavenge, try_scavenge};
+use crate::client_calls::append_events;
 
 /// Asserts that a call was refused because of a field.
 #[track_caller]

@@ -6,8 +6,8 @@ use reckon_api::client::Client;
 use reckon_api::v1;
 use reckon_testkit::{NodeProcess, Store, eventually, one_node};
 
-use crate::client_calls::{all_events, create, get, append_events};
 use super::{save_snapshot, versions};
+use crate::client_calls::{all_events, append_events, create, get};
 
 /// Passes follow each other every second.
 const OFTEN: &str = "storage.retention_interval_ms=1000";

@@ -6,8 +6,11 @@ use reckon_api::v1::KeptReason::Subscription;
 use reckon_node::engine::NOTICES_STREAM;
 use reckon_testkit::{eventually, one_node};
 
-use crate::client_calls::{TestConsumer, ack_upto, all_events, create, events, get, read_stream, reset, selects, append_events};
 use super::{below, kept, matching, removed, scavenge, versions};
+use crate::client_calls::{
+    TestConsumer, ack_upto, all_events, append_events, create, events, get, read_stream, reset,
+    selects,
+};
 
 /// A stream of which no event was removed, because the subscription needs this version.
 fn held(stream: &str, version: u64) -> v1::ScavengedStream {

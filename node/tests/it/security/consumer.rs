@@ -10,9 +10,9 @@ use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_api::{Reason, v1};
 use reckon_security::limits::LEEWAY_SECONDS;
+use reckon_testkit::{DEADLINE, append, eventually};
 use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
-use reckon_testkit::{DEADLINE, append, eventually};
 
 use super::store::{SecureStore, account_claims, now, with_token};
 

@@ -12,6 +12,7 @@ use reckon_api::v1;
 use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_security::authority::{Authority, Usage, Validity};
 use reckon_security::files;
+use reckon_testkit::{DEADLINE, NodeProcess, Store, eventually};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -19,7 +20,6 @@ use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 use uuid::Uuid;
-use reckon_testkit::{DEADLINE, NodeProcess, Store, eventually};
 
 /// The name of the store in its policy: the audience of tokens.
 pub const STORE: &str = "reckon://shop/orders";

@@ -10,15 +10,17 @@ use reckon_security::authority::Validity;
 use reckon_security::files::{
     ACCESS, AUTHORITIES, CLIENT_AUTHORITIES, NODE, OPERATOR_NAME, PUBLIC, digest,
 };
+use reckon_testkit::{NodeProcess, append, envelope, eventually};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, append, envelope, eventually};
 
-use super::store::{MEMBER_NAME, SecureStore, connect, days, issue, member_pem, new_authority, now, with_token};
+use super::store::{
+    MEMBER_NAME, SecureStore, connect, days, issue, member_pem, new_authority, now, with_token,
+};
 
 const GRANTS: &str = "grants: [{to: {serviceAccount: shop/writer}, can: [stream/append]}]";
 /// With this policy, only TLS can refuse a call.

@@ -7,8 +7,8 @@ use reckon_api::v1::delete_snapshots_request::Which;
 use reckon_api::v1::load_snapshot_request::At;
 use reckon_testkit::one_node;
 
-use crate::client_calls::append_events;
 use super::{delete, latest, save};
+use crate::client_calls::append_events;
 
 async fn list(client: &Client, stream: &str, page_size: u32) -> Vec<v1::Snapshot> {
     let request = v1::ListSnapshotsRequest {

@@ -9,7 +9,7 @@ use reckon_node::limits;
 use reckon_testkit::{NodeProcess, Store, eventually, one_node};
 
 use super::{latest, save};
-use crate::client_calls::{random, append_events};
+use crate::client_calls::{append_events, random};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn largest_snapshot_reaches_all_members() {

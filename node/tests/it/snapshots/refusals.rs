@@ -7,8 +7,8 @@ use reckon_api::{Reason, v1};
 use reckon_node::limits;
 use reckon_testkit::{Store, one_node};
 
-use crate::client_calls::append_events;
 use super::{delete, latest, save};
+use crate::client_calls::append_events;
 
 /// Asserts that a call was refused, and returns the error.
 #[track_caller]

@@ -3,11 +3,11 @@
 use reckon_api::{Reason, v1};
 use uuid::Uuid;
 
+use super::calls::Calls;
 use crate::messages::{
     append, event, events_to, expect_refusal, expect_refused_field, expecting, stream,
     stream_exists, tagged, unique, value, version, versions,
 };
-use super::calls::Calls;
 
 pub async fn append_to_several_streams_reports_each_stream(calls: Calls) {
     let (one, two) = (unique("one"), unique("two"));

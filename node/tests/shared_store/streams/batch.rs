@@ -8,11 +8,11 @@ use reckon_api::{Client, Reason, v1};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::calls::Calls;
 use crate::messages::{
     append, event, events_to, expect_refusal, expect_refused_field, expecting, in_batch, item,
     query, stream, tagged, unique, version,
 };
-use super::calls::Calls;
 
 pub async fn batched_appends_are_answered_in_order(calls: Calls) {
     // More than the limit on appends in flight.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::{Reason, v1};
+use reckon_testkit::NodeProcess;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
-use reckon_testkit::NodeProcess;
 
 /// Outcomes of all calls so far: the method, and the reason of the refusal (`None` for a success).
 static OUTCOMES: Mutex<BTreeSet<(&'static str, Option<&'static str>)>> =

@@ -11,10 +11,10 @@ use reckon_node::engine;
 use reckon_node::log::files::Directory;
 use reckon_node::log::{LogStore, Options};
 
+use super::calls::Calls;
 use crate::messages::{
     append, expect_refusal, expect_refused_field, item, query, stream, tagged, unique, value,
 };
-use super::calls::Calls;
 
 /// Adds the condition that no event from `from_position` on matches `items`.
 fn with_condition(

@@ -2,8 +2,8 @@
 
 use reckon_api::{Reason, v1};
 
-use crate::messages::{events_to, expect_refusal, expect_refused_field, filter, of_prefix, unique};
 use super::calls::Calls;
+use crate::messages::{events_to, expect_refusal, expect_refused_field, filter, of_prefix, unique};
 
 pub async fn count_respects_position_and_time_bounds(calls: Calls) {
     let prefix = unique("counted");

@@ -4,11 +4,11 @@ use std::fs;
 
 use reckon_api::v1::keys_client::KeysClient;
 use reckon_api::{Reason, v1};
-use tempfile::TempDir;
 use reckon_testkit::{Store, eventually, read_all};
+use tempfile::TempDir;
 
-use crate::messages::{events_to, expect_refusal};
 use super::calls::Calls;
+use crate::messages::{events_to, expect_refusal};
 
 pub fn erasure_of(stream_id: &str) -> v1::EraseRequest {
     v1::EraseRequest { target: Some(v1::erase_request::Target::StreamId(stream_id.to_owned())) }

@@ -2,8 +2,8 @@
 
 use reckon_api::{Reason, v1};
 
-use crate::messages::{expect_refusal, expect_refused_field, value};
 use super::calls::Calls;
+use crate::messages::{expect_refusal, expect_refused_field, value};
 
 fn of(expression: &str) -> v1::CheckExpressionRequest {
     v1::CheckExpressionRequest { expression: expression.to_owned() }

@@ -4,11 +4,11 @@ use reckon_api::{Reason, v1};
 use tonic::Status;
 use v1::filter_term::Kind;
 
+use super::calls::Calls;
 use crate::messages::{
     append, expect_refusal, filter, item, not, of_prefix, query, stream, tagged, term, unique,
     value,
 };
-use super::calls::Calls;
 
 /// Three streams with five events, for one test.
 struct Orders {

@@ -2,11 +2,11 @@
 
 use reckon_api::{Reason, v1};
 
+use super::calls::Calls;
 use crate::messages::{
     events_to, expect_refusal, expect_refused_field, stream_exists, unique, value, version,
     versions,
 };
-use super::calls::Calls;
 
 fn delete(stream_id: &str) -> v1::DeleteRequest {
     v1::DeleteRequest { stream_id: stream_id.to_owned(), expectation: None }

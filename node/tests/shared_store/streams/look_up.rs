@@ -4,10 +4,10 @@ use reckon_api::{Reason, v1};
 use tonic::Status;
 use uuid::Uuid;
 
+use super::calls::Calls;
 use crate::messages::{
     append, event, events_to, expect_refusal, expect_refused_field, stale, stream, unique, value,
 };
-use super::calls::Calls;
 
 async fn describe(calls: &Calls, stream_id: &str) -> v1::StreamInfo {
     let request = v1::GetStreamRequest { stream_id: stream_id.to_owned(), consistency: None };

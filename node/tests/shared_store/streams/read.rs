@@ -3,11 +3,11 @@
 use reckon_api::{Reason, v1};
 use v1::read_from::Kind;
 
+use super::calls::Calls;
+use super::unable::{SHORT_TIMEOUT, expect_reads_time_out};
 use crate::messages::{
     at_least, events_to, expect_refusal, expect_refused_field, from, stale, unique, value, versions,
 };
-use super::calls::Calls;
-use super::unable::{SHORT_TIMEOUT, expect_reads_time_out};
 
 const BACKWARD: i32 = v1::Direction::Backward as i32;
 

@@ -3,11 +3,11 @@
 use reckon_api::{Reason, v1};
 use v1::read_from::Kind;
 
+use super::calls::Calls;
 use crate::messages::{
     append, event, events_to, expect_refusal, expect_refused_field, filter, from, of_prefix,
     positions, stream, unique,
 };
-use super::calls::Calls;
 
 const BACKWARD: i32 = v1::Direction::Backward as i32;
 

@@ -8,17 +8,17 @@ use std::time::Duration;
 use futures::future::join_all;
 use reckon_api::{Reason, v1};
 use reckon_node::limits;
+use reckon_testkit::{NodeProcess, Store, eventually};
 use tonic::Status;
 use uuid::Uuid;
-use reckon_testkit::{NodeProcess, Store, eventually};
 
+use super::calls::{Calls, ended_by_transport};
+use super::condition::proposed_starts;
+use super::erase::erasure_of;
 use crate::messages::{
     append, at_least, event, events_to, expect_refusal, filter, in_batch, item, of_prefix, query,
     stale, stream, tagged, unique, value,
 };
-use super::calls::{Calls, ended_by_transport};
-use super::condition::proposed_starts;
-use super::erase::erasure_of;
 
 /// Longer than any refusal takes, so that the deadline never answers instead.
 const LONG_TIMEOUT: Duration = Duration::from_secs(30);

@@ -3,8 +3,8 @@
 use reckon_api::{Reason, v1};
 use v1::Change;
 
-use crate::messages::{events_to, expect_refused_field, unique};
 use super::calls::{Calls, Watch};
+use crate::messages::{events_to, expect_refused_field, unique};
 
 fn from(position: u64) -> v1::WatchRequest {
     v1::WatchRequest { from_position: Some(position), ..v1::WatchRequest::default() }

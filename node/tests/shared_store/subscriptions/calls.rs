@@ -3,9 +3,9 @@
 use reckon_api::v1;
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
+use reckon_testkit::NodeProcess;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
-use reckon_testkit::NodeProcess;
 
 /// A client of one node.
 #[derive(Debug, Clone)]

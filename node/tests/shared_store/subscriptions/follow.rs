@@ -5,8 +5,8 @@ use reckon_api::v1;
 use v1::read_from::Kind as From;
 use v1::selector::Kind;
 
-use crate::messages::{event, events_to, of_prefix, unique, versions};
 use super::calls::{Calls, FollowMessage, following, stream};
+use crate::messages::{event, events_to, of_prefix, unique, versions};
 
 pub async fn follow_starts_at_every_kind_of_position(calls: Calls) {
     let name = unique("from");

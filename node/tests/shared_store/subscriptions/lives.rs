@@ -2,8 +2,8 @@
 
 use reckon_api::v1;
 
-use crate::messages::{events_to, of_prefix, unique, versions};
 use super::calls::{Calls, following, stream};
+use crate::messages::{events_to, of_prefix, unique, versions};
 
 async fn truncate(calls: &Calls, name: &str, before_version: u64) {
     let stream_id = name.to_owned();

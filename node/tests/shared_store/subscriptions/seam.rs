@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use reckon_api::v1;
 use v1::selector::Kind;
 
-use crate::messages::{append, stream, tagged, unique, versions};
 use super::calls::{Calls, following};
+use crate::messages::{append, stream, tagged, unique, versions};
 
 const RUNS: usize = 100;
 const WRITERS: usize = 4;

@@ -4,10 +4,10 @@ use reckon_api::{Reason, v1};
 use v1::event_pattern::Kind as PatternKind;
 use v1::selector::Kind;
 
+use super::calls::{Calls, FollowMessage, following, stream};
 use crate::messages::{
     append, event, expect_refused_field, filter, of_prefix, tagged, term, unique, value,
 };
-use super::calls::{Calls, FollowMessage, following, stream};
 
 fn pattern(kind: PatternKind) -> Kind {
     Kind::EventPattern(v1::EventPattern { kind: Some(kind) })

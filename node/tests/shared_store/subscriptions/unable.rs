@@ -3,8 +3,8 @@
 use reckon_api::{Reason, v1};
 use reckon_testkit::{Store, eventually};
 
-use crate::messages::{events_to, expect_refusal, stale, unique, versions};
 use super::calls::{Calls, FollowMessage, stream};
+use crate::messages::{events_to, expect_refusal, stale, unique, versions};
 
 pub async fn stopping_node_ends_its_follower_streams() {
     let mut store = Store::start(1);

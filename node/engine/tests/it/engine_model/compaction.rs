@@ -1,7 +1,6 @@
 //! The order in which members merge and reclaim their files.
 
 use proptest::prelude::*;
-use uuid::Uuid;
 use reckon_engine::compaction::Step;
 use reckon_engine::engine::{AllRead, Command, Expectation, StreamAppend, encode_group};
 use reckon_engine::event::{EventDraft, encode_record};
@@ -9,6 +8,7 @@ use reckon_testkit::engine_model::apply_steps;
 use reckon_testkit::engine_model::history::{Group, History};
 use reckon_testkit::engine_model::node::Node;
 use reckon_testkit::engine_model::plan::{self, command};
+use uuid::Uuid;
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]

@@ -2,11 +2,14 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use uuid::Uuid;
-use reckon_engine::engine::{AllRead, ApplyError, Command, Direction, Expectation, Outcome, ReadError, StateReader, StreamAppend, StreamRead, encode_group};
+use reckon_engine::engine::{
+    AllRead, ApplyError, Command, Direction, Expectation, Outcome, ReadError, StateReader,
+    StreamAppend, StreamRead, encode_group,
+};
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_testkit::engine_model::history::Group;
 use reckon_testkit::engine_model::node::Node;
+use uuid::Uuid;
 
 const STREAMS: u64 = 5;
 

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use reckon_api::{Reason, v1};
 use reckon_node::engine::keys::KeyTable;
+use reckon_testkit::{NodeProcess, Store, eventually, reckon, reckon_fails};
 use tempfile::TempDir;
 use tonic::Status;
-use reckon_testkit::{NodeProcess, Store, eventually, reckon, reckon_fails};
 
 use super::{
     SECRET, add_master_key, any_file_contains, assert_only_first_user_erased, files_in, key_status,

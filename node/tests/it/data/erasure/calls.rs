@@ -4,15 +4,15 @@ use futures::TryStreamExt as _;
 use reckon_api::v1::keys_client::KeysClient;
 use reckon_api::v1::snapshots_client::SnapshotsClient;
 use reckon_api::{Reason, v1};
-use uuid::Uuid;
 use reckon_testkit::{self, Store, one_node};
+use uuid::Uuid;
 
 use super::{
     SECRET, any_file_contains, assert_only_first_user_erased, prefix_rule, refusal,
     start_with_users,
 };
-use crate::data::append;
 use crate::client_calls::{event, read_stream};
+use crate::data::append;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn erasure_through_follower_reaches_every_member() {

@@ -6,7 +6,10 @@ use reckon_api::Reason;
 use reckon_testkit::{eventually, read_all};
 
 use super::backups::{back_up, restore, start_empty};
-use super::{SECRET, add_master_key, add_users, assert_only_first_user_erased, key_status, master_folder, prepare, refusal, start_with_users};
+use super::{
+    SECRET, add_master_key, add_users, assert_only_first_user_erased, key_status, master_folder,
+    prepare, refusal, start_with_users,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_waits_for_members_and_covers_backups() {

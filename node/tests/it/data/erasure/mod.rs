@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use reckon_api::client::Client;
 use reckon_api::v1::keys_client::KeysClient;
 use reckon_api::{Reason, v1};
-use tonic::Status;
 use reckon_testkit::{NodeProcess, Store};
+use tonic::Status;
 
 use super::append;
 use crate::client_calls::{event, read_stream};

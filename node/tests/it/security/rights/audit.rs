@@ -6,8 +6,8 @@ use prost::Message as _;
 use reckon_api::v1;
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_security::files;
-use serde_json::{Value, json};
 use reckon_testkit::eventually;
+use serde_json::{Value, json};
 
 use super::methods::call;
 use super::{CHECKOUT, CHECKOUT_POLICY, append, definition, start};

@@ -7,8 +7,8 @@ mod resources;
 
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::{Reason, v1};
-use tonic::Status;
 use reckon_testkit::eventually;
+use tonic::Status;
 
 use super::store::{SecureStore, with_token};
 

@@ -9,9 +9,9 @@ use reckon_api::v1::append_batch_response::Outcome;
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_api::{Reason, v1};
+use reckon_testkit::DEADLINE;
 use tonic::{Code, Status, Streaming};
 use tonic_types::StatusExt as _;
-use reckon_testkit::DEADLINE;
 
 use super::methods::call;
 use super::{CHECKOUT, CHECKOUT_POLICY, append, definition, open_consumer, refusal, start};

@@ -7,9 +7,9 @@ use reckon_api::v1::{consume_request, consume_response};
 use reckon_api::{Reason, v1};
 use reckon_security::capability::Key;
 use reckon_security::limits::LEEWAY_SECONDS;
+use reckon_testkit::{DEADLINE, NodeProcess};
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
-use reckon_testkit::{DEADLINE, NodeProcess};
 
 use super::{ADMIN, append, by_id, outcome, policy, revoke, token_of, wait_for_outcome};
 use crate::security::store::{SecureStore, account_claims, now, with_token};

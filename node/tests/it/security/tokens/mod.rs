@@ -12,10 +12,10 @@ use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::{Reason, v1};
 use reckon_security::capability::{self, Draft, Key};
 use reckon_security::right::{Actions, Scope};
+use reckon_testkit::{self, eventually};
 use serde_json::json;
 use tonic::Status;
 use uuid::Uuid;
-use reckon_testkit::{self, eventually};
 
 use super::store::{STORE, SecureStore, now, with_token};
 

@@ -164,9 +164,7 @@ async fn invalid_provider_gives_no_keys() {
     for (realm, cause) in cases {
         let token = signer.sign(&provider.claims(realm));
         assert_eq!(probe(&store, 0, &token).await, Err(Reason::NotReady), "{realm}");
-        reckon_testkit::eventually(cause, || async {
-            store.log(0).contains(cause).then_some(())
-        })
-        .await;
+        reckon_testkit::eventually(cause, || async { store.log(0).contains(cause).then_some(()) })
+            .await;
     }
 }

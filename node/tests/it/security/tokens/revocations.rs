@@ -9,8 +9,8 @@ use reckon_api::{Reason, v1};
 use reckon_node::security::revocations::STREAM;
 use reckon_security::capability::{self, Draft, Key};
 use reckon_security::right::{Action, Actions, Scope};
-use tempfile::TempDir;
 use reckon_testkit::{NodeProcess, eventually};
+use tempfile::TempDir;
 
 use super::{ADMIN, append, by_id, outcome, policy, probe, revoke, token_of, wait_for_outcome};
 use crate::security::store::{ISSUER, STORE, SecureStore, account_claims, now, with_token};

@@ -1,0 +1,249 @@
+//! Creates a backup: sends missing files to the repository, reads them back, and then writes the manifest.
+
+use bytes::Bytes;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use object_store::{ObjectStoreExt as _, PutPayload};
+use reckon_base::limits;
+use reckon_engine::encryption::Keyring;
+use reckon_engine::engine::StateSummary;
+use reckon_engine::engine::keys::{Keys, split_keys};
+use reckon_engine::storage::{Checkpoint, Identity, Pin, SealedFile, Store};
+use ring::digest::Context;
+
+use crate::digest;
+use crate::error::BackupError;
+use crate::job::{Job, Phase};
+use crate::lock::Lock;
+use crate::manifest::{FORMAT_VERSION, File, LastLog, Manifest};
+use crate::repository::Folder;
+use crate::verify::{Thoroughness, verify_files};
+
+/// The state to back up, and the properties of its store.
+#[derive(Debug)]
+pub struct Source {
+    pub store: Store,
+    pub identity: Identity,
+    pub store_name: String,
+    pub node_name: String,
+    /// The start time of the backup, in microseconds since 1970 UTC.
+    pub created_us: u64,
+    pub thoroughness: Thoroughness,
+    /// At least as new as the checkpoint. If there is a key, the location must be registered in the log.
+    pub keys: Keys,
+    pub keyring: Keyring,
+}
+
+/// A completed backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Created {
+    pub id: String,
+    pub manifest: Manifest,
+    /// Bytes that were sent. The repository had all other files already.
+    pub uploaded_bytes: u64,
+    pub uploaded_files: u64,
+}
+
+/// Backs up the checkpoint that `pin` keeps.
+pub async fn create(
+    folder: &Folder,
+    source: &Source,
+    pin: Pin,
+    job: &mut Job,
+) -> Result<Created, BackupError> {
+    let checkpoint = pin.checkpoint().cloned().ok_or(BackupError::Empty)?;
+    folder.claim().await?;
+    let volume_id = source.store.volume_id().to_string();
+    let lock = Lock::acquire(folder, &volume_id, "backup", job).await?;
+    let created = write(folder, source, &checkpoint, &lock, job).await;
+    lock.release().await;
+    drop(pin);
+    created
+}
+
+async fn write(
+    folder: &Folder,
+    source: &Source,
+    checkpoint: &Checkpoint,
+    lock: &Lock,
+    job: &mut Job,
+) -> Result<Created, BackupError> {
+    let needs_keys = source.keys.has_keys();
+    let encoded = if needs_keys { encode_without_keys(checkpoint)? } else { checkpoint.encode() };
+    let manifest = create_manifest(source, checkpoint, &encoded, needs_keys)?;
+    if needs_keys {
+        folder.write_keys(source.identity.epoch, &source.keys, &source.keyring).await?;
+    }
+    let existing = folder.files().await?;
+    let is_missing = |file: &File| existing.get(&file.digest) != Some(&file.bytes);
+
+    job.begin_phase(Phase::Uploading, manifest.bytes());
+    let mut uploaded = Vec::new();
+    for (meta, file) in checkpoint.files().zip(&manifest.files) {
+        if !is_missing(file) {
+            job.add_skipped(file.bytes);
+            continue;
+        }
+        job.wait_for_memory().await?;
+        let own_file = || BackupError::OwnFile { file: meta.name.clone() };
+        let sealed = source.store.open_for_sending(meta)?.ok_or_else(own_file)?;
+        if upload(folder, &Contents::Sealed(sealed), file, job).await? != file.digest {
+            source.store.fence(&meta.name);
+            return Err(own_file());
+        }
+        uploaded.push(file.clone());
+    }
+    if is_missing(&manifest.checkpoint) {
+        upload(folder, &Contents::Encoded(encoded), &manifest.checkpoint, job).await?;
+        uploaded.push(manifest.checkpoint.clone());
+    } else {
+        job.add_skipped(manifest.checkpoint.bytes);
+    }
+
+    verify_files(folder, &uploaded, source.thoroughness, job).await?;
+    let (id, object) = manifest.encode();
+    lock.check().await?;
+    folder.put_manifest(&id, object).await?;
+    if folder.manifest(&id).await? != manifest {
+        return Err(BackupError::damaged(
+            &id,
+            "the manifest read back differs from the one written",
+        ));
+    }
+    let files = folder.files().await?;
+    if let Some(lost) = manifest.objects().find(|file| files.get(&file.digest) != Some(&file.bytes))
+    {
+        // Another process has removed a file without the lock, so the backup is incomplete.
+        folder.delete_manifest(&id).await?;
+        return Err(BackupError::damaged(&lost.digest, "it was removed during the backup"));
+    }
+    let uploaded_bytes = uploaded.iter().map(|file| file.bytes).sum();
+    Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })
+}
+
+fn encode_without_keys(checkpoint: &Checkpoint) -> Result<Bytes, BackupError> {
+    let (state, _table) = split_keys(&checkpoint.state).map_err(unreadable)?;
+    Ok(Checkpoint { state, ..checkpoint.clone() }.encode())
+}
+
+fn unreadable(error: impl std::fmt::Display) -> BackupError {
+    BackupError::damaged("the checkpoint of this node", error.to_string())
+}
+
+fn create_manifest(
+    source: &Source,
+    checkpoint: &Checkpoint,
+    encoded: &[u8],
+    needs_keys: bool,
+) -> Result<Manifest, BackupError> {
+    let summary = StateSummary::of(&checkpoint.state).map_err(unreadable)?;
+    let Identity { cluster_id, epoch, node_id, .. } = source.identity.clone();
+    Ok(Manifest {
+        format_version: FORMAT_VERSION,
+        cluster_id,
+        store_name: source.store_name.clone(),
+        epoch,
+        node_id,
+        node_name: source.node_name.clone(),
+        seal: checkpoint.seal,
+        position: checkpoint.end_position,
+        events: summary.events,
+        streams: summary.streams,
+        needs_keys,
+        last_log: LastLog { term: checkpoint.applied.term, index: checkpoint.applied.index },
+        created_us: source.created_us,
+        last_event_us: checkpoint.records.last().map_or(0, |last| *last.epochs_us.end()),
+        digest: digest::hex(&checkpoint.digest),
+        checkpoint: File {
+            name: "checkpoint".to_owned(),
+            digest: digest::hex(&digest::of(encoded)),
+            bytes: encoded.len() as u64,
+        },
+        files: checkpoint.files().map(File::of).collect(),
+    })
+}
+
+/// The source of a file in the backup.
+enum Contents {
+    Sealed(SealedFile),
+    /// An encoded checkpoint. It may be as large as a sealed file.
+    Encoded(Bytes),
+}
+
+/// Sends a file and returns the digest of the sent data. If the digest is wrong, the file is not kept in the
+/// repository.
+async fn upload(
+    folder: &Folder,
+    contents: &Contents,
+    file: &File,
+    job: &mut Job,
+) -> Result<String, BackupError> {
+    let path = folder.file_path(&file.digest);
+    let failed = || BackupError::repository(format!("{path} cannot be written"));
+    let mut digest = digest::begin();
+    if file.bytes <= limits::BACKUP_PART_BYTES {
+        let part = read(contents, 0, file.bytes, &mut digest)?;
+        let digest = digest::hex(&digest::finish(digest));
+        if digest == file.digest {
+            let bytes = part.content_length();
+            folder.objects.put(&path, part).await.map_err(failed())?;
+            job.add_transferred(bytes).await?;
+        }
+        return Ok(digest);
+    }
+    let mut upload = folder.objects.put_multipart(&path).await.map_err(failed())?;
+    let sent = async {
+        let part_bytes =
+            limits::BACKUP_PART_BYTES.max(file.bytes.div_ceil(limits::BACKUP_PARTS_MAX));
+        let mut parts = FuturesUnordered::new();
+        let mut offset = 0;
+        while offset < file.bytes {
+            let bytes = part_bytes.min(file.bytes - offset);
+            parts.push(upload.put_part(read(contents, offset, bytes, &mut digest)?));
+            offset += bytes;
+            if parts.len() >= limits::BACKUP_PARTS_IN_FLIGHT_MAX {
+                parts.next().await.transpose().map_err(failed())?;
+            }
+            job.add_transferred(usize::try_from(bytes).unwrap_or(usize::MAX)).await?;
+        }
+        while let Some(part) = parts.next().await {
+            part.map_err(failed())?;
+        }
+        Ok(digest::hex(&digest::finish(digest)))
+    };
+    let sent: Result<_, BackupError> = sent.await;
+    let whole = sent.as_ref().is_ok_and(|digest| *digest == file.digest);
+    if whole {
+        upload.complete().await.map_err(failed())?;
+    } else if let Err(error) = upload.abort().await {
+        // An object store removes incomplete uploads after some days, if it is configured to.
+        tracing::warn!(
+            %path,
+            error = %failed()(error),
+            "an incomplete upload could not be removed"
+        );
+    }
+    sent
+}
+
+/// Reads a part of a file. Runs on a thread that may wait for the disk.
+fn read(
+    contents: &Contents,
+    offset: u64,
+    bytes: u64,
+    digest: &mut Context,
+) -> Result<PutPayload, BackupError> {
+    let length = usize::try_from(bytes).unwrap_or(usize::MAX);
+    let part = match contents {
+        Contents::Sealed(sealed) => {
+            let mut part = vec![0; length];
+            sealed.read_at(offset, &mut part)?;
+            part.into()
+        }
+        Contents::Encoded(encoded) => {
+            let start = usize::try_from(offset).unwrap_or(usize::MAX);
+            encoded.slice(start..start + length)
+        }
+    };
+    digest.update(&part);
+    Ok(part.into())
+}

@@ -1,0 +1,192 @@
+//! The manifest of a backup. It lists the files of the backup by their digests.
+
+use reckon_engine::storage::FileMeta;
+use serde::{Deserialize, Serialize};
+
+use crate::digest;
+use crate::error::BackupError;
+
+/// The version of manifests that this program writes and reads.
+pub const FORMAT_VERSION: u32 = 1;
+
+/// Bytes of a manifest's digest in its name.
+const NAME_DIGEST_BYTES: usize = 8;
+
+/// The manifest of one backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    pub format_version: u32,
+    /// The id of the store.
+    pub cluster_id: String,
+    /// The display name of the store.
+    pub store_name: String,
+    pub epoch: u64,
+    /// The id of the member that wrote the backup.
+    pub node_id: u64,
+    pub node_name: String,
+    /// The number of the last seal in the backup.
+    pub seal: u64,
+    /// The backup has all positions below it.
+    pub position: u64,
+    /// The number of readable events, without those of internal streams.
+    pub events: u64,
+    /// The number of streams, without internal ones.
+    pub streams: u64,
+    /// Whether a restore needs the key table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_keys: bool,
+    /// The last log entry that the backup includes.
+    pub last_log: LastLog,
+    /// The start time of the backup, in microseconds since 1970 UTC.
+    pub created_us: u64,
+    /// The time of the last event, in microseconds since 1970 UTC; 0 without events.
+    pub last_event_us: u64,
+    /// The digest of the checkpoint's contents. Members of a store compare it to compare their state.
+    pub digest: String,
+    /// The encoded checkpoint. It is stored as a file of the backup.
+    pub checkpoint: File,
+    /// The sealed files.
+    pub files: Vec<File>,
+}
+
+/// The position of an entry in the Raft log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastLog {
+    pub term: u64,
+    pub index: u64,
+}
+
+/// A file in the repository.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct File {
+    /// The name of the file in the volume it was copied from.
+    pub name: String,
+    /// The SHA-256 of the file in hexadecimal digits. It is the name of the file in the repository.
+    pub digest: String,
+    pub bytes: u64,
+}
+
+impl File {
+    pub fn of(meta: &FileMeta) -> Self {
+        Self { name: meta.name.clone(), digest: digest::hex(&meta.digest), bytes: meta.bytes }
+    }
+}
+
+impl Manifest {
+    /// All files of the backup, including the checkpoint.
+    pub fn objects(&self) -> impl Iterator<Item = &File> {
+        self.files.iter().chain([&self.checkpoint])
+    }
+
+    /// The total size of all files.
+    pub fn bytes(&self) -> u64 {
+        self.objects().map(|file| file.bytes).sum()
+    }
+
+    /// Returns the id of the backup and the encoded manifest. The order of the ids is the order of the states
+    /// that they contain. An id ends with the first bytes of the manifest's digest.
+    pub fn encode(&self) -> (String, Vec<u8>) {
+        let object = serde_json::to_vec_pretty(self).expect("a manifest is plain data");
+        let Self { epoch, seal, created_us, .. } = self;
+        let check = name_digest(&object);
+        (format!("{epoch:06}-{seal:010}-{created_us:016}-{check}"), object)
+    }
+
+    /// Decodes a manifest. Fails if its digest does not match the id.
+    pub fn decode(id: &str, object: &[u8]) -> Result<Self, BackupError> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            format_version: u32,
+        }
+
+        let name = format!("the manifest {id}");
+        if !id.ends_with(&name_digest(object)) {
+            return Err(BackupError::damaged(&name, "it does not match the digest in its name"));
+        }
+        let unreadable = |error: serde_json::Error| BackupError::damaged(&name, error.to_string());
+        let Versioned { format_version } = serde_json::from_slice(object).map_err(unreadable)?;
+        if format_version != FORMAT_VERSION {
+            let (found, known) = (format_version, FORMAT_VERSION);
+            return Err(BackupError::Version { object: name, found, known });
+        }
+        let manifest: Self = serde_json::from_slice(object).map_err(unreadable)?;
+        if manifest.objects().any(|file| digest::parse(&file.digest).is_none()) {
+            return Err(BackupError::damaged(&name, "it has a file with an invalid digest"));
+        }
+        Ok(manifest)
+    }
+}
+
+/// Whether a text can be the id of a backup. Only valid ids are used in the names of objects.
+pub fn is_id(text: &str) -> bool {
+    let plain = |byte: u8| byte == b'-' || byte.is_ascii_digit() || matches!(byte, b'a'..=b'f');
+    !text.is_empty() && text.len() <= ID_BYTES_MAX && text.bytes().all(plain)
+}
+
+const ID_BYTES_MAX: usize = 100;
+
+fn name_digest(object: &[u8]) -> String {
+    digest::hex(&digest::of(object)[..NAME_DIGEST_BYTES])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    pub fn manifest(seal: u64, created_us: u64) -> Manifest {
+        let file = |name: &str| File { name: name.to_owned(), digest: "0".repeat(64), bytes: 3 };
+        Manifest {
+            format_version: FORMAT_VERSION,
+            cluster_id: "c".to_owned(),
+            store_name: "s".to_owned(),
+            epoch: 1,
+            node_id: 2,
+            node_name: "n".to_owned(),
+            seal,
+            position: 7,
+            events: 6,
+            streams: 1,
+            needs_keys: false,
+            last_log: LastLog { term: 3, index: 9 },
+            created_us,
+            last_event_us: 5,
+            digest: "d".to_owned(),
+            checkpoint: file("checkpoint"),
+            files: vec![file("records/a")],
+        }
+    }
+
+    #[test]
+    fn changed_manifest_is_reported_as_damaged() {
+        let written = manifest(4, 1_000);
+        let (id, mut object) = written.encode();
+        assert!(is_id(&id), "{id}");
+        assert_eq!(Manifest::decode(&id, &object).unwrap(), written);
+        let digit = object.iter().rposition(u8::is_ascii_digit).unwrap();
+        object[digit] ^= 1;
+        let refused = Manifest::decode(&id, &object).unwrap_err();
+        assert!(matches!(refused, BackupError::Damaged { .. }), "{refused}");
+    }
+
+    #[test]
+    fn newer_format_is_not_reported_as_damage() {
+        let newer = Manifest { format_version: FORMAT_VERSION + 1, ..manifest(4, 1_000) };
+        let (id, object) = newer.encode();
+        let refused = Manifest::decode(&id, &object).unwrap_err();
+        assert!(matches!(refused, BackupError::Version { found: 2, .. }), "{refused}");
+    }
+
+    #[test]
+    fn ids_sort_by_seal_and_time() {
+        let ids: Vec<_> =
+            [(9, 5), (10, 1), (10, 20)].map(|(seal, at)| manifest(seal, at).encode().0).into();
+        assert!(ids.is_sorted(), "{ids:?}");
+    }
+
+    #[test]
+    fn ids_with_path_characters_are_invalid() {
+        for text in ["", "../x", "a/b", "x.json", "00%2e"] {
+            assert!(!is_id(text), "{text}");
+        }
+    }
+}

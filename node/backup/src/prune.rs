@@ -1,0 +1,186 @@
+//! Removes backups, and the files that no other backup uses.
+//!
+//! The manifests are removed first, which ends the existence of the backups. Then all files that no remaining
+//! manifest lists are removed. After a crash in between, the next removal finds the remaining files. If a
+//! manifest cannot be read, no file is removed, since the files of that backup are unknown.
+
+use std::collections::BTreeSet;
+
+use crate::error::BackupError;
+use crate::job::Job;
+use crate::lock::Lock;
+use crate::manifest::Manifest;
+use crate::repository::Folder;
+
+/// The backups to keep. A backup is kept if one of the rules applies. The newest backup is always kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Keep {
+    /// The number of newest backups to keep.
+    pub last: u64,
+    /// The highest age of backups to keep, in microseconds.
+    pub within_us: u64,
+}
+
+/// The result of a removal.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Removed {
+    /// The ids of the removed backups, oldest first.
+    pub ids: Vec<String>,
+    pub kept: u64,
+    /// The number of removed files that no backup used any more.
+    pub files: u64,
+    pub bytes: u64,
+}
+
+/// Removes all backups that are not to be kept. With `dry_run`, it removes nothing and returns the backups
+/// that it would remove.
+pub async fn prune(
+    folder: &Folder,
+    volume_id: &str,
+    keep: Keep,
+    now_us: u64,
+    dry_run: bool,
+    job: &Job,
+) -> Result<Removed, BackupError> {
+    folder.check_owner().await?;
+    if dry_run {
+        let backups = read_manifests(folder, &BTreeSet::new(), job).await?;
+        let ids = expired(&backups, keep, now_us);
+        return Ok(Removed { kept: (backups.len() - ids.len()) as u64, ids, ..Removed::default() });
+    }
+    let lock = Lock::acquire(folder, volume_id, "prune", job).await?;
+    let removed = async {
+        let backups = read_manifests(folder, &BTreeSet::new(), job).await?;
+        let ids = expired(&backups, keep, now_us);
+        remove(folder, ids, &lock, job).await
+    }
+    .await;
+    lock.release().await;
+    removed
+}
+
+/// Removes one backup, even if its manifest cannot be read.
+pub async fn delete(
+    folder: &Folder,
+    volume_id: &str,
+    id: &str,
+    job: &Job,
+) -> Result<Removed, BackupError> {
+    folder.check_owner().await?;
+    let lock = Lock::acquire(folder, volume_id, "deletion", job).await?;
+    let removed = async {
+        if !folder.ids().await?.iter().any(|known| known == id) {
+            return Err(BackupError::NotFound(format!("there is no backup {id}")));
+        }
+        remove(folder, vec![id.to_owned()], &lock, job).await
+    }
+    .await;
+    lock.release().await;
+    removed
+}
+
+async fn remove(
+    folder: &Folder,
+    ids: Vec<String>,
+    lock: &Lock,
+    job: &Job,
+) -> Result<Removed, BackupError> {
+    // All remaining manifests are read before anything is removed. If one cannot be read, nothing is removed.
+    let removing: BTreeSet<&str> = ids.iter().map(String::as_str).collect();
+    let remaining = read_manifests(folder, &removing, job).await?;
+    let needed: BTreeSet<&str> = remaining
+        .iter()
+        .flat_map(|(_, manifest)| manifest.objects())
+        .map(|file| file.digest.as_str())
+        .collect();
+    for id in &ids {
+        lock.check().await?;
+        folder.delete_manifest(id).await?;
+    }
+    let mut removed = Removed { kept: remaining.len() as u64, ..Removed::default() };
+    for (digest, bytes) in folder.files().await? {
+        if needed.contains(digest.as_str()) {
+            continue;
+        }
+        job.check()?;
+        lock.check().await?;
+        folder.delete_file(&digest).await?;
+        removed.files += 1;
+        removed.bytes += bytes;
+    }
+    removed.ids = ids;
+    Ok(removed)
+}
+
+/// The manifests of all backups except `without`, oldest first.
+async fn read_manifests(
+    folder: &Folder,
+    without: &BTreeSet<&str>,
+    job: &Job,
+) -> Result<Vec<(String, Manifest)>, BackupError> {
+    let mut manifests = Vec::new();
+    for id in folder.ids().await? {
+        job.check()?;
+        if !without.contains(id.as_str()) {
+            let manifest = folder.manifest(&id).await?;
+            manifests.push((id, manifest));
+        }
+    }
+    Ok(manifests)
+}
+
+/// The ids of the backups that are not to be kept. `backups` is in order, oldest first.
+fn expired(backups: &[(String, Manifest)], keep: Keep, now_us: u64) -> Vec<String> {
+    let counted = usize::try_from(keep.last.max(1)).unwrap_or(usize::MAX);
+    let old = backups.len().saturating_sub(counted);
+    let too_old = |manifest: &Manifest| now_us.saturating_sub(manifest.created_us) > keep.within_us;
+    let removing = backups[..old].iter().filter(|(_, manifest)| too_old(manifest));
+    removing.map(|(id, _)| id.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::manifest::{FORMAT_VERSION, File, LastLog};
+
+    fn backup(created_us: u64) -> (String, Manifest) {
+        let file = File { name: String::new(), digest: "0".repeat(64), bytes: 1 };
+        let manifest = Manifest {
+            format_version: FORMAT_VERSION,
+            cluster_id: String::new(),
+            store_name: String::new(),
+            epoch: 1,
+            node_id: 1,
+            node_name: String::new(),
+            seal: created_us,
+            position: 0,
+            events: 0,
+            streams: 0,
+            needs_keys: false,
+            last_log: LastLog { term: 1, index: 1 },
+            created_us,
+            last_event_us: 0,
+            digest: String::new(),
+            checkpoint: file,
+            files: Vec::new(),
+        };
+        (created_us.to_string(), manifest)
+    }
+
+    #[test]
+    fn backups_are_kept_by_either_rule() {
+        let backups: Vec<_> = [10, 20, 30, 40].map(backup).into();
+        for (last, within_us, expected) in [
+            (0, 0, vec!["10", "20", "30"]),
+            (1, 0, vec!["10", "20", "30"]),
+            (3, 0, vec!["10"]),
+            (9, 0, vec![]),
+            (0, 25, vec!["10", "20"]),
+            (1, 30, vec!["10"]),
+            (3, 15, vec!["10"]),
+        ] {
+            let removing = expired(&backups, Keep { last, within_us }, 50);
+            assert_eq!(removing, expected, "the last {last}, within {within_us}");
+        }
+    }
+}

@@ -1,0 +1,382 @@
+//! The repository of backups: objects with a common prefix.
+//!
+//! ```text
+//! {prefix}/{cluster id}/owner.json               the store that the folder belongs to; created once, never changed
+//! {prefix}/{cluster id}/lock.json                the lock of the job that changes these backups
+//! {prefix}/{cluster id}/manifests/{id}.json      one manifest for each backup; the backup exists once it does
+//! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
+//! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
+//! {prefix}/{cluster id}/keys/{epoch}-{revision}  the key table; see `keys.rs`
+//! ```
+//!
+//! This module does not depend on the sealed state of a store.
+
+use std::collections::BTreeMap;
+use std::path::{Path as FilePath, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{
+    ClientConfigKey, ObjectStore, ObjectStoreExt as _, ObjectStoreScheme, PutPayload, RetryConfig,
+};
+use reckon_base::limits;
+use serde::{Deserialize, Serialize};
+use url::Url;
+
+use crate::environment;
+use crate::error::{BackupError, full_message};
+use crate::manifest::Manifest;
+
+const OWNER: &str = "owner.json";
+const LOCK: &str = "lock.json";
+const MANIFESTS: &str = "manifests";
+const FILES: &str = "files";
+const ARCHIVES: &str = "archives";
+const JSON: &str = ".json";
+
+/// A repository with the backups of any number of stores.
+#[derive(Debug, Clone)]
+pub struct Repository {
+    objects: Arc<dyn ObjectStore>,
+    prefix: Path,
+}
+
+/// The backups of one store.
+#[derive(Debug, Clone)]
+pub struct Folder {
+    pub(super) objects: Arc<dyn ObjectStore>,
+    pub(super) path: Path,
+    cluster_id: String,
+    /// Whether the repository has turned out to have no conditional writes.
+    pub(super) lacks_conditions: Arc<AtomicBool>,
+}
+
+/// The store that a folder belongs to.
+#[derive(Debug, Serialize, Deserialize)]
+struct Owner {
+    cluster_id: String,
+}
+
+impl Repository {
+    /// Opens a repository by its URL. It does not connect yet. Credentials and other connection settings come
+    /// from the environment of the process, never from the URL. A local folder must not be within
+    /// `own_folder`.
+    pub fn open(url: &str, own_folder: &FilePath) -> Result<Self, BackupError> {
+        let refused = |what: &str| BackupError::Url(what.to_owned());
+        if url.len() > limits::BACKUP_URL_BYTES_MAX {
+            let (bytes, maximum) = (url.len(), limits::BACKUP_URL_BYTES_MAX);
+            return Err(refused(&format!("it has {bytes} bytes, must have at most {maximum}")));
+        }
+        let url = Url::parse(url).map_err(|error| BackupError::Url(error.to_string()))?;
+        if url.password().is_some() || url.query().is_some() || url.fragment().is_some() {
+            let what =
+                "it must not have credentials or options: set them in the node's environment";
+            return Err(refused(what));
+        }
+        let (scheme, prefix) =
+            ObjectStoreScheme::parse(&url).map_err(|error| BackupError::Url(error.to_string()))?;
+        if !url.username().is_empty() && scheme != ObjectStoreScheme::MicrosoftAzure {
+            return Err(refused("it must not have a user name"));
+        }
+        let objects: Arc<dyn ObjectStore> = match scheme {
+            ObjectStoreScheme::Local => {
+                let folder = url
+                    .to_file_path()
+                    .map_err(|()| refused("it must be the absolute path of a folder"))?;
+                check_folder(&folder, own_folder)?;
+                Arc::new(LocalFileSystem::new().with_fsync(true))
+            }
+            remote => connect(&remote, &url)?,
+        };
+        Ok(Self { objects, prefix })
+    }
+
+    /// A repository in any object store.
+    pub fn of(objects: Arc<dyn ObjectStore>) -> Self {
+        Self { objects, prefix: Path::from("backups") }
+    }
+
+    /// The backups of a store. There may be none yet.
+    pub fn folder(&self, cluster_id: &str) -> Folder {
+        let path = self.prefix.clone().join(cluster_id);
+        Folder {
+            objects: Arc::clone(&self.objects),
+            path,
+            cluster_id: cluster_id.to_owned(),
+            lacks_conditions: Arc::default(),
+        }
+    }
+
+    /// The ids of the stores that have backups in this repository.
+    pub async fn cluster_ids(&self) -> Result<Vec<String>, BackupError> {
+        let listed = self.objects.list_with_delimiter(Some(&self.prefix)).await;
+        let listed = listed.map_err(BackupError::repository("the repository cannot be listed"))?;
+        let mut cluster_ids = Vec::new();
+        for path in listed.common_prefixes {
+            if let Some(owner) = owner_of(&*self.objects, &path).await? {
+                cluster_ids.push(owner);
+            }
+        }
+        Ok(cluster_ids)
+    }
+
+    /// The backups of the given store. If `cluster_id` is empty, those of the only store with backups.
+    pub async fn folder_of(&self, cluster_id: &str) -> Result<Folder, BackupError> {
+        if !cluster_id.is_empty() {
+            return Ok(self.folder(cluster_id));
+        }
+        let mut cluster_ids = self.cluster_ids().await?;
+        match (cluster_ids.pop(), cluster_ids.is_empty()) {
+            (Some(only), true) => Ok(self.folder(&only)),
+            (Some(last), false) => {
+                cluster_ids.push(last);
+                Err(BackupError::Ambiguous(cluster_ids))
+            }
+            (None, _) => Err(BackupError::NotFound("the repository has no backups".to_owned())),
+        }
+    }
+}
+
+impl Folder {
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// Ensures that the folder belongs to this store. The first backup writes the owner, which is never
+    /// changed.
+    pub async fn claim(&self) -> Result<(), BackupError> {
+        let owner = Owner { cluster_id: self.cluster_id.clone() };
+        let owner = serde_json::to_vec(&owner).expect("an owner is plain data");
+        if self.create(&self.path.clone().join(OWNER), owner).await? {
+            return Ok(());
+        }
+        self.check_owner().await
+    }
+
+    /// Fails if the folder belongs to another store. A folder without an owner has no backups.
+    pub async fn check_owner(&self) -> Result<(), BackupError> {
+        match owner_of(&*self.objects, &self.path).await? {
+            Some(owner) if owner != self.cluster_id => Err(BackupError::Foreign {
+                folder: self.path.to_string(),
+                owner,
+                own: self.cluster_id.clone(),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// The ids of all backups, oldest first.
+    pub async fn ids(&self) -> Result<Vec<String>, BackupError> {
+        let folder = self.path.clone().join(MANIFESTS);
+        let names = self.names(&folder, "the backups cannot be listed").await?;
+        // The order of the names is the order of the ids.
+        Ok(names
+            .into_keys()
+            .filter_map(|name| name.strip_suffix(JSON).map(str::to_owned))
+            .collect())
+    }
+
+    /// The manifest of a backup.
+    pub async fn manifest(&self, id: &str) -> Result<Manifest, BackupError> {
+        let not_there = || BackupError::NotFound(format!("there is no backup {id}"));
+        let object = self.get(&self.manifest_path(id)).await?.ok_or_else(not_there)?;
+        let manifest = Manifest::decode(id, &object)?;
+        if manifest.cluster_id != self.cluster_id {
+            return Err(BackupError::Foreign {
+                folder: self.path.to_string(),
+                owner: manifest.cluster_id,
+                own: self.cluster_id.clone(),
+            });
+        }
+        Ok(manifest)
+    }
+
+    /// Writes a new manifest. Fails if it exists already.
+    pub async fn put_manifest(&self, id: &str, object: Vec<u8>) -> Result<(), BackupError> {
+        if self.create(&self.manifest_path(id), object).await? {
+            return Ok(());
+        }
+        let what = format!("the backup {id} cannot be written");
+        Err(BackupError::Repository { what, why: "it exists already".to_owned() })
+    }
+
+    pub async fn delete_manifest(&self, id: &str) -> Result<(), BackupError> {
+        self.delete(&self.manifest_path(id)).await
+    }
+
+    /// The digests and the sizes in bytes of all files.
+    pub async fn files(&self) -> Result<BTreeMap<String, u64>, BackupError> {
+        self.names(&self.path.clone().join(FILES), "the files of backups cannot be listed").await
+    }
+
+    pub async fn delete_file(&self, digest: &str) -> Result<(), BackupError> {
+        self.delete(&self.file_path(digest)).await
+    }
+
+    pub fn file_path(&self, digest: &str) -> Path {
+        self.path.clone().join(FILES).join(digest)
+    }
+
+    /// The path of an object with archived events.
+    pub fn archive_path(&self, epoch: u64, id: &str) -> Path {
+        self.path.clone().join(ARCHIVES).join(epoch.to_string()).join(id)
+    }
+
+    pub fn lock_path(&self) -> Path {
+        self.path.clone().join(LOCK)
+    }
+
+    fn manifest_path(&self, id: &str) -> Path {
+        self.path.clone().join(MANIFESTS).join(format!("{id}{JSON}"))
+    }
+
+    /// Reads a whole object, which must be small. Returns `None` if it does not exist.
+    pub async fn get(&self, path: &Path) -> Result<Option<Bytes>, BackupError> {
+        get(&*self.objects, path).await
+    }
+
+    /// The size of an object in bytes; `None` if it does not exist or the call fails.
+    pub async fn size(&self, path: &Path) -> Option<u64> {
+        self.objects.head(path).await.ok().map(|object| object.size)
+    }
+
+    /// Reads a part of an object.
+    pub async fn get_range(
+        &self,
+        path: &Path,
+        range: std::ops::Range<u64>,
+    ) -> Result<Bytes, BackupError> {
+        match self.objects.get_range(path, range).await {
+            Ok(bytes) => Ok(bytes),
+            Err(object_store::Error::NotFound { .. }) => {
+                Err(BackupError::damaged(path.as_ref(), "the file is missing"))
+            }
+            Err(error) => Err(BackupError::repository(format!("{path} cannot be read"))(error)),
+        }
+    }
+
+    /// Writes an object. Replaces an existing one.
+    pub async fn put(&self, path: &Path, object: Vec<u8>) -> Result<(), BackupError> {
+        let put = self.objects.put(path, PutPayload::from(object)).await;
+        put.map(drop).map_err(BackupError::repository(format!("{path} cannot be written")))
+    }
+
+    /// Removes an object, if it exists.
+    pub async fn delete(&self, path: &Path) -> Result<(), BackupError> {
+        match self.objects.delete(path).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(BackupError::repository(format!("{path} cannot be removed"))(error)),
+        }
+    }
+
+    pub(super) async fn names(
+        &self,
+        folder: &Path,
+        what: &str,
+    ) -> Result<BTreeMap<String, u64>, BackupError> {
+        let listing = self.objects.list(Some(folder));
+        let named = listing.try_filter_map(|object| async move {
+            Ok(object.location.filename().map(|name| (name.to_owned(), object.size)))
+        });
+        named.try_collect().await.map_err(BackupError::repository(what))
+    }
+}
+
+async fn get(objects: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>, BackupError> {
+    let failed = || BackupError::repository(format!("{path} cannot be read"));
+    match objects.get(path).await {
+        Ok(found) => found.bytes().await.map(Some).map_err(failed()),
+        Err(object_store::Error::NotFound { .. }) => Ok(None),
+        Err(error) => Err(failed()(error)),
+    }
+}
+
+pub(super) async fn owner_of(
+    objects: &dyn ObjectStore,
+    folder: &Path,
+) -> Result<Option<String>, BackupError> {
+    let path = folder.clone().join(OWNER);
+    let Some(object) = get(objects, &path).await? else { return Ok(None) };
+    let owner: Owner = serde_json::from_slice(&object)
+        .map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))?;
+    Ok(Some(owner.cluster_id))
+}
+
+/// Backups inside the data folder would be lost together with it, and could overwrite its files.
+fn check_folder(folder: &FilePath, own_folder: &FilePath) -> Result<(), BackupError> {
+    let real = |path: &FilePath| -> PathBuf {
+        let there = path.ancestors().find_map(|known| Some((known, known.canonicalize().ok()?)));
+        match there {
+            Some((known, real)) => {
+                path.strip_prefix(known).map_or_else(|_| real.clone(), |rest| real.join(rest))
+            }
+            None => path.to_owned(),
+        }
+    };
+    if real(folder).starts_with(real(own_folder)) {
+        return Err(BackupError::Url("it must not be within the node's data folder".to_owned()));
+    }
+    Ok(())
+}
+
+/// Connects to a remote object store with the settings from the environment.
+fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectStore>, BackupError> {
+    // This fails if another part of the process has set the provider before. All parts use ring.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let retry = RetryConfig {
+        max_retries: limits::BACKUP_CALL_RETRIES_MAX,
+        retry_timeout: limits::BACKUP_CALL_TIMEOUT,
+        ..RetryConfig::default()
+    };
+    // The crate's own resolver uses the system's, which a static binary does not have.
+    let own_resolver = ClientConfigKey::RandomizeAddresses;
+    let variables = std::env::vars_os();
+    let built = match scheme {
+        ObjectStoreScheme::AmazonS3 => environment::apply(
+            AmazonS3Builder::from_env(),
+            variables,
+            "AWS_",
+            |builder, key: AmazonS3ConfigKey, value| builder.with_config(key, value),
+        )
+        .with_url(url.as_str())
+        .with_config(AmazonS3ConfigKey::Client(own_resolver), "false")
+        .with_retry(retry)
+        .build()
+        .map(|store| Arc::new(store) as Arc<dyn ObjectStore>),
+        ObjectStoreScheme::GoogleCloudStorage => environment::apply(
+            GoogleCloudStorageBuilder::from_env(),
+            variables,
+            "GOOGLE_",
+            |builder, key: GoogleConfigKey, value| builder.with_config(key, value),
+        )
+        .with_url(url.as_str())
+        .with_config(GoogleConfigKey::Client(own_resolver), "false")
+        .with_retry(retry)
+        .build()
+        .map(|store| Arc::new(store) as Arc<dyn ObjectStore>),
+        ObjectStoreScheme::MicrosoftAzure => environment::apply(
+            MicrosoftAzureBuilder::from_env(),
+            variables,
+            "AZURE_",
+            |builder, key: AzureConfigKey, value| builder.with_config(key, value),
+        )
+        .with_url(url.as_str())
+        .with_config(AzureConfigKey::Client(own_resolver), "false")
+        .with_retry(retry)
+        .build()
+        .map(|store| Arc::new(store) as Arc<dyn ObjectStore>),
+        _ => {
+            let known = "it must begin with file://, s3://, gs:// or az://, \
+                 or with https:// and the host of one of these clouds";
+            return Err(BackupError::Url(known.to_owned()));
+        }
+    };
+    built.map_err(|error| BackupError::Url(full_message(&error)))
+}

@@ -1,0 +1,99 @@
+//! Verifies the files of backups in the repository.
+
+use reckon_base::limits;
+
+use crate::digest;
+use crate::error::BackupError;
+use crate::job::{Job, Phase};
+use crate::manifest::{File, Manifest};
+use crate::repository::Folder;
+use crate::restore::fetch_checkpoint;
+
+/// How thoroughly files are verified.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Thoroughness {
+    /// Reads every byte and checks the digest.
+    #[default]
+    Contents,
+    /// Checks that each file exists and has the right size.
+    Sizes,
+}
+
+/// Verifies a backup: its manifest, all its files, and that the key table has its keys.
+pub async fn verify(
+    folder: &Folder,
+    id: &str,
+    thoroughness: Thoroughness,
+    job: &mut Job,
+) -> Result<Manifest, BackupError> {
+    folder.check_owner().await?;
+    let manifest = folder.manifest(id).await?;
+    let objects: Vec<File> = manifest.objects().cloned().collect();
+    verify_files(folder, &objects, thoroughness, job).await?;
+    if manifest.needs_keys {
+        job.begin_phase(Phase::Verifying, manifest.checkpoint.bytes);
+        let checkpoint = fetch_checkpoint(folder, &manifest, job).await?;
+        folder.complete_state(&checkpoint.state).await?;
+    }
+    Ok(manifest)
+}
+
+/// Verifies files.
+pub async fn verify_files(
+    folder: &Folder,
+    files: &[File],
+    thoroughness: Thoroughness,
+    job: &mut Job,
+) -> Result<(), BackupError> {
+    job.begin_phase(Phase::Verifying, files.iter().map(|file| file.bytes).sum());
+    let existing = folder.files().await?;
+    for file in files {
+        let damaged = |what: &str| Err(BackupError::damaged(&label(file), what));
+        match existing.get(&file.digest) {
+            None => return damaged("the file is missing"),
+            Some(bytes) if *bytes != file.bytes => {
+                return damaged(&format!("the file has {bytes} bytes instead of {}", file.bytes));
+            }
+            Some(_) => {}
+        }
+        if thoroughness == Thoroughness::Sizes {
+            job.add_skipped(file.bytes);
+            job.check()?;
+            continue;
+        }
+        read(folder, file, job, |_piece| ()).await?;
+    }
+    Ok(())
+}
+
+/// The description of a file in messages.
+pub fn label(file: &File) -> String {
+    format!("the file {} of the backup ({})", file.digest, file.name)
+}
+
+/// Reads a file in pieces. Fails if the data does not match its digest.
+pub async fn read(
+    folder: &Folder,
+    file: &File,
+    job: &mut Job,
+    mut take: impl FnMut(&[u8]),
+) -> Result<(), BackupError> {
+    let path = folder.file_path(&file.digest);
+    let mut digest = digest::begin();
+    let mut offset = 0;
+    while offset < file.bytes {
+        let end = file.bytes.min(offset + limits::BACKUP_PART_BYTES);
+        let piece = folder.get_range(&path, offset..end).await?;
+        if piece.is_empty() {
+            return Err(BackupError::damaged(&label(file), "the file ends too early"));
+        }
+        digest.update(&piece);
+        take(&piece);
+        offset += piece.len() as u64;
+        job.add_transferred(piece.len()).await?;
+    }
+    if digest::hex(&digest::finish(digest)) == file.digest {
+        return Ok(());
+    }
+    Err(BackupError::damaged(&label(file), "its contents do not match its digest"))
+}

@@ -1,0 +1,13 @@
+//! What all parts of a node use: its limits, its metrics, its environment, and the ways to run work on other threads.
+
+pub mod dedicated_thread;
+pub mod environment;
+pub mod limits;
+pub mod memory;
+pub mod metrics;
+pub mod offload;
+pub mod opaque;
+pub mod pace;
+#[cfg(feature = "planted-bugs")]
+pub mod planted;
+pub mod supervise;

@@ -1,0 +1,47 @@
+//! Aggregates events: folds their data into one state, adds up a field, or counts types and fields.
+//!
+//! Each aggregate takes one event after the other and has a limited size. This module does not depend on the store, the
+//! network or the clock: `service/aggregates` reads the events.
+//!
+//! Only the top level of an event's data is parsed. Values stay as the text that the event contains, and numbers are
+//! added exactly.
+
+#![deny(clippy::disallowed_methods)]
+
+mod change;
+mod decimal;
+mod error;
+mod fold;
+mod object;
+mod statistics;
+mod stream_set;
+mod sum;
+#[cfg(test)]
+mod tests;
+
+pub use decimal::{Decimal, Inexact};
+pub use error::{FieldProblem, Problem};
+pub use fold::Fold;
+use object::Field;
+use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventView, is_json};
+pub use statistics::{Counts, Statistics};
+pub use stream_set::StreamSet;
+pub use sum::Sum;
+
+/// The result of aggregating some events.
+pub trait Aggregate: Clone + Send + 'static {
+    /// Adds an event. After an error the aggregate is incomplete and must not be used.
+    fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem>;
+}
+
+/// The fields of an event's data. An event without data has no fields.
+fn event_fields<'a>(event: &EventView<'a>) -> Result<Vec<Field<'a>>, Problem> {
+    let content_type = event.data_content_type;
+    if content_type != DEFAULT_CONTENT_TYPE && !is_json(content_type) {
+        return Err(Problem::ContentType(content_type.to_owned()));
+    }
+    if event.data.is_empty() {
+        return Ok(Vec::new());
+    }
+    object::fields(event.data)
+}

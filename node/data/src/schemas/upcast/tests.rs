@@ -1,0 +1,126 @@
+//! Tests chains of upcasts against a model.
+
+use std::sync::LazyLock;
+
+use proptest::prelude::*;
+use reckon_base::limits;
+use reckon_engine::engine::RecordedEvent;
+use reckon_engine::event::{EventDraft, encode_record};
+use reckon_engine::filter::{Transform, TransformError};
+use uuid::Uuid;
+
+use super::upcast_event;
+
+/// Appends the version that it sees to the data.
+static APPENDS: LazyLock<Transform> =
+    LazyLock::new(|| compile("{'data': event.data + [event.schema_version]}"));
+/// Writes the version that it sees to the metadata.
+static MARKS: LazyLock<Transform> =
+    LazyLock::new(|| compile("{'data': event.data, 'metadata': event.schema_version}"));
+static FAILS: LazyLock<Transform> = LazyLock::new(|| compile("{'data': event.data[99]}"));
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Appends,
+    Marks,
+    Fails,
+    Missing,
+}
+
+fn compile(text: &str) -> Transform {
+    Transform::compile_upcast(text).unwrap()
+}
+
+fn recorded(draft: EventDraft<'_>) -> RecordedEvent {
+    RecordedEvent::from_record(encode_record("orders-1", &[draft]).unwrap(), 7, 42, 1_000)
+}
+
+fn event(schema_version: u32, data: &str, metadata: &str) -> RecordedEvent {
+    let mut draft = EventDraft::new(Uuid::from_u128(1), "Placed", data.as_bytes());
+    draft.schema_version = schema_version;
+    draft.metadata = metadata.as_bytes();
+    draft.correlation_id = Some("c-1");
+    draft.set_tags(["vip"]);
+    recorded(draft)
+}
+
+/// Returns the expected event, or the version whose step fails.
+fn model(steps: &[Step], mut version: u32, current: u32) -> Result<RecordedEvent, u32> {
+    let (mut numbers, mut metadata) = (vec!["1.10".to_owned()], String::new());
+    while version < current {
+        match steps[version as usize] {
+            Step::Appends => numbers.push(version.to_string()),
+            Step::Marks => metadata = version.to_string(),
+            Step::Fails => return Err(version),
+            Step::Missing => break,
+        }
+        version += 1;
+    }
+    Ok(event(version, &format!("[{}]", numbers.join(",")), &metadata))
+}
+
+fn any_step() -> impl Strategy<Value = Step> {
+    prop_oneof![
+        5 => Just(Step::Appends),
+        2 => Just(Step::Marks),
+        1 => Just(Step::Fails),
+        1 => Just(Step::Missing),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn chain_of_steps_matches_the_model(
+        steps in prop::collection::vec(any_step(), 8),
+        first in 1..6_u32,
+        current in 1..9_u32,
+    ) {
+        let stored = event(first, "[1.10]", "");
+        let result = upcast_event(&stored, current, |version| match steps[version as usize] {
+            Step::Appends => Some(&*APPENDS),
+            Step::Marks => Some(&*MARKS),
+            Step::Fails => Some(&*FAILS),
+            Step::Missing => None,
+        });
+        match model(&steps, first, current) {
+            Err(version) => prop_assert_eq!(result.unwrap_err().from_version, version),
+            Ok(expected) => {
+                let converted = result.unwrap();
+                prop_assert_eq!(converted.is_some(), expected.event().schema_version > first);
+                let found = converted.unwrap_or(stored);
+                prop_assert_eq!(found.event(), expected.event());
+                prop_assert_eq!((found.stream_id(), found.version, found.position), ("orders-1", 7, 42));
+            }
+        }
+    }
+}
+
+#[test]
+fn oversized_result_fails_the_step() {
+    let stored = event(1, &format!("\"{}\"", "a".repeat(600_000)), "");
+    let doubles = compile("{'data': event.data, 'metadata': event.data}");
+    let error = upcast_event(&stored, 2, |_| Some(&doubles)).unwrap_err();
+    assert!(error.to_string().contains("returns an event of"), "{error}");
+}
+
+#[test]
+fn long_costly_chain_ends_at_a_limit() {
+    let (stored, constant) = (event(1, "1", &"a".repeat(900_000)), compile("{'data': 1}"));
+    assert!(upcast_event(&stored, 20, |_| Some(&constant)).is_ok());
+    let error = upcast_event(&stored, 100, |_| Some(&constant)).unwrap_err().error;
+    assert_eq!(error, TransformError::TooCostly { steps_max: limits::UPCAST_EVENT_STEPS_MAX });
+}
+
+#[test]
+fn content_type_describes_the_new_data() {
+    let constant = compile("{'data': 1}");
+    for (stored, expected) in [
+        ("text/plain", "application/json"),
+        ("application/order+json; charset=utf-16", "application/order+json"),
+    ] {
+        let mut draft = EventDraft::new(Uuid::from_u128(1), "Placed", b"");
+        draft.data_content_type = stored;
+        let converted = upcast_event(&recorded(draft), 2, |_| Some(&constant)).unwrap().unwrap();
+        assert_eq!(converted.event().data_content_type, expected);
+    }
+}

@@ -1,0 +1,173 @@
+//! Settles deliveries: applies what consumers report about them.
+
+use std::sync::Arc;
+
+use super::{ConsumerId, Dispatch, Entry, Key};
+
+/// The outcome of a delivery, as the consumer reports it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Settlement {
+    Ack,
+    /// The consumer skipped the event. It counts as finished.
+    Skip,
+    /// Processing failed. `after_ms` is the pause before the retry; `None`: the backoff of the subscription.
+    Retry {
+        reason: String,
+        after_ms: Option<u64>,
+    },
+    Park {
+        reason: String,
+    },
+}
+
+impl<E: Clone> Dispatch<E> {
+    /// Settles a delivery. Returns false if the delivery is already settled or was taken back from the consumer.
+    pub fn settle(
+        &mut self,
+        consumer: ConsumerId,
+        id: u64,
+        settlement: Settlement,
+        now_ms: u64,
+    ) -> bool {
+        let held = self.consumers.get(&consumer).and_then(|it| it.in_flight.get(&id).copied());
+        let Some(position) = held else {
+            self.counters.late += 1;
+            return false;
+        };
+        match settlement {
+            Settlement::Ack => {
+                self.counters.acknowledged += 1;
+                self.finish_and_restart_timeout(position, now_ms);
+            }
+            Settlement::Skip => {
+                self.counters.skipped += 1;
+                self.finish_and_restart_timeout(position, now_ms);
+            }
+            Settlement::Park { reason } => self.park(position, reason, now_ms),
+            Settlement::Retry { reason, after_ms } => {
+                self.retry_or_park(position, reason, after_ms, now_ms);
+            }
+        }
+        self.counters.settled_at_ms = Some(now_ms);
+        true
+    }
+
+    /// Acknowledges all deliveries of the consumer up to and including an id.
+    pub fn ack_upto(&mut self, consumer: ConsumerId, id: u64, now_ms: u64) {
+        let Some(held) = self.consumers.get(&consumer) else { return };
+        let ids: Vec<u64> = held.in_flight.range(..=id).map(|(&id, _)| id).collect();
+        for id in ids {
+            self.settle(consumer, id, Settlement::Ack, now_ms);
+        }
+    }
+
+    /// Finishes all events up to and including a position, also those that are pending at other consumers.
+    pub fn ack_everything_upto(&mut self, position: u64, now_ms: u64) {
+        let done: Vec<u64> = self.entries.range(..=position).map(|(&at, _)| at).collect();
+        for position in done {
+            self.counters.acknowledged += 1;
+            self.finish_and_restart_timeout(position, now_ms);
+        }
+        self.finished += 1;
+        self.done_to = self.done_to.max(position + 1);
+        self.read_to = self.read_to.max(position + 1);
+        self.counters.settled_at_ms = Some(now_ms);
+    }
+
+    /// Finishes an event, and restarts the ack timeout for the next event of its key.
+    fn finish_and_restart_timeout(&mut self, position: u64, now_ms: u64) {
+        if let Some(entry) = self.finish(position)
+            && let Some(lane) = self.lanes.get_mut(&entry.key)
+        {
+            lane.since = now_ms;
+        }
+    }
+
+    /// Schedules the retry of a failed event, or parks it after too many failures. Pending events of the same key
+    /// behind it are taken back.
+    pub(super) fn retry_or_park(
+        &mut self,
+        position: u64,
+        reason: String,
+        after_ms: Option<u64>,
+        now_ms: u64,
+    ) {
+        let Some(entry) = self.entries.get_mut(&position) else { return };
+        entry.failures += 1;
+        let failures = entry.failures;
+        let key = Arc::clone(&entry.key);
+        self.now_ms = now_ms;
+        self.revoke_from(&key, position);
+        if failures > self.settings.max_retries {
+            self.park(position, reason, now_ms);
+            return;
+        }
+        self.counters.retried += 1;
+        let pause_ms = after_ms.unwrap_or_else(|| self.settings.backoff_ms(failures));
+        if let Some(lane) = self.lanes.get_mut(&key) {
+            lane.delay_until(position, now_ms.saturating_add(pause_ms));
+            #[cfg(feature = "planted-bugs")]
+            if reckon_base::planted::has(reckon_base::planted::Planted::RetryOvertaken)
+                && let Some(index) = lane.index_of(position)
+            {
+                lane.queue.remove(index);
+                lane.queue.push_back(position);
+            }
+        }
+        self.update_ready(&key);
+    }
+
+    /// Takes back all events of a key that are in flight, from a position on.
+    pub(super) fn revoke_from(&mut self, key: &Key, position: u64) {
+        let Some(lane) = self.lanes.get_mut(key) else { return };
+        let index = lane.index_of(position).unwrap_or(0).min(lane.sent);
+        for position in lane.queue.range(index..lane.sent) {
+            let Some(entry) = self.entries.get_mut(position) else { continue };
+            let Some((consumer, id)) = entry.flight.take() else { continue };
+            self.in_flight -= 1;
+            if let Some(consumer) = self.consumers.get_mut(&consumer) {
+                consumer.in_flight.remove(&id);
+            }
+        }
+        self.epoch += 1;
+        lane.sent = index;
+        lane.epoch = self.epoch;
+        if index == 0 {
+            lane.bound = None;
+        }
+        self.update_ready(key);
+    }
+
+    /// Parks an event, and with `hold_key` also the events of its key behind it.
+    pub(super) fn park(&mut self, position: u64, reason: String, now_ms: u64) {
+        let Some(entry) = self.finish(position) else { return };
+        let Entry { key, event, deliveries, replayed, .. } = entry;
+        if replayed {
+            // The report lists the event as parked, which includes the end of its replay.
+            self.replayed.remove(&position);
+        }
+        self.park_event(position, Arc::clone(&key), event, deliveries, reason);
+        if self.settings.hold_key {
+            self.park_rest_of_key(&key);
+        } else if let Some(lane) = self.lanes.get_mut(&key) {
+            lane.since = now_ms;
+        }
+    }
+
+    /// Parks all unfinished events of a key, because an earlier one is parked and holds the key.
+    fn park_rest_of_key(&mut self, key: &Key) {
+        let Some(first) = self.lanes.get(key).and_then(|lane| lane.queue.front().copied()) else {
+            return;
+        };
+        self.revoke_from(key, first);
+        let waiting: Vec<u64> =
+            self.lanes.get(key).map_or(Vec::new(), |lane| lane.queue.iter().copied().collect());
+        for position in waiting {
+            if let Some(Entry { event, deliveries, .. }) = self.finish(position) {
+                self.replayed.remove(&position);
+                let reason = super::KEY_IS_HELD.to_owned();
+                self.park_event(position, Arc::clone(key), event, deliveries, reason);
+            }
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! Handles the orders that an emitter receives.
+
+use std::sync::Arc;
+
+use reckon_api::definition::RETRY_BACKOFF_MS_MAX;
+use reckon_api::v1;
+use reckon_engine::engine::SubscriptionState;
+use tokio::sync::mpsc;
+
+use super::{
+    Attached, ConsumerChannel, ConsumerId, Definition, Emitter, EmitterError, End, Loaded,
+    NewConsumer, Order, Reporting, Running, Source, Start,
+};
+use crate::dispatch::{Demand, Settlement};
+
+impl Emitter {
+    pub(super) async fn handle_order(&mut self, order: Order) -> Result<(), End> {
+        match order {
+            Order::Attach { consumer, answer } => {
+                let attached = self.attach(consumer);
+                let id = attached.id;
+                if answer.send(attached).is_err() {
+                    self.detach(id);
+                }
+            }
+            Order::Detach(id) => drop(self.detach(id)),
+            Order::Lose(id) => {
+                self.dispatch.detach_lost(id, self.now_ms());
+                drop(self.detach(id));
+            }
+            Order::Leave(id) => {
+                let channel = self.detach(id);
+                self.leaving.extend(channel);
+            }
+            Order::Demand(id, demand) => self.dispatch.demand(id, |now| apply_demand(now, &demand)),
+            Order::Settle(id, settle) => self.settle(id, settle),
+            Order::AckUpto { position, answer } => {
+                let read_to = self.dispatch.read_to();
+                self.dispatch.ack_everything_upto(position, self.now_ms());
+                if read_to <= position {
+                    let start = Start::Position(position + 1);
+                    self.source = Source::new(Arc::clone(&self.definition.selector), start);
+                }
+                self.acked.push(answer);
+            }
+            Order::Refresh => self.refresh().await?,
+            Order::Health(answer) => drop(answer.send(self.running())),
+        }
+        Ok(())
+    }
+
+    fn attach(&mut self, consumer: NewConsumer) -> Attached {
+        // Events may have been appended since the last read. The consumer must get them before it is told "caught up".
+        self.caught_up = false;
+        self.last_consumer += 1;
+        let id = ConsumerId(self.last_consumer);
+        self.dispatch.attach(id, consumer.demand, consumer.key_window);
+        let (messages, receiver) = mpsc::unbounded_channel();
+        let standby = !self.dispatch.is_served(id);
+        let channel =
+            ConsumerChannel { name: consumer.name, messages, standby, caught_up_sent: false };
+        self.channels.insert(id, channel);
+        Attached { id, standby, messages: receiver }
+    }
+
+    fn detach(&mut self, id: ConsumerId) -> Option<ConsumerChannel> {
+        self.dispatch.detach(id);
+        let channel = self.channels.remove(&id);
+        self.send_roles();
+        channel
+    }
+
+    fn settle(&mut self, id: ConsumerId, settle: v1::Settle) {
+        let now_ms = self.now_ms();
+        let v1::Settle { ack, ack_upto, retry, park, skip } = settle;
+        for delivery in ack {
+            self.dispatch.settle(id, delivery, Settlement::Ack, now_ms);
+        }
+        for delivery in skip {
+            self.dispatch.settle(id, delivery, Settlement::Skip, now_ms);
+        }
+        for v1::Retry { id: delivery, reason, after_ms } in retry {
+            let after_ms = after_ms.map(|after| after.min(RETRY_BACKOFF_MS_MAX));
+            self.dispatch.settle(id, delivery, Settlement::Retry { reason, after_ms }, now_ms);
+        }
+        for v1::Park { id: delivery, reason } in park {
+            self.dispatch.settle(id, delivery, Settlement::Park { reason }, now_ms);
+        }
+        if ack_upto > 0 {
+            self.dispatch.ack_upto(id, ack_upto, now_ms);
+        }
+    }
+
+    /// Updates the emitter to the current replicated state of the subscription.
+    async fn refresh(&mut self) -> Result<(), End> {
+        let state = self.context.reader.subscription(&self.target.name);
+        let Some(state) = state.filter(|state| state.id == self.target.id) else {
+            return Err(End::Deleted);
+        };
+
+        if state.revision != self.revision {
+            self.definition = self.compile_definition(&state).await.map_err(End::Failed)?;
+            self.revision = state.revision;
+            self.dispatch.set_settings((&self.definition.message).into());
+            self.send_roles();
+        }
+        if state.generation == self.generation {
+            self.load_replays(&state).await.map_err(End::Failed)?;
+        } else {
+            self.restart(&state).await.map_err(End::Failed)?;
+        }
+        self.dispatch.set_held(super::held_keys(&state));
+        Ok(())
+    }
+
+    async fn compile_definition(
+        &self,
+        state: &Arc<SubscriptionState>,
+    ) -> Result<Definition, EmitterError> {
+        let state = Arc::clone(state);
+        Ok(self.context.offload.run(move || Definition::of(&state)).await?)
+    }
+
+    /// Restarts the delivery at the checkpoint in the replicated state. The consumers stay connected.
+    async fn restart(&mut self, state: &Arc<SubscriptionState>) -> Result<(), EmitterError> {
+        let (definition, reader) =
+            (self.compile_definition(state).await?, self.context.reader.clone());
+        let known = Arc::clone(state);
+        let loading = move || Loaded::new(definition, &known, &reader);
+        let Loaded { definition, dispatch, source } = self.context.offload.run(loading).await?;
+        self.generation = state.generation;
+        self.dispatch.restart_with(dispatch);
+        self.definition = definition;
+        self.source = source;
+        self.reporting = Reporting::new(self.dispatch.progress());
+        (self.caught_up, self.live) = (false, false);
+        Ok(())
+    }
+
+    /// Loads parked events that are to be replayed. Skips an event if the end of its last replay is not written yet: it
+    /// may have been parked and requested again, so it is checked once more after the write.
+    pub(super) async fn load_replays(
+        &mut self,
+        state: &Arc<SubscriptionState>,
+    ) -> Result<(), EmitterError> {
+        let known = |at: u64| self.dispatch.has_replay(at) || self.reporting.is_writing(at);
+        let new: Vec<u64> = state.replaying.iter().copied().filter(|&at| !known(at)).collect();
+        if new.is_empty() {
+            return Ok(());
+        }
+        let reader = self.context.reader.clone();
+        let reading = move || {
+            let events = new.into_iter().map(|at| Ok((at, Source::event_at(&reader, at)?)));
+            events.collect::<Result<Vec<_>, reckon_engine::engine::ReadError>>()
+        };
+        for (position, event) in self.context.offload.run(reading).await? {
+            match event {
+                Some(event) => super::offer(&mut self.dispatch, &self.definition, event, 0, true),
+                None => self.dispatch.finish_missing_replay(position),
+            }
+        }
+        Ok(())
+    }
+
+    fn running(&self) -> Running {
+        let served = self.dispatch.consumers().filter(|(_, served)| *served).count();
+        let counters = *self.dispatch.counters();
+        let now_ms = self.now_ms();
+        let mut consumers: Vec<_> =
+            self.channels.iter().map(|(id, channel)| (*id, channel.name.clone())).collect();
+        consumers.sort_unstable();
+        Running {
+            consumers: consumers.into_iter().map(|(_, name)| name).collect(),
+            served: served as u32,
+            standby: (self.channels.len() - served) as u32,
+            caught_up: self.live && self.caught_up,
+            buffered: self.dispatch.buffered() as u64,
+            wanted: self.dispatch.wanted(),
+            in_flight: self.dispatch.in_flight() as u64,
+            settled_ms_ago: counters.settled_at_ms.map(|at| now_ms.saturating_sub(at)),
+            running_ms: now_ms,
+            counters,
+            progress: self.dispatch.progress(),
+        }
+    }
+}
+
+/// Applies a demand message of a consumer to its current demand.
+fn apply_demand(now: &mut Demand, demand: &v1::Demand) {
+    use v1::demand::Kind;
+    match (&demand.kind, *now) {
+        (Some(Kind::Add(events)), Demand::Events(_)) => now.add(*events),
+        (Some(Kind::Add(events) | Kind::Set(events)), _) => *now = Demand::Events(*events),
+        (Some(Kind::Unlimited(true)), _) => *now = Demand::Unlimited,
+        (Some(Kind::Unlimited(false)), _) => *now = Demand::Events(0),
+        (None, _) => {}
+    }
+}

@@ -1,0 +1,131 @@
+//! The orders that an emitter receives, and the messages that it sends to its consumers.
+
+use std::sync::Arc;
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_engine::engine::RecordedEvent;
+use tokio::sync::{mpsc, oneshot};
+
+use super::EmitterError;
+use crate::dispatch::{ConsumerId, Delivery, Demand};
+
+/// An order to an emitter.
+#[derive(Debug)]
+pub enum Order {
+    Attach {
+        consumer: NewConsumer,
+        answer: oneshot::Sender<Attached>,
+    },
+    /// The consumer left. Its pending events are redelivered.
+    Detach(ConsumerId),
+    /// The connection to the consumer broke. Its pending events are redelivered; one of them may have crashed it.
+    Lose(ConsumerId),
+    /// The consumer has sent its last message, and waits until the progress is written.
+    Leave(ConsumerId),
+    Demand(ConsumerId, v1::Demand),
+    Settle(ConsumerId, v1::Settle),
+    /// All events up to the position, inclusive, are processed.
+    AckUpto {
+        position: u64,
+        answer: oneshot::Sender<Result<(), Interrupted>>,
+    },
+    /// The replicated state of the subscription changed.
+    Refresh,
+    Health(oneshot::Sender<Running>),
+}
+
+/// A consumer that connects.
+#[derive(Debug)]
+pub struct NewConsumer {
+    /// The name that users see.
+    pub name: String,
+    pub demand: Demand,
+    pub key_window: usize,
+}
+
+/// A consumer that is connected.
+#[derive(Debug)]
+pub struct Attached {
+    pub id: ConsumerId,
+    pub standby: bool,
+    /// The messages to the consumer. Their number is bounded by the subscription's `max_in_flight`.
+    pub messages: mpsc::UnboundedReceiver<Sent>,
+}
+
+/// A message to a consumer.
+#[derive(Debug)]
+pub enum Sent {
+    Deliveries(Vec<Delivery<RecordedEvent>>),
+    /// All events below the position are delivered, to this consumer or to others.
+    CaughtUp(u64),
+    /// The new role of the consumer.
+    Role {
+        standby: bool,
+    },
+    /// The last message.
+    End(Interrupted),
+}
+
+/// Why an emitter stopped although it had consumers.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum Interrupted {
+    /// This node is no longer the leader, or is stopping.
+    #[error("the leader changed; open a new consumer")]
+    LeaderChanged,
+    /// The subscription with this name was deleted.
+    #[error("subscription {0:?} does not exist")]
+    Deleted(String),
+    /// The buffer is full, and the overflow strategy is `Error`.
+    #[error(
+        "the buffer of the subscription is full, because its consumers are slower than the store; the checkpoint is \
+         unchanged: open a new consumer"
+    )]
+    BufferFull,
+    #[error(transparent)]
+    Failed(Arc<EmitterError>),
+}
+
+/// The state of a running emitter.
+#[derive(Debug, Clone, Default)]
+pub struct Running {
+    pub consumers: Vec<String>,
+    pub served: u32,
+    pub standby: u32,
+    pub caught_up: bool,
+    pub buffered: u64,
+    /// `None`: unlimited.
+    pub wanted: Option<u64>,
+    pub in_flight: u64,
+    pub counters: reckon_base::metrics::Counters,
+    /// Time since a consumer last settled an event, in milliseconds.
+    pub settled_ms_ago: Option<u64>,
+    /// Time since the start of the emitter, in milliseconds.
+    pub running_ms: u64,
+    pub progress: reckon_engine::engine::Progress,
+}
+
+/// Handle to an emitter. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct EmitterHandle(pub(super) mpsc::Sender<Order>);
+
+/// The emitter has stopped.
+#[derive(Debug, Clone, Copy)]
+pub struct Ended;
+
+impl EmitterHandle {
+    pub(super) fn new() -> (Self, mpsc::Receiver<Order>) {
+        let (orders, receiver) = mpsc::channel(limits::CONSUMER_ORDERS_MAX);
+        (Self(orders), receiver)
+    }
+
+    /// Sends an order. Waits while the queue of the emitter is full.
+    pub async fn tell(&self, order: Order) -> Result<(), Ended> {
+        self.0.send(order).await.map_err(|_gone| Ended)
+    }
+
+    /// Whether the emitter has stopped.
+    pub fn has_ended(&self) -> bool {
+        self.0.is_closed()
+    }
+}

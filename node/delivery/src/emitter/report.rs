@@ -1,0 +1,197 @@
+//! Writes the progress of a subscription to the log, a few times per second, in one command with the progress of other
+//! subscriptions.
+
+use std::time::Duration;
+
+use reckon_base::limits;
+use reckon_engine::engine::{Advance, Parked, Progress, RecordedEvent};
+use reckon_member::raft::proposer::ProposeError;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::{Emitter, End};
+use crate::dispatch::{Dispatch, ParkedEvent, Reported};
+
+/// The report that is being written, and the result of the one before.
+#[derive(Debug)]
+pub(super) struct Reporting {
+    in_progress: Option<InProgress>,
+    /// The result of the report in progress, once it is known.
+    ended: Option<Result<(), ProposeError>>,
+    /// The progress that was written last.
+    written: Progress,
+    begun_at: Option<Instant>,
+    /// Whether the last report failed. Then the next one waits for [`REPORT_RETRY`].
+    failed: bool,
+}
+
+#[derive(Debug)]
+struct InProgress {
+    reported: Reported<RecordedEvent>,
+    written: oneshot::Receiver<Result<(), ProposeError>>,
+}
+
+impl Reporting {
+    /// No report is in progress, and `written` is the progress in the log.
+    pub const fn new(written: Progress) -> Self {
+        Self { in_progress: None, ended: None, written, begun_at: None, failed: false }
+    }
+
+    /// Waits for the result of the report in progress. Never returns if there is none.
+    pub async fn wait_for_result(&mut self) {
+        if self.ended.is_some() {
+            return;
+        }
+        match &mut self.in_progress {
+            None => std::future::pending().await,
+            Some(InProgress { written, .. }) => {
+                self.ended = Some(written.await.unwrap_or(Err(ProposeError::Unknown)));
+            }
+        }
+    }
+
+    /// Whether the report in progress contains the end of an event's replay.
+    pub fn is_writing(&self, position: u64) -> bool {
+        self.in_progress.as_ref().is_some_and(|InProgress { reported, .. }| {
+            reported.replayed.contains(&position)
+                || reported.parked.iter().any(|parked| parked.position == position)
+        })
+    }
+
+    /// Checks whether the report in progress has ended. If it failed, its content is returned to the dispatch. Returns
+    /// whether a report was written.
+    fn collect_result(&mut self, dispatch: &mut Dispatch<RecordedEvent>) -> bool {
+        if self.ended.is_none()
+            && let Some(InProgress { written, .. }) = &mut self.in_progress
+        {
+            self.ended = match written.try_recv() {
+                Ok(ended) => Some(ended),
+                Err(oneshot::error::TryRecvError::Empty) => None,
+                Err(oneshot::error::TryRecvError::Closed) => Some(Err(ProposeError::Unknown)),
+            };
+        }
+        let Some(ended) = self.ended.take() else { return false };
+        let Some(InProgress { reported, .. }) = self.in_progress.take() else { return false };
+        self.failed = ended.is_err();
+        match ended {
+            Ok(()) => self.written = reported.progress,
+            // Writing the report again is safe, even if it was written and only the answer was lost.
+            Err(error) => {
+                tracing::debug!(%error, "the progress of a subscription could not be written");
+                dispatch.restore_report(reported);
+            }
+        }
+        !self.failed
+    }
+}
+
+impl Emitter {
+    /// Whether a report is in progress or needed.
+    pub(super) fn has_unreported(&self) -> bool {
+        self.reporting.in_progress.is_some() || self.needs_report()
+    }
+
+    fn needs_report(&self) -> bool {
+        let written = &self.reporting.written;
+        // If no event was delivered, the read position is only written after many positions: losing it costs little.
+        self.dispatch.has_unreported()
+            || self.dispatch.unreported_events() > 0
+            || self.dispatch.unwritten_positions(written)
+                >= limits::SUBSCRIPTION_UNWRITTEN_POSITIONS_MAX
+    }
+
+    /// The time of the next report; `None` if none is needed, or one is in progress.
+    pub(super) fn next_report_at(&self) -> Option<Instant> {
+        if self.reporting.in_progress.is_some() || !self.needs_report() {
+            return None;
+        }
+        let urgent = !self.leaving.is_empty() || !self.acked.is_empty();
+        let pause = match (self.reporting.failed, urgent) {
+            (true, _) => REPORT_RETRY,
+            (false, true) => Duration::ZERO,
+            (false, false) => limits::SUBSCRIPTION_REPORT_INTERVAL,
+        };
+        let before = self.reporting.begun_at.unwrap_or(self.started);
+        Some(before + pause)
+    }
+
+    /// Starts a report if it is due. If there is nothing to write, releases the consumers and callers that wait for the
+    /// write.
+    pub(super) fn begin_report(&mut self) {
+        if self.reporting.in_progress.is_some() {
+            return;
+        }
+        let Some(due) = self.next_report_at() else {
+            self.release_waiting();
+            return;
+        };
+        let now = Instant::now();
+        if now < due && self.dispatch.unreported_events() < limits::SUBSCRIPTION_REPORT_EVENTS {
+            return;
+        }
+        let reported = self.dispatch.report();
+        let advance = Advance {
+            target: self.target.clone(),
+            generation: self.generation,
+            term: self.context.term,
+            progress: Some(reported.progress.clone()),
+            parked: reported.parked.iter().map(parked).collect(),
+            dropped: reported.dropped.clone(),
+            replayed: reported.replayed.clone(),
+        };
+        let (answer, written) = oneshot::channel();
+        let recorder = self.context.recorder.clone();
+        tokio::spawn(async move {
+            // The emitter may have stopped.
+            let _ = answer.send(recorder.write(advance).await);
+        });
+        self.reporting.in_progress = Some(InProgress { reported, written });
+        self.reporting.begun_at = Some(now);
+    }
+
+    /// Handles the end of a report. A written report may release waiting consumers and callers, and changes which keys
+    /// are held and which events are to be replayed.
+    pub(super) async fn finish_report(&mut self) -> Result<(), End> {
+        if !self.reporting.collect_result(&mut self.dispatch) {
+            return Ok(());
+        }
+        let state = self.context.reader.subscription(&self.target.name);
+        if let Some(state) = state.filter(|it| it.id == self.target.id)
+            && state.generation == self.generation
+        {
+            self.load_replays(&state).await.map_err(End::Failed)?;
+            self.dispatch.set_held(super::held_keys(&state));
+        }
+        if !self.needs_report() {
+            self.release_waiting();
+        }
+        Ok(())
+    }
+
+    /// Releases the consumers and callers that wait until all progress is written.
+    fn release_waiting(&mut self) {
+        self.leaving.clear();
+        for answer in self.acked.drain(..) {
+            let _ = answer.send(Ok(()));
+        }
+    }
+}
+
+/// Time between a failed report and the next one.
+const REPORT_RETRY: Duration = Duration::from_millis(200);
+
+fn parked(parked: &ParkedEvent<RecordedEvent>) -> Parked {
+    let event = parked.event.event();
+    let mut reason = parked.reason.clone();
+    reason.truncate(reason.floor_char_boundary(limits::PARK_REASON_BYTES_MAX));
+    Parked {
+        position: parked.position,
+        stream_id: parked.event.stream_id().to_owned(),
+        version: parked.event.version,
+        event_type: event.event_type.to_owned(),
+        key: parked.key.to_string(),
+        reason,
+        attempts: parked.attempts,
+        holds_key: parked.holds_key,
+    }
+}

@@ -1,0 +1,180 @@
+//! The emitters of this node: one for each subscription with consumers, while this node is the leader.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+use prost::Message as _;
+use reckon_api::v1;
+use reckon_base::metrics::Metrics;
+use reckon_base::supervise::supervise;
+use reckon_engine::engine::{SubscriptionState, Subscriptions};
+use reckon_member::node::Node;
+use reckon_member::raft::Member;
+use tokio::sync::{Mutex, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use crate::definition::DefinitionError;
+use crate::emitter::{Context, Emitter, EmitterError, EmitterHandle, Order};
+use crate::health;
+use crate::health::HealthError;
+use crate::interests::Interests;
+use crate::recorder::Recorder;
+
+/// Handle to the emitters of a member. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Emitters(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    member: Arc<Member>,
+    interests: Interests,
+    recorder: Recorder,
+    metrics: Metrics,
+    leading: Mutex<Leading>,
+}
+
+/// The emitters of one term.
+#[derive(Debug, Default)]
+struct Leading {
+    term: u64,
+    stop: CancellationToken,
+    active: HashMap<String, EmitterHandle>,
+}
+
+/// Why a subscription has no emitter on this node.
+#[derive(Debug, thiserror::Error)]
+pub enum NoEmitter {
+    /// This node is not the leader in the term in which the caller confirmed its leadership.
+    #[error("the leader changed; try again")]
+    LeaderChanged,
+    #[error("subscription {0:?} does not exist")]
+    NotFound(String),
+    #[error(transparent)]
+    Failed(#[from] EmitterError),
+}
+
+impl Emitters {
+    /// Creates the handle, and starts a task on the current runtime that stops the emitters when the leadership
+    /// changes.
+    pub fn start(node: Node, member: Arc<Member>, interests: Interests, metrics: Metrics) -> Self {
+        let recorder = Recorder::start(member.proposer().clone(), metrics.clone());
+        let leading = Mutex::default();
+        let emitters = Self(Arc::new(Shared { member, interests, recorder, metrics, leading }));
+        let watcher = emitters.clone();
+        tokio::spawn(supervise("emitters", emitters.0.metrics.clone(), move || {
+            stop_when_leadership_changes(node.clone(), watcher.clone())
+        }));
+        emitters
+    }
+
+    /// Returns the emitter of a subscription, and starts it if needed. The caller must have confirmed that this node is
+    /// the leader in `term`, and that it has applied everything that was committed before: an earlier leader may have
+    /// written newer progress.
+    pub async fn get(&self, name: &str, term: u64) -> Result<EmitterHandle, NoEmitter> {
+        let mut leading = self.0.leading.lock().await;
+        if self.0.member.leading_term() != Some(term) {
+            return Err(NoEmitter::LeaderChanged);
+        }
+        if leading.term != term {
+            leading.stop.cancel();
+            *leading = Leading { term, ..Leading::default() };
+        }
+        if let Some(handle) = leading.active.get(name).filter(|handle| !handle.has_ended()) {
+            return Ok(handle.clone());
+        }
+        let member = &self.0.member;
+        let state = member.reader().subscription(name);
+        let state = state.ok_or_else(|| NoEmitter::NotFound(name.to_owned()))?;
+        let context = Context {
+            reader: member.reader(),
+            offload: member.offload().clone(),
+            interests: self.0.interests.clone(),
+            recorder: self.0.recorder.clone(),
+            metrics: self.0.metrics.subscriptions().clone(),
+            memory: member.intake().memory().watch(),
+            term,
+            stop: leading.stop.clone(),
+        };
+        let started = Emitter::start(context, name, &state).await?;
+        leading.active.retain(|_, handle| !handle.has_ended());
+        leading.active.insert(name.to_owned(), started.clone());
+        Ok(started)
+    }
+
+    /// The emitter of a subscription, if one runs.
+    pub async fn running(&self, name: &str) -> Option<EmitterHandle> {
+        let leading = self.0.leading.lock().await;
+        leading.active.get(name).filter(|handle| !handle.has_ended()).cloned()
+    }
+
+    /// Notifies the emitter of a subscription, if one runs, that the replicated state of the subscription changed.
+    pub async fn refresh(&self, name: &str) {
+        if let Some(handle) = self.running(name).await {
+            // A stopped emitter needs no order: the next one starts from the replicated state.
+            let _ = handle.tell(Order::Refresh).await;
+        }
+    }
+
+    /// The current health of a subscription, without its key.
+    pub async fn health(
+        &self,
+        name: &str,
+        state: &Arc<SubscriptionState>,
+        now_us: u64,
+    ) -> Result<v1::SubscriptionHealth, HealthError> {
+        let running = match self.running(name).await {
+            None => None,
+            Some(handle) => {
+                let (answer, running) = oneshot::channel();
+                // An emitter that has just stopped does not answer.
+                let _ = handle.tell(Order::Health(answer)).await;
+                running.await.ok()
+            }
+        };
+        let (reader, subscription) = (self.0.member.reader(), Arc::clone(state));
+        let counting =
+            move || health::lag(&reader, &subscription, running.as_ref()).map(|lag| (lag, running));
+        let (lag, running) = self.0.member.offload().run(counting).await?;
+        let definition = v1::SubscriptionDefinition::decode(state.definition.clone())
+            .map_err(DefinitionError::from)?;
+        Ok(health::health(&definition, state, running, lag, now_us))
+    }
+
+    /// Whether this node is the leader.
+    pub fn leads(&self) -> bool {
+        self.0.member.leads()
+    }
+
+    /// All registered subscriptions.
+    pub fn registered(&self) -> Subscriptions {
+        self.0.member.reader().subscriptions()
+    }
+
+    /// Stops all emitters, unless they belong to `term`.
+    async fn stop_other_terms(&self, term: Option<u64>) {
+        let mut leading = self.0.leading.lock().await;
+        if term != Some(leading.term) {
+            leading.stop.cancel();
+            *leading = Leading { term: term.unwrap_or_default(), ..Leading::default() };
+        }
+    }
+}
+
+/// Stops the emitters when this node is no longer the leader, or is the leader of a new term: another node may have
+/// been the leader in between.
+async fn stop_when_leadership_changes(node: Node, emitters: Emitters) {
+    let mut metrics = emitters.0.member.raft().server_metrics();
+    let drained = node.wait_for_drain();
+    tokio::pin!(drained);
+    loop {
+        let term = emitters.0.member.leading_term();
+        emitters.stop_other_terms(term).await;
+        tokio::select! {
+            changed = metrics.changed() => if changed.is_err() { break },
+            () = &mut drained => break,
+        }
+    }
+    emitters.stop_other_terms(None).await;
+    emitters.0.leading.lock().await.stop.cancel();
+}

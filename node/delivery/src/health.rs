@@ -1,0 +1,173 @@
+//! The health of a subscription: its lag, its consumers, and whether it is stalled. This module only observes.
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_engine::engine::{AllRead, ReadError, Select, StateReader, SubscriptionState};
+
+use crate::definition::{Definition, DefinitionError};
+use crate::emitter::Running;
+use crate::source::{Source, Start};
+
+/// Events that the subscription has not finished processing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Lag {
+    pub events: u64,
+    /// The count stopped early: there are at least this many.
+    pub is_at_least: bool,
+    /// Time at which the oldest of them was appended, in microseconds since 1970 UTC.
+    pub oldest_us: Option<u64>,
+}
+
+/// Why the health of a subscription cannot be determined.
+#[derive(Debug, thiserror::Error)]
+pub enum HealthError {
+    #[error(transparent)]
+    Definition(#[from] DefinitionError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+/// Counts the events that a subscription has not finished. Reads files and compiles the definition: do not call it on a
+/// thread that drives requests.
+pub fn lag(
+    reader: &StateReader,
+    state: &SubscriptionState,
+    running: Option<&Running>,
+) -> Result<Lag, HealthError> {
+    let definition = Definition::of(state)?;
+    let progress = running.map(|running| &running.progress).or(state.progress.as_ref());
+    let pending = progress.map_or(&[][..], |progress| &progress.pending);
+    let start = progress.map_or_else(
+        || definition.start(state),
+        |progress| Start::Position(progress.next_position),
+    );
+    let mut lag = Lag::default();
+    for pending in pending {
+        // An event that was removed in the meantime counts as finished.
+        if let Some(event) = Source::event_at(reader, pending.position)? {
+            lag.events += 1;
+            lag.oldest_us.get_or_insert(event.epoch_us);
+        }
+    }
+    count_from(reader, &definition, start, &mut lag)?;
+    Ok(lag)
+}
+
+fn count_from(
+    reader: &StateReader,
+    definition: &Definition,
+    start: Start,
+    lag: &mut Lag,
+) -> Result<(), ReadError> {
+    let mut source = Source::new(definition.selector.clone(), start);
+    // Reads the first page to find the time of the oldest event, and only counts the other events. The events of a
+    // single stream are read page by page instead.
+    let pages_max = if definition.selector.stream().is_some() { COUNTED_PAGES_MAX } else { 1 };
+    for _ in 0..pages_max {
+        let page =
+            source.page(reader, limits::READ_PAGE_EVENTS_MAX, limits::READ_PAGE_BYTES_MAX)?;
+        lag.events += page.events.len() as u64;
+        if let Some(first) = page.events.first() {
+            lag.oldest_us.get_or_insert(first.epoch_us);
+        }
+        if page.caught_up {
+            return Ok(());
+        }
+    }
+    if definition.selector.stream().is_some() {
+        lag.is_at_least = true;
+        return Ok(());
+    }
+    let mut next = Some(source.next_position());
+    for _ in 0..COUNTED_PAGES_MAX {
+        let Some(from) = next else { return Ok(()) };
+        let selector: &dyn Select = definition.selector.as_ref();
+        let counted = reader.count(&AllRead {
+            from,
+            include_system: true,
+            select: Some(selector),
+            ..AllRead::default()
+        })?;
+        lag.events += counted.events;
+        next = counted.next;
+    }
+    lag.is_at_least = next.is_some();
+    Ok(())
+}
+
+/// Maximum number of pages that are counted for the lag of one subscription. Each page covers a bounded number of
+/// records.
+const COUNTED_PAGES_MAX: usize = 20;
+
+/// The health of a subscription, without its key. `running` is the state of its emitter, if one runs.
+pub fn health(
+    definition: &v1::SubscriptionDefinition,
+    state: &SubscriptionState,
+    running: Option<Running>,
+    lag: Lag,
+    now_us: u64,
+) -> v1::SubscriptionHealth {
+    let has_emitter = running.is_some();
+    let running = running.unwrap_or_default();
+    let consumers = running.served + running.standby;
+    let lag_ms = lag.oldest_us.map_or(0, |oldest| now_us.saturating_sub(oldest) / 1_000);
+    let unsettled_ms = match running.settled_ms_ago {
+        Some(ago) => ago,
+        None if has_emitter => running.running_ms,
+        None => u64::MAX,
+    };
+    let held_keys = state.held.len() as u64;
+    // Reading continues once parked events are replayed or discarded.
+    let reading_is_paused = held_keys >= limits::SUBSCRIPTION_HELD_KEYS_MAX as u64;
+    let is_overdue = lag_ms.min(unsettled_ms) > definition.ack_timeout_ms;
+    let stalled = lag.events > 0 && (is_overdue || reading_is_paused);
+    let capacity = u64::from(definition.buffer_size);
+    let buffer_warning =
+        running.buffered * 100 >= capacity * u64::from(definition.buffer_warning_percent);
+    let reason = match (stalled, consumers) {
+        _ if reading_is_paused => format!(
+            "{held_keys} keys are held behind parked events, so no more events are read: replay or discard some of \
+             them"
+        ),
+        (true, 0) => "no consumer is connected".to_owned(),
+        (true, _) => format!("no event was settled for {} s", unsettled_ms / 1_000),
+        (false, _) => String::new(),
+    };
+    let mode = match (consumers, running.caught_up) {
+        (0, _) => v1::SubscriptionMode::Idle,
+        (_, false) => v1::SubscriptionMode::CatchingUp,
+        (_, true) => v1::SubscriptionMode::Live,
+    };
+    let counters = running.counters;
+    v1::SubscriptionHealth {
+        name: definition.name.clone(),
+        r#type: definition.r#type.clone(),
+        lag_events: lag.events,
+        lag_is_at_least: lag.is_at_least,
+        lag_ms,
+        consumers: running.served,
+        standby: running.standby,
+        mode: mode.into(),
+        buffered: running.buffered,
+        capacity,
+        buffer_warning: buffer_warning && has_emitter,
+        demand: running.wanted.unwrap_or_default(),
+        demand_unlimited: has_emitter && running.wanted.is_none(),
+        in_flight: running.in_flight,
+        parked: state.parked.len(),
+        held_keys,
+        dropped: state.dropped,
+        delivered: counters.delivered,
+        redelivered: counters.redelivered,
+        acknowledged: counters.acknowledged,
+        skipped: counters.skipped,
+        stalled,
+        reason,
+        checkpoint_position: state.progress.as_ref().map_or(0, |it| it.next_position),
+        checkpoint_at_us: state.progress.as_ref().map_or(0, |it| it.at_us),
+        last_settled_at_us: running
+            .settled_ms_ago
+            .map_or(0, |ago| now_us.saturating_sub(ago.saturating_mul(1_000))),
+        ..v1::SubscriptionHealth::default()
+    }
+}

@@ -1,0 +1,60 @@
+//! The dispatcher checks every new record once, and notifies the tasks that are interested in it.
+
+use reckon_base::limits;
+use reckon_engine::engine::StateReader;
+use reckon_member::raft::state_machine::Applied;
+use tokio::sync::watch;
+
+use super::Interests;
+
+/// Notifies tasks about every record that is applied from now on. Returns when the member stops applying, after a last
+/// notification to all tasks.
+pub async fn dispatch(
+    interests: Interests,
+    reader: StateReader,
+    mut applied: watch::Receiver<Applied>,
+) {
+    let mut next = reader.next_position();
+    // Tasks that registered earlier have to read the records that were applied before.
+    interests.notify_all();
+    while applied.changed().await.is_ok() {
+        let end = applied.borrow_and_update().next_position;
+        while next < end {
+            next = notify_from(&interests, &reader, next);
+            // A notified task may need this thread.
+            tokio::task::yield_now().await;
+        }
+        // A store under load applies thousands of groups per second. After the pause they are checked together, and
+        // each notified task reads their events together.
+        tokio::time::sleep(limits::NOTIFY_PAUSE).await;
+    }
+    interests.notify_all();
+}
+
+/// Notifies tasks about some of the records from a position on. Returns the position at which to continue.
+fn notify_from(interests: &Interests, reader: &StateReader, from: u64) -> u64 {
+    // Read this before `is_empty`: a task that registers after that check reads the records below this position itself.
+    let next_position = reader.next_position();
+    if interests.is_empty() {
+        return next_position;
+    }
+    match reader.recent_records(from, limits::NOTIFY_RECORDS_MAX) {
+        #[cfg(feature = "planted-bugs")]
+        Some(recent)
+            if reckon_base::planted::has(reckon_base::planted::Planted::WakeForgotten)
+                && recent.next_position.is_multiple_of(2) =>
+        {
+            recent.next_position.max(from + 1)
+        }
+        Some(recent) if !recent.records.is_empty() => {
+            interests.notify(&recent.records);
+            recent.next_position
+        }
+        Some(_) => next_position,
+        // The records are no longer in memory: a seal or a snapshot installation was faster than the dispatcher.
+        None => {
+            interests.notify_all();
+            next_position
+        }
+    }
+}

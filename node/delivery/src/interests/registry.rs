@@ -1,0 +1,169 @@
+//! The registered interests, indexed by stream, type and tag.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use foldhash::quality::RandomState;
+use reckon_engine::event::RecordView;
+use tokio::sync::Notify;
+
+use super::Interest;
+
+/// The waiting tasks by stream, type and tag. The hashes of the maps have a random seed because clients choose the
+/// names.
+#[derive(Debug, Default)]
+pub(super) struct Registry {
+    next_id: u64,
+    len: usize,
+    everything: Waiters,
+    everything_with_system: Waiters,
+    streams: ByName,
+    types: ByName,
+    tags: ByName,
+}
+
+/// The tasks that wait for one name, in ascending order of their ids.
+type Waiters = Vec<(u64, Arc<Notify>)>;
+
+type ByName = HashMap<Box<str>, Waiters, RandomState>;
+
+/// The lists in which an interest is registered: one list for all records, or one list for each name.
+enum Lists<'a> {
+    All(&'a mut Waiters),
+    Named(&'a mut ByName, &'a [String]),
+}
+
+impl Registry {
+    /// Adds a waiting task and returns its id.
+    pub fn add(&mut self, interest: &Interest, notify: &Arc<Notify>) -> u64 {
+        let id = self.next_id;
+        self.next_id += 1;
+        self.len += 1;
+        let waiter = || (id, Arc::clone(notify));
+        match self.lists(interest) {
+            Lists::All(waiters) => waiters.push(waiter()),
+            Lists::Named(by_name, names) => {
+                for name in names {
+                    add_named(by_name, name, waiter());
+                }
+            }
+        }
+        id
+    }
+
+    /// Removes the task to which [`Self::add`] gave this id for the same interest.
+    pub fn remove(&mut self, interest: &Interest, id: u64) {
+        self.len -= 1;
+        match self.lists(interest) {
+            Lists::All(waiters) => remove(waiters, id),
+            Lists::Named(by_name, names) => {
+                for name in names {
+                    remove_named(by_name, name, id);
+                }
+            }
+        }
+    }
+
+    /// The lists in which this interest is registered.
+    fn lists<'a>(&'a mut self, interest: &'a Interest) -> Lists<'a> {
+        match interest {
+            Interest::Everything { system: false } => Lists::All(&mut self.everything),
+            Interest::Everything { system: true } => Lists::All(&mut self.everything_with_system),
+            Interest::Stream(name) => Lists::Named(&mut self.streams, std::slice::from_ref(name)),
+            Interest::Types(names) => Lists::Named(&mut self.types, names),
+            Interest::Tags(names) => Lists::Named(&mut self.tags, names),
+        }
+    }
+
+    pub const fn len(&self) -> usize {
+        self.len
+    }
+
+    /// The number of names for which at least one task waits.
+    #[cfg(test)]
+    pub fn names(&self) -> usize {
+        self.streams.len() + self.types.len() + self.tags.len()
+    }
+
+    /// Notifies all tasks that are interested in the record.
+    pub fn notify(&self, record: &RecordView) {
+        notify_waiters(&self.everything_with_system);
+        notify_named(&self.streams, record.stream_id());
+        if record.is_system() {
+            return;
+        }
+        notify_waiters(&self.everything);
+        if self.types.is_empty() && self.tags.is_empty() {
+            return;
+        }
+        let mut last_type = "";
+        for event in record.events() {
+            // Events of one append are often of one type.
+            if event.event_type != last_type {
+                last_type = event.event_type;
+                notify_named(&self.types, event.event_type);
+            }
+            if !self.tags.is_empty() {
+                for tag in event.tags.iter() {
+                    notify_named(&self.tags, tag);
+                }
+            }
+        }
+    }
+
+    /// Notifies all tasks in the order of their ids. The order of the maps is random, and a simulation must run in the
+    /// same way each time.
+    pub fn notify_all(&self) {
+        let named = [&self.streams, &self.types, &self.tags].into_iter().flat_map(HashMap::values);
+        let lists = named.chain([&self.everything, &self.everything_with_system]);
+        let mut waiters: Waiters = lists.flatten().cloned().collect();
+        waiters.sort_unstable_by_key(|(id, _)| *id);
+        notify_waiters(&waiters);
+    }
+}
+
+fn add_named(named: &mut ByName, name: &str, waiter: (u64, Arc<Notify>)) {
+    match named.get_mut(name) {
+        Some(waiters) => waiters.push(waiter),
+        None => drop(named.insert(name.into(), vec![waiter])),
+    }
+}
+
+fn remove_named(named: &mut ByName, name: &str, id: u64) {
+    let Some(waiters) = named.get_mut(name) else { return };
+    remove(waiters, id);
+    if waiters.is_empty() {
+        named.remove(name);
+        shrink(named);
+    }
+}
+
+/// Frees memory when most names are gone, for example after a burst of followers.
+fn shrink(named: &mut ByName) {
+    if named.capacity() > 1_024 && named.len() < named.capacity() / 8 {
+        named.shrink_to(2 * named.len());
+    }
+}
+
+/// Removes one entry of a task. A task that registered a name twice has two entries.
+fn remove(waiters: &mut Waiters, id: u64) {
+    if let Ok(index) = waiters.binary_search_by_key(&id, |(id, _)| *id) {
+        waiters.remove(index);
+    }
+    if waiters.capacity() > 64 && waiters.len() < waiters.capacity() / 8 {
+        waiters.shrink_to(2 * waiters.len());
+    }
+}
+
+/// Notifies these tasks. A task that does not wait at the moment gets the notification at its next wait.
+fn notify_waiters(waiters: &Waiters) {
+    for (_, notify) in waiters {
+        notify.notify_one();
+    }
+}
+
+fn notify_named(named: &ByName, name: &str) {
+    if let Some(waiters) = named.get(name) {
+        notify_waiters(waiters);
+    }
+}

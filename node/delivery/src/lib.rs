@@ -1,0 +1,13 @@
+//! Delivery of committed events to followers and to the consumers of subscriptions: selects events, reads them,
+//! notifies waiting tasks about new ones, and distributes the events of a subscription among its consumers.
+
+pub mod definition;
+pub mod dispatch;
+pub mod emitter;
+pub mod emitters;
+pub mod health;
+pub mod interests;
+pub mod links;
+pub mod monitor;
+mod recorder;
+pub mod source;

@@ -1,0 +1,223 @@
+//! Derives events on an engine without Raft.
+
+use std::sync::Arc;
+
+use prost::Message as _;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use reckon_api::v1;
+use reckon_api::v1::link_definition::Source;
+use reckon_base::limits;
+use reckon_engine::engine::links::{LinkCommand, LinkRun, LinkState};
+use reckon_engine::engine::{
+    Command, Expectation, FeatureLevel, LogPosition, RecordedEvent, SharedEngine, StateReader,
+    StreamAppend, StreamRead, encode_group,
+};
+use reckon_engine::event::{EventDraft, encode_record};
+use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use super::definition::{Definition, decode, source_of};
+use super::deriver::Deriver;
+use super::lag::Lag;
+use super::metadata::{Origin, with_origin};
+
+const CREATION: Uuid = Uuid::from_u128(7);
+const ORIGIN: Origin<'static> =
+    Origin { event_id: Uuid::nil(), stream_id: "a\"b", version: 1, position: 2 };
+
+/// A store with the started link `paid` over the streams `orders-*`.
+struct Store {
+    engine: SharedEngine,
+    reader: StateReader,
+    deriver: Deriver,
+    index: u64,
+}
+
+impl Store {
+    fn new(filter: &str, transform: &str) -> Self {
+        let message = definition(filter, transform);
+        let compiled = Arc::new(Definition::compile(&message).unwrap());
+        let run = LinkRun { creation: CREATION, generation: 0 };
+        let deriver = Deriver::new(message.name.clone(), run, compiled, 0);
+        let engine = SharedEngine::default();
+        let reader = StateReader::new(Arc::clone(&engine));
+        let mut store = Self { engine, reader, deriver, index: 0 };
+        store.apply(&Command::RaiseLevel(FeatureLevel::DATA));
+        store.apply(&Command::Link(LinkCommand::Create {
+            definition: message.encode_to_vec().into(),
+            name: message.name,
+            creation: CREATION,
+            backfill: true,
+            start: true,
+        }));
+        store
+    }
+
+    fn apply(&mut self, command: &Command) {
+        self.index += 1;
+        let group = encode_group(self.index, &[command.encode()]);
+        self.engine
+            .write()
+            .apply_group(&group, LogPosition { term: 1, index: self.index })
+            .unwrap();
+    }
+
+    fn append(&mut self, stream_id: &str, data: &str, metadata: &[u8]) -> Uuid {
+        let event_id = Uuid::from_u128(self.index.into());
+        let mut draft = EventDraft::new(event_id, "Placed", data.as_bytes());
+        draft.metadata = metadata;
+        let record = encode_record(stream_id, &[draft]).unwrap();
+        let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
+        self.apply(&Command::Append { appends, condition: None });
+        event_id
+    }
+
+    /// Runs the link to the end of its source. Returns the number of its commands.
+    fn catch_up(&mut self) -> u64 {
+        let before = self.index;
+        loop {
+            let caught_up = self.deriver.read_page(&self.reader).unwrap();
+            if self.deriver.has_progress() {
+                let advance = self.deriver.take_advance();
+                self.apply(&Command::Link(LinkCommand::Advance(advance)));
+            }
+            if caught_up {
+                return self.index - before;
+            }
+        }
+    }
+
+    fn link(&self) -> Arc<LinkState> {
+        self.reader.link("paid").unwrap()
+    }
+
+    /// The numbers of processed, derived and failed events.
+    fn counters(&self) -> [u64; 3] {
+        let link = self.link();
+        [link.tally.processed, link.derived, link.tally.failed]
+    }
+
+    fn events(&self) -> Vec<RecordedEvent> {
+        self.reader.read_stream(&StreamRead::of("$link:paid")).unwrap().events
+    }
+}
+
+fn definition(filter: &str, transform: &str) -> v1::LinkDefinition {
+    v1::LinkDefinition {
+        name: "paid".to_owned(),
+        source: Some(Source::Pattern("orders-*".to_owned())),
+        filter: filter.to_owned(),
+        transform: transform.to_owned(),
+        ..v1::LinkDefinition::default()
+    }
+}
+
+#[test]
+fn transform_replaces_parts_and_keeps_numbers() {
+    let transform = "{'data': {'sum': event.data.total}, 'metadata': {'a': 1}, 'event_type': 'Paid', 'tags': ['t']}";
+    let mut store = Store::new("", transform);
+    let source_id = store.append("orders-1", r#"{"total": 1.10}"#, br#"{"b": 2}"#);
+    store.catch_up();
+    let events = store.events();
+    let event = events[0].event();
+    assert_eq!(event.event_id, Uuid::new_v5(&CREATION, source_id.as_bytes()));
+    assert_eq!(event.data, br#"{"sum":1.10}"#);
+    assert_eq!((event.event_type, event.tags.iter().next()), ("Paid", Some("t")));
+    let expected = format!(r#"{{"a":1,"source_event_id":"{source_id}","#);
+    assert!(event.metadata.starts_with(expected.as_bytes()));
+}
+
+#[test]
+fn failed_filter_skips_and_failed_transform_copies() {
+    let mut store = Store::new("event.data.total > 1", "{'data': event.data.missing}");
+    for data in [r#"{"total": 0}"#, "{}", r#"{"total": 2}"#] {
+        store.append("orders-1", data, b"");
+    }
+    store.catch_up();
+    assert_eq!(store.counters(), [3, 1, 2]);
+    assert_eq!(store.events()[0].event().data, br#"{"total": 2}"#);
+    assert!(store.link().tally.last_error.starts_with("event at position 2: the transform"));
+}
+
+#[test]
+fn largest_event_passes_and_oversized_one_fails() {
+    let mut store = Store::new("", "");
+    let large = "x".repeat(limits::EVENT_BYTES_MAX - 32);
+    store.append("orders-1", &large, b"");
+    store.append("orders-1", "", large.as_bytes());
+    store.append("orders-1", "{}", b"");
+    store.catch_up();
+    assert_eq!(store.counters(), [3, 2, 1]);
+    assert!(store.link().tally.last_error.starts_with("event at position 1: the derived event"));
+}
+
+#[test]
+fn growing_events_are_split_into_batches() {
+    let mut store = Store::new("", &format!("{{'data': '{}'}}", "x".repeat(3_000)));
+    for _ in 0..200 {
+        store.append("orders-1", "{}", b"");
+    }
+    assert_eq!(store.catch_up(), 2);
+    assert_eq!(store.counters(), [200, 200, 0]);
+}
+
+#[test]
+fn costly_filter_ends_its_batch_early() {
+    let mut store = Store::new("event.data.replace('a', event.data) == ''", "");
+    // Each event uses all of its 36,000 steps.
+    for _ in 0..40 {
+        store.append("orders-1", &format!("\"{}\"", "a".repeat(2_000)), b"");
+    }
+    assert_eq!(store.catch_up(), 2);
+    assert_eq!(store.counters(), [40, 0, 40]);
+}
+
+#[test]
+fn other_events_cause_no_command_or_lag() {
+    let mut store = Store::new("", "");
+    let lag = |store: &Store| Lag::count(&store.reader, &store.link()).unwrap().events;
+    store.append("orders-1", "{}", b"");
+    assert_eq!((lag(&store), store.catch_up()), (1, 1));
+    store.append("carts-1", "{}", b"");
+    assert_eq!((lag(&store), store.catch_up()), (0, 0));
+}
+
+#[test]
+fn link_with_unknown_function_still_has_source() {
+    let definition = definition("newer(event.data)", "").encode_to_vec().into();
+    let link = LinkState { definition, ..LinkState::default() };
+    let error = Definition::compile(&decode(&link).unwrap()).unwrap_err();
+    assert!(error.to_string().starts_with("definition.filter"), "{error}");
+    assert_eq!(source_of(&link).unwrap().selects_stream("carts-1"), Some(false));
+}
+
+#[test]
+fn any_metadata_becomes_object_with_origin() {
+    let origin = r#""source_stream":"a\"b","source_version":1,"source_position":2"#;
+    for (metadata, content_type, kept) in [
+        ("", "text/plain", ""),
+        (" {} ", "", ""),
+        (r#"{"z": 1e3, "source_stream": "forged", "a": 1.10}"#, "", r#""a":1.10,"z":1e3,"#),
+        ("[1]", "", r#""source_metadata":[1],"#),
+        ("{}", "a/b", r#""source_metadata_base64":"e30=","source_metadata_content_type":"a/b","#),
+    ] {
+        let object = with_origin(metadata.as_bytes(), content_type, &ORIGIN);
+        let expected = format!(r#"{{{kept}"source_event_id":"{}",{origin}}}"#, Uuid::nil());
+        assert_eq!(String::from_utf8(object).unwrap(), expected);
+    }
+}
+
+#[test]
+fn fuzzed_metadata_always_gives_valid_json() {
+    let mut random = StdRng::seed_from_u64(1);
+    for _ in 0..5_000 {
+        let mut metadata =
+            br#"{"a\ud83d\ude00": [1.5e3, {"b": null}], "source_stream": "\n"}"#.to_vec();
+        let at = random.random_range(0..metadata.len());
+        metadata[at] = random.random();
+        metadata.truncate(random.random_range(at..metadata.len() * 4));
+        let object = with_origin(&metadata, "", &ORIGIN);
+        serde_json::from_slice::<&RawValue>(&object).unwrap();
+    }
+}

@@ -1,0 +1,554 @@
+//! `reckon.v1.Backups`: creates, lists, checks and deletes backups of a store, and restores stores from them.
+//!
+//! A seal writes the overlay, the part of the state in memory, to immutable files.
+
+mod location;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use futures::{StreamExt as _, stream};
+use location::register_location;
+use reckon_api::{Reason, v1};
+use reckon_backup as backup;
+use reckon_backup::{
+    BackupError, Created, Folder, Job, Keep, Manifest, Phase, Point, Progress, Removed, Repository,
+    Source, Thoroughness, manifest,
+};
+use reckon_base::limits;
+use reckon_base::metrics::Metrics;
+use reckon_engine::engine::keys::Keys;
+use reckon_engine::engine::{Command, Outcome};
+use reckon_engine::storage::{Origin, Pin};
+use reckon_member::node::{Node, NodeError, Restored};
+use reckon_member::raft::Member;
+use reckon_requests::answer::Pages;
+use reckon_requests::decide::Arrival;
+use reckon_requests::forward::{Forwarder, Route};
+use reckon_requests::refusals::OrStatus as _;
+use reckon_requests::{outcome_or_status, serve};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+use tonic::transport::Channel;
+use tonic::{Request, Status};
+use v1::cluster_client::ClusterClient;
+
+/// The backup service of one node.
+#[derive(Debug, Clone)]
+pub struct BackupsService {
+    node: Node,
+    forwarder: Forwarder,
+    metrics: Metrics,
+    jobs: Arc<Semaphore>,
+}
+
+serve!(Backups for BackupsService, control);
+
+impl BackupsService {
+    pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics) -> Self {
+        let jobs = Arc::new(Semaphore::new(limits::BACKUP_JOBS_MAX));
+        Self { node, forwarder, metrics, jobs }
+    }
+
+    fn member(&self) -> Result<Arc<Member>, Status> {
+        Ok(self.node.require_member().or_status()?)
+    }
+
+    /// Returns the permit for a job, or refuses the request while another job is running. Jobs do not run concurrently,
+    /// because they would only share the disk and the network.
+    fn start_job(&self) -> Result<OwnedSemaphorePermit, Status> {
+        Arc::clone(&self.jobs).try_acquire_owned().map_err(|_taken| {
+            Reason::BackupBusy.plain("this node is already working on backups; retry later")
+        })
+    }
+
+    fn own_folder(&self) -> PathBuf {
+        PathBuf::from(self.node.store().folder())
+    }
+
+    /// Returns the requested store id, or the id of this node's store if the request has none.
+    fn cluster_id(&self, asked: String) -> String {
+        if !asked.is_empty() {
+            return asked;
+        }
+        let member = self.node.member();
+        member.map(|member| member.identity().cluster_id.clone()).unwrap_or_default()
+    }
+
+    /// Runs a job on a repository on another thread. The job is cancelled when the caller ends the call or the node
+    /// begins to stop.
+    async fn run_job<T, F>(
+        &self,
+        url: String,
+        told: watch::Sender<Progress>,
+        work: impl FnOnce(Repository, Job) -> F + Send + 'static,
+    ) -> Result<T, Status>
+    where
+        F: Future<Output = Result<T, BackupError>>,
+        T: Send + 'static,
+    {
+        let turn = self.start_job()?;
+        let stop = CancellationToken::new();
+        let _stopped_when_left = stop.clone().drop_guard();
+        let own_folder = self.own_folder();
+        let pace = self.node.options().member.fetch_bytes_per_second_max;
+        let mut job = Job::new(stop, told, pace);
+        if let Some(member) = self.node.member() {
+            job = job.pausing_for(member.intake().memory().watch());
+        }
+        let offload = self.node.environment().offload.clone();
+        let working = backup::run_on_own_thread(&offload, move || async move {
+            let _turn = turn;
+            work(Repository::open(&url, &own_folder)?, job).await
+        });
+        tokio::select! {
+            done = working => done.map_err(|error| job_error_status(&error)),
+            () = self.node.wait_for_drain() => Err(reckon_requests::admission::stopping_status()),
+        }
+    }
+
+    /// Requests a seal from the leader, waits until the sealed files are on this node, and protects them from deletion.
+    async fn seal_here(&self, member: &Member) -> Result<Pin, Status> {
+        let deadline = Instant::now() + limits::BACKUP_SEAL_TIMEOUT;
+        let arrival = Arrival { forwarded: false, deadline };
+        let route = Route::without_retries(&self.forwarder, member, arrival);
+        let request = v1::CheckpointRequest { wait: false };
+        let call = |leader: Channel, request: Request<v1::CheckpointRequest>| async move {
+            ClusterClient::new(leader).checkpoint(request).await
+        };
+        let seal = if let Some(response) = route.forward(&request, Reason::NotReady, &call).await? {
+            response.into_inner().seal
+        } else {
+            let command = Command::Seal.encode();
+            match outcome_or_status(member.proposer().propose_regardless(command).await)? {
+                Outcome::Sealed { seal, .. } => seal,
+                other => {
+                    let message = format!("a seal command had the unexpected outcome {other:?}");
+                    return Err(Reason::Internal.plain(message));
+                }
+            }
+        };
+        let mut checkpoints = member.checkpoints();
+        let durable = checkpoints.wait_for(|durable| *durable >= seal);
+        match tokio::time::timeout_at(deadline, durable).await {
+            Ok(Ok(_)) => Ok(member.store().pin()),
+            Ok(Err(_closed)) => Err(reckon_requests::admission::stopping_status()),
+            Err(_elapsed) => Err(Reason::NotReady.plain(
+                "this node did not seal its state in time for the backup; use another node",
+            )),
+        }
+    }
+
+    /// Registers a location for the key table, and returns the keys to write. The folder is created first: a location
+    /// that cannot be written would make every erasure fail.
+    async fn prepare_location(&self, member: &Member, url: &str) -> Result<Keys, Status> {
+        let cluster_id = member.identity().cluster_id.clone();
+        let claiming =
+            self.run_job(url.to_owned(), watch::Sender::default(), |repository, _job| async move {
+                repository.folder(&cluster_id).claim().await
+            });
+        claiming.await?;
+        register_location(&self.node, member, url).await
+    }
+
+    async fn create_backup(
+        &self,
+        request: v1::CreateBackupRequest,
+        told: watch::Sender<Progress>,
+    ) -> Result<Created, Status> {
+        let member = self.member()?;
+        self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
+        let begun = Instant::now();
+        let options = self.node.options();
+        let mut source = Source {
+            store: member.store().clone(),
+            identity: member.identity().clone(),
+            store_name: self.metrics.store_name().to_owned(),
+            node_name: options.name.clone(),
+            created_us: (self.node.environment().clock)(),
+            thoroughness: thoroughness(request.verification()),
+            keys: Keys::default(),
+            keyring: self.node.environment().keyring.clone(),
+        };
+        let created_us = source.created_us;
+        let created = async {
+            // Check before the seal, so that a refused request does not cause one.
+            drop(self.start_job()?);
+            let pin = self.seal_here(&member).await?;
+            if member.reader().keys().has_keys() {
+                source.keys = self.prepare_location(&member, &request.url).await?;
+            }
+            self.run_job(request.url, told, |repository, mut job| async move {
+                let folder = repository.folder(&source.identity.cluster_id);
+                backup::create(&folder, &source, pin, &mut job).await
+            })
+            .await
+        }
+        .await;
+        match &created {
+            Ok(created) => {
+                tracing::info!(
+                    id = created.id,
+                    position = created.manifest.position,
+                    bytes = created.manifest.bytes(),
+                    uploaded_bytes = created.uploaded_bytes,
+                    took = ?begun.elapsed(),
+                    "a backup was created"
+                );
+                self.metrics.record_backup(created_us, created.uploaded_bytes, begun.elapsed());
+            }
+            Err(status) => {
+                tracing::warn!(error = status.message(), "a backup failed");
+                self.metrics.count_backup_failure(status);
+            }
+        }
+        created
+    }
+
+    async fn verify_backup(
+        &self,
+        request: v1::VerifyBackupRequest,
+        told: watch::Sender<Progress>,
+    ) -> Result<(String, Manifest), Status> {
+        let thoroughness = thoroughness(request.verification());
+        let cluster_id = self.cluster_id(request.cluster_id);
+        let point = id_or_latest(request.backup_id)?;
+        self.run_job(request.url, told, move |repository, mut job| async move {
+            let folder = repository.folder_of(&cluster_id).await?;
+            let id = match point {
+                // Do not read the manifest here, because verification must also detect a damaged manifest.
+                Point::Id(id) => id,
+                _ => newest_backup(&folder).await?,
+            };
+            let manifest = backup::verify(&folder, &id, thoroughness, &mut job).await?;
+            Ok((id, manifest))
+        })
+        .await
+    }
+
+    async fn restore_backup(
+        &self,
+        request: v1::RestoreRequest,
+        told: watch::Sender<Progress>,
+    ) -> Result<v1::RestoredStore, Status> {
+        self.node.check_volume(&request.volume_id).or_status()?;
+        if request.cluster_id.is_empty() {
+            return Err(invalid("cluster_id", "must not be empty"));
+        }
+        self.node.check_not_fenced().or_status()?;
+        if let Some(member) = self.node.member() {
+            return self.describe_restored(&member, &request.cluster_id);
+        }
+        let point = match request.point {
+            None => Point::Latest,
+            Some(v1::restore_request::Point::Position(position)) => Point::Position(position),
+            Some(v1::restore_request::Point::TimeUs(time_us)) => Point::Time(time_us),
+            Some(v1::restore_request::Point::BackupId(id)) => id_or_latest(id)?,
+        };
+        let (store, from) = (self.node.store().clone(), request.from_cluster_id);
+        let keyring = self.node.environment().keyring.clone();
+        let new_cluster_id = request.cluster_id.clone();
+        let fetched = self.run_job(request.url, told, move |repository, mut job| async move {
+            let folder = repository.folder_of(&from).await?;
+            if folder.cluster_id() == new_cluster_id {
+                return Err(BackupError::SameStore(new_cluster_id));
+            }
+            let (id, manifest) = backup::choose(&folder, &point).await?;
+            tracing::info!(id, position = manifest.position, "restoring a backup");
+            let checkpoint = backup::fetch(&folder, &manifest, &store, &keyring, &mut job).await?;
+            Ok((id, manifest, checkpoint))
+        });
+        let (backup_id, manifest, checkpoint) = fetched.await?;
+        let Manifest { cluster_id, position, last_event_us, epoch, .. } = manifest;
+        let origin = Origin { cluster_id, backup_id, position, last_event_us };
+        let restored = Restored { checkpoint, epoch, origin, activated: request.activate };
+        let founding = self.node.found_restored(&request.cluster_id, &request.volume_id, restored);
+        let member = founding.await.or_status()?;
+        let restored = self.describe_restored(&member, &request.cluster_id)?;
+        tracing::info!(
+            backup = restored.backup_id,
+            position = restored.position,
+            cluster_id = restored.cluster_id,
+            "the store was restored from a backup"
+        );
+        Ok(restored)
+    }
+
+    /// Returns the answer of a node that has already restored this store from a backup. Refuses the request if the node
+    /// belongs to another store.
+    fn describe_restored(
+        &self,
+        member: &Member,
+        cluster_id: &str,
+    ) -> Result<v1::RestoredStore, Status> {
+        let own = member.identity();
+        let origin = self.node.store().origin().filter(|_| own.cluster_id == cluster_id);
+        let Origin { cluster_id, backup_id, position, last_event_us } =
+            origin.ok_or_else(|| NodeError::already_initialised(own)).or_status()?;
+        Ok(v1::RestoredStore {
+            node_id: own.node_id,
+            cluster_id: own.cluster_id.clone(),
+            epoch: own.epoch,
+            from_cluster_id: cluster_id,
+            backup_id,
+            position,
+            last_event_us,
+        })
+    }
+}
+
+#[expect(clippy::unused_async, reason = "`serve!` awaits every handler")]
+impl BackupsService {
+    async fn create(
+        &self,
+        request: Request<v1::CreateBackupRequest>,
+    ) -> Result<Pages<v1::CreateBackupResponse>, Status> {
+        use v1::create_backup_response::Message;
+        let (service, request) = (self.clone(), request.into_inner());
+        let (tell, told) = watch::channel(Progress::default());
+        let answer = |message| v1::CreateBackupResponse { message: Some(message) };
+        Ok(stream_job(
+            async move { service.create_backup(request, tell).await },
+            told,
+            move |progress| answer(Message::Progress(progress)),
+            move |Created { id, manifest, uploaded_bytes, uploaded_files }| {
+                let backup = Some(describe_backup(id, &manifest));
+                answer(Message::Created(v1::CreatedBackup {
+                    backup,
+                    uploaded_bytes,
+                    uploaded_files,
+                }))
+            },
+        ))
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListBackupsRequest>,
+    ) -> Result<v1::ListBackupsResponse, Status> {
+        let v1::ListBackupsRequest { url, cluster_id } = request.into_inner();
+        let cluster_id = self.cluster_id(cluster_id);
+        let listing = self.run_job(url, watch::Sender::default(), |repository, job| async move {
+            let folder = repository.folder_of(&cluster_id).await?;
+            folder.check_owner().await?;
+            let mut listed = v1::ListBackupsResponse {
+                cluster_id: folder.cluster_id().to_owned(),
+                ..v1::ListBackupsResponse::default()
+            };
+            for id in folder.ids().await? {
+                job.check()?;
+                match folder.manifest(&id).await {
+                    Ok(manifest) => listed.backups.push(describe_backup(id, &manifest)),
+                    Err(error) if error.retryable() => return Err(error),
+                    Err(error) => drop(listed.unreadable.insert(id, error.to_string())),
+                }
+            }
+            Ok(listed)
+        });
+        listing.await
+    }
+
+    async fn verify(
+        &self,
+        request: Request<v1::VerifyBackupRequest>,
+    ) -> Result<Pages<v1::VerifyBackupResponse>, Status> {
+        use v1::verify_backup_response::Message;
+        let (service, request) = (self.clone(), request.into_inner());
+        let (tell, told) = watch::channel(Progress::default());
+        let answer = |message| v1::VerifyBackupResponse { message: Some(message) };
+        Ok(stream_job(
+            async move { service.verify_backup(request, tell).await },
+            told,
+            move |progress| answer(Message::Progress(progress)),
+            move |(id, manifest)| answer(Message::Verified(describe_backup(id, &manifest))),
+        ))
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::DeleteBackupRequest>,
+    ) -> Result<v1::DeleteBackupResponse, Status> {
+        let v1::DeleteBackupRequest { url, backup_id } = request.into_inner();
+        check_id(&backup_id)?;
+        let (cluster_id, volume_id) =
+            (self.member()?.identity().cluster_id.clone(), self.node.volume_id());
+        let removing = self.run_job(url, watch::Sender::default(), |repository, job| async move {
+            let folder = repository.folder(&cluster_id);
+            backup::delete(&folder, &volume_id, &backup_id, &job).await
+        });
+        let Removed { files, bytes, .. } = removing.await?;
+        Ok(v1::DeleteBackupResponse { removed_files: files, removed_bytes: bytes })
+    }
+
+    async fn prune(
+        &self,
+        request: Request<v1::PruneBackupsRequest>,
+    ) -> Result<v1::PruneBackupsResponse, Status> {
+        let v1::PruneBackupsRequest { url, keep_last, keep_within_ms, dry_run } =
+            request.into_inner();
+        if keep_last == 0 && keep_within_ms == 0 {
+            return Err(invalid("keep_last", "and keep_within_ms are 0; set at least one of them"));
+        }
+        let keep = Keep { last: keep_last, within_us: keep_within_ms.saturating_mul(1_000) };
+        let (cluster_id, volume_id) =
+            (self.member()?.identity().cluster_id.clone(), self.node.volume_id());
+        let now_us = (self.node.environment().clock)();
+        let pruning =
+            self.run_job(url, watch::Sender::default(), move |repository, job| async move {
+                let folder = repository.folder(&cluster_id);
+                backup::prune(&folder, &volume_id, keep, now_us, dry_run, &job).await
+            });
+        let Removed { ids, kept, files, bytes } = pruning.await?;
+        Ok(v1::PruneBackupsResponse {
+            removed: ids,
+            kept,
+            removed_files: files,
+            removed_bytes: bytes,
+        })
+    }
+
+    async fn restore(
+        &self,
+        request: Request<v1::RestoreRequest>,
+    ) -> Result<Pages<v1::RestoreResponse>, Status> {
+        use v1::restore_response::Message;
+        let (service, request) = (self.clone(), request.into_inner());
+        let (tell, told) = watch::channel(Progress::default());
+        let answer = |message| v1::RestoreResponse { message: Some(message) };
+        Ok(stream_job(
+            async move { service.restore_backup(request, tell).await },
+            told,
+            move |progress| answer(Message::Progress(progress)),
+            move |restored| answer(Message::Restored(restored)),
+        ))
+    }
+}
+
+/// Runs a job and streams its progress, then its result. The job is cancelled when the caller ends the call.
+fn stream_job<T, M>(
+    work: impl Future<Output = Result<T, Status>> + Send + 'static,
+    told: watch::Receiver<Progress>,
+    progress: impl Fn(v1::BackupProgress) -> M + Send + 'static,
+    done: impl Fn(T) -> M + Send + 'static,
+) -> Pages<M>
+where
+    T: Send + 'static,
+    M: Send + 'static,
+{
+    let working = AbortOnDropHandle::new(tokio::spawn(work));
+    stream::unfold(Some((working, told, progress, done)), |state| async move {
+        let (mut working, mut told, progress, done) = state?;
+        tokio::select! {
+            Ok(()) = told.changed() => {
+                let Progress { phase, bytes_total, bytes_done } = *told.borrow_and_update();
+                let phase = name_of(phase).to_owned();
+                let message = progress(v1::BackupProgress { phase, bytes_total, bytes_done });
+                Some((Ok(message), Some((working, told, progress, done))))
+            }
+            ended = &mut working => Some((
+                match ended {
+                    Ok(ended) => ended.map(done),
+                    Err(panicked) => Err(Reason::Internal.plain(panicked.to_string())),
+                },
+                None,
+            )),
+        }
+    })
+    .boxed()
+}
+
+const fn name_of(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Preparing => "preparing",
+        Phase::Uploading => "uploading",
+        Phase::Fetching => "fetching",
+        Phase::Verifying => "verifying",
+    }
+}
+
+const fn thoroughness(verification: v1::Verification) -> Thoroughness {
+    match verification {
+        v1::Verification::Sizes => Thoroughness::Sizes,
+        v1::Verification::Contents | v1::Verification::Unspecified => Thoroughness::Contents,
+    }
+}
+
+async fn newest_backup(folder: &Folder) -> Result<String, BackupError> {
+    let none = || BackupError::NotFound("the repository has no backups of this store".to_owned());
+    folder.ids().await?.pop().ok_or_else(none)
+}
+
+fn describe_backup(id: String, manifest: &Manifest) -> v1::Backup {
+    v1::Backup {
+        id,
+        cluster_id: manifest.cluster_id.clone(),
+        store_name: manifest.store_name.clone(),
+        epoch: manifest.epoch,
+        node_id: manifest.node_id,
+        node_name: manifest.node_name.clone(),
+        seal: manifest.seal,
+        position: manifest.position,
+        events: manifest.events,
+        streams: manifest.streams,
+        log_term: manifest.last_log.term,
+        log_index: manifest.last_log.index,
+        created_us: manifest.created_us,
+        last_event_us: manifest.last_event_us,
+        digest: manifest.digest.clone(),
+        bytes: manifest.bytes(),
+        files: manifest.objects().count() as u64,
+    }
+}
+
+fn id_or_latest(id: String) -> Result<Point, Status> {
+    if id.is_empty() {
+        return Ok(Point::Latest);
+    }
+    check_id(&id).map(|()| Point::Id(id))
+}
+
+fn check_id(id: &str) -> Result<(), Status> {
+    if manifest::is_id(id) { Ok(()) } else { Err(invalid("backup_id", "is not a valid backup id")) }
+}
+
+fn invalid(field: &str, what: &str) -> Status {
+    Reason::InvalidArgument.status(format!("{field} {what}"), [("field", field)])
+}
+
+/// Converts the error of a job to a status.
+fn job_error_status(error: &BackupError) -> Status {
+    let message = error.to_string();
+    match error {
+        BackupError::Url(_) => Reason::InvalidArgument.status(message, [("field", "url")]),
+        BackupError::SameStore(_) => {
+            Reason::InvalidArgument.status(message, [("field", "cluster_id")])
+        }
+        BackupError::Ambiguous(cluster_ids) => Reason::InvalidArgument.status(
+            message,
+            [("field", "cluster_id".to_owned()), ("known", cluster_ids.join(","))],
+        ),
+        BackupError::NotFound(_) => Reason::BackupNotFound.plain(message),
+        BackupError::Damaged { object, .. } | BackupError::Version { object, .. } => {
+            Reason::BackupDamaged.status(message, [("object", object)])
+        }
+        BackupError::Level { needed, known, .. } => Reason::FeatureLevel
+            .status(message, [("needed", needed.to_string()), ("known", known.to_string())]),
+        BackupError::Foreign { owner, own, .. } => {
+            Reason::BackupForeign.status(message, [("value", owner), ("own", own)])
+        }
+        BackupError::MasterKey(_) => Reason::KeyUnavailable.plain(message),
+        BackupError::Busy(_) => Reason::BackupBusy.plain(message),
+        BackupError::OwnFile { file } => Reason::Damaged.status(message, [("file", file)]),
+        BackupError::NoSpace { needed, available } => Reason::DiskFull
+            .status(message, [("minimum", needed.to_string()), ("value", available.to_string())]),
+        BackupError::Repository { .. }
+        | BackupError::LockLost
+        | BackupError::Empty
+        | BackupError::Cancelled
+        | BackupError::Start(_) => Reason::BackupFailed.plain(message),
+        BackupError::Store(error) if error.retryable() => Reason::BackupFailed.plain(message),
+        BackupError::Store(_) => Reason::Internal.plain(message),
+    }
+}

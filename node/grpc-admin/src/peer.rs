@@ -1,0 +1,381 @@
+//! `reckon.v1.Peer`: the calls between members, on the peer port.
+//!
+//! Every call names its store, sender and receiver. A call that does not match this member is refused and changes
+//! nothing. This protects the store if a node runs on an old volume, or if another node gets the address of a member.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use futures::{Stream, StreamExt as _};
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::metrics::RaftMetrics;
+use openraft::raft::AppendEntriesRequest;
+use parking_lot::Mutex;
+use reckon_api::{Reason, v1};
+use reckon_engine::engine::keys::KeyCommand;
+use reckon_log::types::{TypeConfig, Vote};
+use reckon_member::keys;
+use reckon_member::node::Node;
+use reckon_member::raft::offers::Offer;
+use reckon_member::raft::{Member, wire};
+use reckon_member::recovery::{contradiction, stale_volume};
+use reckon_net::security::{Connection, Peer};
+use reckon_requests::refusals::OrStatus as _;
+use reckon_requests::wire::read_failed;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::checkpoints;
+
+/// The peer service of one node.
+#[derive(Debug, Clone)]
+pub struct PeerService {
+    node: Node,
+}
+
+impl PeerService {
+    pub const fn new(node: Node) -> Self {
+        Self { node }
+    }
+
+    fn member(&self) -> Result<Arc<Member>, Status> {
+        Ok(self.node.require_member().or_status()?)
+    }
+
+    /// Reads the newest event like a stale read: through the engine, and from a file if the event is sealed.
+    async fn read_newest_event(&self) -> Result<(), Status> {
+        let member = self.member()?;
+        self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
+        let reader = member.reader().without_decryption();
+        let looking = move || match reader.next_position().checked_sub(1) {
+            Some(newest) => reader.event_at(newest).map(drop),
+            None => Ok(()),
+        };
+        member.offload().run(looking).await.map_err(read_failed)
+    }
+
+    fn addressed_member<T>(
+        &self,
+        request: &Request<T>,
+        envelope: Option<&v1::Envelope>,
+    ) -> Result<Arc<Member>, Status> {
+        let member = self.member()?;
+        check_envelope(&self.node, &member, secured_connection(request), envelope)?;
+        Ok(member)
+    }
+}
+
+/// The connection of a request, if it has a member's certificate.
+fn secured_connection<T>(request: &Request<T>) -> Option<&Connection> {
+    request.extensions().get::<Connection>().filter(|it| matches!(it.peer(), Peer::Member))
+}
+
+/// Refuses a call for another member or store. Fences this member if the caller has seen that its log was longer,
+/// because then its volume is stale.
+fn check_envelope(
+    node: &Node,
+    member: &Member,
+    secured: Option<&Connection>,
+    envelope: Option<&v1::Envelope>,
+) -> Result<(), Status> {
+    let envelope =
+        envelope.ok_or_else(|| Reason::UnknownMember.plain("the peer call has no envelope"))?;
+    let own = member.identity();
+    let mismatch = |field: &str, got: String, own: String, reason: Reason| {
+        let message = format!("a peer call has {field} {got}, but this member has {own}");
+        Err(reason.status(message, [("field", field.to_owned()), ("value", got), ("own", own)]))
+    };
+    if envelope.cluster_id != own.cluster_id {
+        let (got, own) = (envelope.cluster_id.clone(), own.cluster_id.clone());
+        return mismatch("cluster_id", got, own, Reason::WrongStore);
+    }
+    if envelope.epoch != own.epoch {
+        let (got, own) = (envelope.epoch, own.epoch);
+        let message = format!("a peer call has epoch {got}, but the store is in epoch {own}");
+        let known = [("field", "epoch".to_owned()), ("epoch", own.to_string())];
+        return Err(Reason::Fenced.status(message, known));
+    }
+    if envelope.to_node_id != own.node_id {
+        let (got, own) = (envelope.to_node_id.to_string(), own.node_id.to_string());
+        return mismatch("to_node_id", got, own, Reason::UnknownMember);
+    }
+    if envelope.from_node_id == own.node_id || envelope.from_node_id == 0 {
+        let (got, own) = (envelope.from_node_id.to_string(), own.node_id.to_string());
+        return mismatch("from_node_id", got, own, Reason::UnknownMember);
+    }
+    if let Some(connection) = secured {
+        check_sender(node, member, connection, envelope.from_node_id)?;
+    }
+    if let Some(found) = stale_volume::detect_stale_receiver(envelope, member.store(), member.log())
+    {
+        node.fence_for_stale_volume(found);
+        return Err(Reason::Fenced.plain(found.to_string()));
+    }
+    Ok(())
+}
+
+/// Refuses a sender whose certificate is not valid for its host in the membership. Accepts an unknown sender, because
+/// the membership of a new or lagging member lacks the leader.
+fn check_sender(
+    node: &Node,
+    member: &Member,
+    connection: &Connection,
+    sender: u64,
+) -> Result<(), Status> {
+    let metrics = member.raft().metrics();
+    let own = metrics.borrow_watched();
+    let Some(known) = own.membership_config.get_node(&sender) else { return Ok(()) };
+    let address = &known.peer_address;
+    if connection.matches_address(address, node.security()) {
+        return Ok(());
+    }
+    let message = format!(
+        "a peer call has from_node_id {sender}, but its certificate is not valid for the host of {address}"
+    );
+    let values = [("field", "from_node_id".to_owned()), ("value", sender.to_string())];
+    Err(Reason::UnknownMember.status(message, values))
+}
+
+/// Refuses a leader that could not have been elected with the membership of this member. Fences this member, because
+/// its volume is stale.
+fn check_leader(node: &Node, own: &RaftMetrics<TypeConfig>, leader: &Vote) -> Result<(), Status> {
+    let Some(found) = stale_volume::detect_leader_without_sole_voter(leader, own) else {
+        return Ok(());
+    };
+    node.fence_for_stale_volume(found);
+    Err(Reason::Fenced.plain(found.to_string()))
+}
+
+/// Refuses log entries that contradict entries which this member has already applied, and fences this member. There are
+/// two histories, one of them must be given up, and Raft cannot make this decision.
+fn check_history(
+    node: &Node,
+    member: &Member,
+    append: AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
+    let metrics = member.raft().metrics();
+    let applied = {
+        let own = metrics.borrow_watched();
+        check_leader(node, &own, &append.vote)?;
+        own.last_applied
+    };
+    let log = member.log();
+    let found = contradiction::find_contradiction(&append, applied, log.vote_term(), |index| {
+        log.log_id_at(index)
+    });
+    let Some(contradiction) = found else { return Ok(append) };
+    node.fence_for_contradiction(contradiction);
+    Err(Reason::Fenced.plain(contradiction.to_string()))
+}
+
+/// Refuses log entries while there is too little free memory or disk space. A request without entries is always
+/// accepted.
+fn check_room(member: &Member, message: &v1::ReplicateRequest) -> Result<(), Status> {
+    if message.entries.is_empty() {
+        return Ok(());
+    }
+    let bytes = message.entries.iter().map(|entry| entry.len() as u64).sum();
+    member.intake().accept_entries(bytes).map_err(|full| Reason::DiskFull.plain(full.to_string()))
+}
+
+#[tonic::async_trait]
+impl v1::peer_server::Peer for PeerService {
+    type ReplicateStream =
+        Pin<Box<dyn Stream<Item = Result<v1::ReplicateResponse, Status>> + Send>>;
+
+    async fn replicate(
+        &self,
+        request: Request<Streaming<v1::ReplicateRequest>>,
+    ) -> Result<Response<Self::ReplicateStream>, Status> {
+        let member = self.member()?;
+        // An invalid request ends the input. Its status is sent after the answers to the earlier requests.
+        let ended = Arc::new(Mutex::new(None::<Status>));
+        let (node, secured) = (self.node.clone(), secured_connection(&request).cloned());
+        let input = futures::stream::unfold(
+            (request.into_inner(), Arc::clone(&member), Arc::clone(&ended)),
+            move |(mut requests, member, ended)| {
+                let (node, secured) = (node.clone(), secured.clone());
+                async move {
+                    let taken = match requests.message().await {
+                        Ok(None) => return None,
+                        Ok(Some(message)) => {
+                            let envelope = message.envelope.as_ref();
+                            check_envelope(&node, &member, secured.as_ref(), envelope)
+                                .and_then(|()| check_room(&member, &message))
+                                .and_then(|()| Ok(wire::append_from_wire(message).or_status()?))
+                                .and_then(|append| check_history(&node, &member, append))
+                        }
+                        Err(status) => Err(status),
+                    };
+                    match taken {
+                        Ok(append) => {
+                            member.prefetcher().offer_entries(&append.entries);
+                            Some((append, (requests, member, ended)))
+                        }
+                        Err(status) => {
+                            *ended.lock() = Some(status);
+                            None
+                        }
+                    }
+                }
+            },
+        );
+        let answers = member.raft().stream_append(input).map(|answer| match answer {
+            Ok(result) => Ok(wire::stream_result_to_wire(&result)),
+            Err(fatal) => Err(Reason::NotReady.plain(format!("Raft has stopped: {fatal}"))),
+        });
+        let why = futures::stream::once(async move { ended.lock().take() })
+            .filter_map(|status| async move { status.map(Err) });
+        Ok(Response::new(Box::pin(answers.chain(why))))
+    }
+
+    async fn vote(
+        &self,
+        request: Request<v1::VoteRequest>,
+    ) -> Result<Response<v1::VoteResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        let request = request.into_inner();
+        let vote = wire::vote_request_from_wire(&request).or_status()?;
+        let envelope = request.envelope.as_ref();
+        let found =
+            envelope.and_then(|it| stale_volume::detect_stale_candidate(it, &vote, member.store()));
+        if let Some(found) = found {
+            return Err(Reason::Fenced.plain(found.to_string()));
+        }
+        if member.is_sole_voter() {
+            let why =
+                "this member is the sole voter of its store, and does not vote for other members";
+            return Err(Reason::MembershipChanged.plain(why));
+        }
+        let answer = if request.pre_vote {
+            member.raft().pre_vote(vote).await
+        } else {
+            member.raft().vote(vote).await
+        };
+        let answer = answer.map_err(|error| raft_stopped(&error))?;
+        Ok(Response::new(wire::vote_response_to_wire(&answer)))
+    }
+
+    async fn heartbeat(
+        &self,
+        request: Request<v1::ReplicateRequest>,
+    ) -> Result<Response<v1::ReplicateResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        let request = request.into_inner();
+        let append =
+            check_history(&self.node, &member, wire::append_from_wire(request).or_status()?)?;
+        let (prev, last) = (append.prev_log_id, wire::last_log_id(&append));
+        let answer =
+            member.raft().append_entries(append).await.map_err(|error| raft_stopped(&error))?;
+        let result = wire::heartbeat_result(answer, prev, last);
+        let intake = member.intake();
+        let (full, takes_entries) =
+            (intake.follower_refusal().is_some(), Some(intake.accept_entries(0).is_ok()));
+        let memory_pressure = wire::pressure_to_wire(intake.memory().pressure()).into();
+        let answer = wire::stream_result_to_wire(&result);
+        Ok(Response::new(v1::ReplicateResponse { full, takes_entries, memory_pressure, ..answer }))
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<v1::TransferRequest>,
+    ) -> Result<Response<v1::TransferResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        let request = request.into_inner();
+        let transfer = wire::transfer_from_wire(&request).or_status()?;
+        let answer = member
+            .raft()
+            .handle_transfer_leader(transfer)
+            .await
+            .map_err(|error| raft_stopped(&error))?;
+        let refused = answer.err().map(|error| error.to_string()).unwrap_or_default();
+        Ok(Response::new(v1::TransferResponse { refused }))
+    }
+
+    async fn read_index(
+        &self,
+        request: Request<v1::ReadIndexRequest>,
+    ) -> Result<Response<v1::ReadIndexResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        let index =
+            member.reads().next().await.map_err(reckon_requests::consistency::read_index_status)?;
+        Ok(Response::new(v1::ReadIndexResponse { index }))
+    }
+
+    async fn report_keys(
+        &self,
+        request: Request<v1::ReportKeysRequest>,
+    ) -> Result<Response<v1::ReportKeysResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        Ok(Response::new(keys::reports::report_and_update_locations(&self.node, &member)))
+    }
+
+    async fn add_key_location(
+        &self,
+        request: Request<v1::AddKeyLocationRequest>,
+    ) -> Result<Response<v1::Empty>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        keys::propose(&self.node, &member, KeyCommand::AddLocation(request.into_inner().url))
+            .await
+            .or_status()?;
+        Ok(Response::new(v1::Empty {}))
+    }
+
+    async fn probe(
+        &self,
+        request: Request<v1::ProbeRequest>,
+    ) -> Result<Response<v1::ProbeResponse>, Status> {
+        if request.into_inner().store {
+            self.read_newest_event().await?;
+        }
+        Ok(Response::new(self.node.probe()))
+    }
+
+    async fn status(
+        &self,
+        _request: Request<v1::StatusRequest>,
+    ) -> Result<Response<v1::StatusResponse>, Status> {
+        Ok(Response::new(self.node.brief_status()))
+    }
+
+    type InstallSnapshotStream = checkpoints::Progress;
+
+    async fn install_snapshot(
+        &self,
+        request: Request<v1::InstallSnapshotRequest>,
+    ) -> Result<Response<Self::InstallSnapshotStream>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        let request = request.into_inner();
+        let leader = wire::vote_from_wire(request.vote).or_status()?;
+        check_leader(&self.node, &member.raft().metrics().borrow_watched(), &leader)?;
+        checkpoints::install(member, request).map(Response::new)
+    }
+
+    type FetchFileStream = checkpoints::Chunks;
+
+    async fn fetch_file(
+        &self,
+        request: Request<v1::FetchFileRequest>,
+    ) -> Result<Response<Self::FetchFileStream>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        let request = request.into_inner();
+        checkpoints::fetch(&member, request).await.map(Response::new)
+    }
+
+    async fn get_checkpoint(
+        &self,
+        request: Request<v1::GetCheckpointRequest>,
+    ) -> Result<Response<v1::GetCheckpointResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        let Some(checkpoint) = member.store().checkpoint() else {
+            return Ok(Response::new(v1::GetCheckpointResponse::default()));
+        };
+        let offer = member.offers().offer(&checkpoint).await;
+        member.offers().keep_answered(&offer);
+        let Offer { checkpoint, checkpoint_file, .. } = offer;
+        Ok(Response::new(v1::GetCheckpointResponse { checkpoint, checkpoint_file }))
+    }
+}
+
+fn raft_stopped(error: &impl std::fmt::Display) -> Status {
+    Reason::NotReady.plain(format!("Raft has stopped: {error}"))
+}

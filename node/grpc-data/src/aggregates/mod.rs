@@ -1,0 +1,146 @@
+//! `reckon.v1.Aggregates`: folds, sums and statistics over events. Any node answers from its own state, like reads.
+
+mod run;
+mod selection;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_base::metrics::ReadKind;
+use reckon_data::aggregate::{Aggregate, Fold, Statistics, Sum};
+use reckon_engine::engine::{Direction, Snapshot};
+use reckon_requests::admission::Admission;
+use reckon_requests::in_flight::InFlight;
+use reckon_requests::pipeline::Pipeline;
+use reckon_requests::upcast::{Upcasting, Upcasts};
+use reckon_requests::{serve, wire};
+use run::Run;
+use selection::Selection;
+use snapshot::FromSnapshot;
+use tokio::time::Instant;
+use tonic::{Request, Status};
+
+/// The aggregation service of one node.
+#[derive(Debug, Clone)]
+pub struct AggregatesService {
+    admission: Arc<Admission>,
+    upcasts: Upcasts,
+    running: InFlight,
+}
+
+serve!(Aggregates for AggregatesService, data);
+
+impl AggregatesService {
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self {
+            admission: pipeline.admission.clone(),
+            upcasts: pipeline.upcasts.clone(),
+            running: InFlight::new("aggregations_max", limits::AGGREGATIONS_MAX),
+        }
+    }
+
+    async fn aggregate(
+        &self,
+        request: Request<v1::AggregateRequest>,
+    ) -> Result<v1::AggregateResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
+        wire::check_fold_from_snapshot(&request)?;
+        let schema_version = request.snapshot_schema_version;
+        let from_snapshot = request.from_snapshot.then_some(FromSnapshot { schema_version });
+        let v1::AggregateRequest { events, direction, initial_state, tagged, .. } = request;
+        let direction = wire::direction(direction)?;
+        let offload = &self.admission.node().environment().offload;
+        let initial = offload.run(move || {
+            Fold::starting_with(&initial_state)
+                .map_err(|problem| wire::invalid_initial_state(&problem, &initial_state))
+        });
+        let initial = initial.await?;
+        let start = move |found: Option<Snapshot>| match found {
+            None => Ok(initial.clone()),
+            Some(Snapshot { info, data }) => Fold::of_snapshot(&info.content_type, &data)
+                .map_err(|problem| wire::snapshot_not_aggregatable(&problem, info.entry.version)),
+        };
+        let (fold, covered) = self
+            .aggregate_events(
+                ReadKind::Aggregate,
+                events,
+                direction,
+                from_snapshot,
+                start,
+                deadline,
+            )
+            .await?;
+        let state = offload.run(move || fold.to_json(tagged)).await;
+        Ok(v1::AggregateResponse { state: state.into(), covered: Some(covered) })
+    }
+
+    async fn sum(&self, request: Request<v1::SumRequest>) -> Result<v1::SumResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let v1::SumRequest { events, field } = request.into_inner();
+        if field.is_empty() {
+            return Err(wire::empty_sum_field());
+        }
+        let start = move |_: Option<Snapshot>| Ok(Sum::of_field(field.clone()));
+        let (sum, covered) = self
+            .aggregate_events(ReadKind::Sum, events, Direction::Forward, None, start, deadline)
+            .await?;
+        let (numbers, sum) = (sum.numbers(), sum.sum().to_string());
+        Ok(v1::SumResponse { sum, numbers, covered: Some(covered) })
+    }
+
+    async fn statistics(
+        &self,
+        request: Request<v1::StatisticsRequest>,
+    ) -> Result<v1::StatisticsResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
+        let kind = ReadKind::Statistics;
+        let start = |_: Option<Snapshot>| Ok(Statistics::default());
+        let (statistics, covered) = self
+            .aggregate_events(kind, request.events, Direction::Forward, None, start, deadline)
+            .await?;
+        let Statistics { types, fields, events_without_object } = statistics;
+        Ok(v1::StatisticsResponse {
+            covered: Some(covered),
+            types_truncated: types.is_truncated(),
+            types: types.into_sorted(),
+            fields_truncated: fields.is_truncated(),
+            fields: fields.into_sorted(),
+            events_without_object,
+        })
+    }
+
+    /// Aggregates the selected events, beginning with the result of `start`.
+    async fn aggregate_events<A: Aggregate>(
+        &self,
+        kind: ReadKind,
+        events: Option<v1::EventSelection>,
+        direction: Direction,
+        from_snapshot: Option<FromSnapshot>,
+        start: impl Fn(Option<Snapshot>) -> Result<A, Status> + Send + Sync + 'static,
+        deadline: Instant,
+    ) -> Result<(A, v1::CoveredEvents), Status> {
+        let consistency = events.as_ref().and_then(|events| events.consistency);
+        let is_upcast = events.as_ref().is_some_and(|events| events.upcast);
+        let selection =
+            Selection::of_request(events, direction, from_snapshot, &self.admission).await?;
+        let observed = self.admission.observe_read(kind, consistency.as_ref());
+        let aggregated = async {
+            let _running = self.running.enter()?;
+            let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
+            let admitted = self.upcasts.admit(is_upcast, &member, deadline).await?;
+            let upcaster = admitted.as_ref().map(Upcasting::current);
+            let run =
+                Run { member: &member, metrics: self.admission.metrics(), deadline, upcaster };
+            run.aggregate(selection, start).await
+        };
+        let aggregated = aggregated.await;
+        observed.finish(&aggregated);
+        aggregated
+    }
+}

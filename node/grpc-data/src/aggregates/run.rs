@@ -1,0 +1,180 @@
+//! Reads the selected events page by page and aggregates them. While one page is aggregated, the next one is read,
+//! unless memory is short.
+
+use std::sync::Arc;
+
+use reckon_api::{Reason, v1};
+use reckon_base::limits;
+use reckon_base::metrics::Metrics;
+use reckon_data::aggregate::{Aggregate, StreamSet};
+use reckon_data::schemas::upcast::Upcaster;
+use reckon_engine::engine::{Direction, Page, RecordedEvent, Snapshot, StateReader};
+use reckon_member::raft::Member;
+use reckon_requests::{admission, wire};
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::selection::{Events, Selection};
+
+/// An aggregation for one request.
+#[derive(Debug)]
+pub(super) struct Run<'a> {
+    pub member: &'a Member,
+    pub metrics: &'a Metrics,
+    pub deadline: Instant,
+    /// `None`: events are aggregated as they are stored.
+    pub upcaster: Option<Upcaster>,
+}
+
+/// The result of the events that were read so far.
+#[derive(Debug)]
+struct Partial<A> {
+    aggregate: A,
+    covered: v1::CoveredEvents,
+    /// The streams of the events. `None`: there is only one.
+    streams: Option<StreamSet>,
+    direction: Direction,
+}
+
+impl Run<'_> {
+    /// Aggregates the selected events. Starts again if some of them were removed meanwhile: the result would contain a
+    /// part of the removed events, and belong to no state that the store ever had. `start` returns the state before
+    /// the first event.
+    pub async fn aggregate<A: Aggregate>(
+        &self,
+        selection: Selection,
+        start: impl Fn(Option<Snapshot>) -> Result<A, Status> + Send + Sync + 'static,
+    ) -> Result<(A, v1::CoveredEvents), Status> {
+        let (selection, start) = (Arc::new(selection), Arc::new(start));
+        for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
+            let opened = Arc::clone(&selection);
+            let mut events = self.look(move |reader| opened.open(reader)).await??;
+            let snapshot = events.snapshot.take();
+            let snapshot_version = snapshot.as_ref().map(|it| it.info.entry.version);
+            let (events, start) = (Arc::new(events), Arc::clone(&start));
+            let aggregate = self.look(move |_reader| start(snapshot)).await??;
+            let partial = Partial {
+                aggregate,
+                covered: v1::CoveredEvents {
+                    next_position: events.next_position,
+                    snapshot_version,
+                    ..v1::CoveredEvents::default()
+                },
+                streams: events.streams(),
+                direction: selection.direction,
+            };
+            let (partial, outcome) = self.aggregate_pages(&events, partial).await?;
+            self.metrics.aggregates().count_events(partial.covered.events);
+            let checked = self.look(move |reader| {
+                let are_complete = events.are_complete(reader, partial.streams.as_ref());
+                (partial, are_complete.map_err(wire::read_failed))
+            });
+            let (partial, are_complete) = checked.await?;
+            if are_complete? {
+                // Without removals, an error cannot be their consequence.
+                return outcome.map(|()| (partial.aggregate, partial.covered));
+            }
+            self.metrics.aggregates().count_restart();
+        }
+        Err(wire::events_removed(limits::AGGREGATION_ATTEMPTS_MAX))
+    }
+
+    /// Aggregates all pages, until an error. The outer error means that the deadline has passed.
+    async fn aggregate_pages<A: Aggregate>(
+        &self,
+        events: &Arc<Events>,
+        mut partial: Partial<A>,
+    ) -> Result<(Partial<A>, Result<(), Status>), Status> {
+        let Some(first) = events.first else { return Ok((partial, Ok(()))) };
+        let mut read = self.read_page(events, first).await?;
+        loop {
+            let Page { events: found, next } = match read {
+                Ok(page) => page,
+                Err(status) => return Ok((partial, Err(status))),
+            };
+            let adding = self.look(move |_reader| {
+                let added = partial.add(&found);
+                (partial, added)
+            });
+            let Some(next) = next else { return adding.await };
+            let memory = self.member.intake().memory();
+            memory.count_taken(limits::READ_PAGE_BYTES_MAX as u64);
+            let (added, following) = if memory.pressure().reads_ahead() {
+                let (added, following) = tokio::join!(adding, self.read_page(events, next));
+                (added, Some(following))
+            } else {
+                (adding.await, None)
+            };
+            let (updated, outcome) = added?;
+            partial = updated;
+            if outcome.is_err() {
+                return Ok((partial, outcome));
+            }
+            read = if let Some(following) = following {
+                following?
+            } else {
+                self.pause_for_memory().await?;
+                self.read_page(events, next).await?
+            };
+        }
+    }
+
+    /// Pauses while memory is critical, at most until the deadline.
+    async fn pause_for_memory(&self) -> Result<(), Status> {
+        let pause = self.member.intake().memory().pause_read();
+        tokio::time::timeout_at(self.deadline, pause).await.map_err(|_elapsed| {
+            Reason::DeadlineExceeded.plain(
+                "the deadline passed while critical memory slowed the aggregation; retry later or use another node",
+            )
+        })
+    }
+
+    async fn read_page(
+        &self,
+        events: &Arc<Events>,
+        from: u64,
+    ) -> Result<Result<Page, Status>, Status> {
+        let (events, upcaster) = (Arc::clone(events), self.upcaster.clone());
+        self.look(move |reader| {
+            let mut page = events.page(reader, from)?;
+            page.events.retain(|event| !event.is_erased());
+            Ok(match upcaster {
+                Some(upcaster) => upcaster.upcast_page(&page, |event| events.number(event)),
+                None => page,
+            })
+        })
+        .await
+    }
+
+    /// Runs work on another thread, at most until the deadline.
+    async fn look<T, F>(&self, work: F) -> Result<T, Status>
+    where
+        F: FnOnce(&StateReader) -> T + Send + 'static,
+        T: Send + 'static,
+    {
+        admission::read_state(self.member, self.deadline, move |reader| Ok(work(reader))).await
+    }
+}
+
+impl<A: Aggregate> Partial<A> {
+    fn add(&mut self, events: &[RecordedEvent]) -> Result<(), Status> {
+        for recorded in events {
+            if let Some(streams) = &mut self.streams {
+                streams.add(recorded.stream_id());
+            }
+            self.aggregate
+                .add_event(&recorded.event())
+                .map_err(|problem| wire::not_aggregatable(&problem, recorded))?;
+        }
+        let (Some(first), Some(last)) = (events.first(), events.last()) else { return Ok(()) };
+        let covered = &mut self.covered;
+        covered.events += events.len() as u64;
+        let (begin, end) = match self.direction {
+            Direction::Forward => (&mut covered.first, &mut covered.last),
+            Direction::Backward => (&mut covered.last, &mut covered.first),
+        };
+        begin.get_or_insert_with(|| wire::event_reference(first));
+        *end = Some(wire::event_reference(last));
+        Ok(())
+    }
+}

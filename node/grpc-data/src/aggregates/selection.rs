@@ -1,0 +1,174 @@
+//! The events that a request selects for an aggregation, and whether all of them still exist after they were read.
+
+use std::sync::Arc;
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_data::aggregate::StreamSet;
+use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, Snapshot, StateReader};
+use reckon_engine::filter::Filter;
+use reckon_requests::admission::Admission;
+use reckon_requests::wire;
+use reckon_requests::wire::{Positions, Start, Times, Versions};
+use tonic::Status;
+use v1::event_selection::Source;
+
+use super::snapshot::FromSnapshot;
+use crate::streams::scan::Scan;
+use crate::streams::stream_part::StreamPart;
+
+/// The events that a request selects.
+#[derive(Debug)]
+pub(super) struct Selection {
+    pub source: Selected,
+    pub times: Times,
+    pub direction: Direction,
+    /// Only for a left fold of one stream without a lower bound.
+    pub from_snapshot: Option<FromSnapshot>,
+}
+
+/// The streams of the events, with the bounds and filters for them.
+#[derive(Debug)]
+pub(super) enum Selected {
+    Stream { stream_id: String, versions: Versions },
+    Store { positions: Positions, filter: Option<Arc<Filter>>, include_system: bool },
+}
+
+/// The selected events at one moment. Events that are appended later are not included.
+#[derive(Debug)]
+pub(super) struct Events {
+    range: Range,
+    /// The version or position at which to begin. `None`: there are no events.
+    pub first: Option<u64>,
+    pub next_position: u64,
+    /// The state before the first event.
+    pub snapshot: Option<Snapshot>,
+}
+
+#[derive(Debug)]
+enum Range {
+    Stream(StreamPart),
+    Store {
+        scan: Scan,
+        /// The number of removals from streams before the events were read.
+        removals: u64,
+    },
+}
+
+impl Selection {
+    /// Checks the selection of a request.
+    pub async fn of_request(
+        events: Option<v1::EventSelection>,
+        direction: Direction,
+        from_snapshot: Option<FromSnapshot>,
+        admission: &Admission,
+    ) -> Result<Self, Status> {
+        let events = events.ok_or_else(wire::no_source)?;
+        let times = wire::times(events.since_us, events.until_us)?;
+        let source = match events.source.ok_or_else(wire::no_source)? {
+            Source::Stream(stream) => {
+                wire::check_stream_id(&stream.stream_id)?;
+                let versions = wire::versions(stream.from_version, stream.to_version)?;
+                Selected::Stream { stream_id: stream.stream_id, versions }
+            }
+            Source::All(all) => Selected::Store {
+                positions: wire::positions(all.from_position, all.to_position)?,
+                filter: admission.compile_filter(all.filter).await?,
+                include_system: all.include_system,
+            },
+        };
+        Ok(Self { source, times, direction, from_snapshot })
+    }
+
+    /// Finds the first and the last selected event.
+    pub fn open(&self, reader: &StateReader) -> Result<Events, Status> {
+        let (times, direction) = (self.times, self.direction);
+        let start = match direction {
+            Direction::Forward => Start::First,
+            Direction::Backward => Start::Last,
+        };
+        // Must be read first, so that the following reads include all events below this position.
+        let next_position = reader.next_position();
+        match &self.source {
+            Selected::Stream { stream_id, versions } => {
+                let state = reader.stream(stream_id).map_err(wire::read_failed)?;
+                let summary = wire::require_live_stream(stream_id, &state)?;
+                let part = StreamPart::new(reader, stream_id.clone(), direction, summary, times);
+                let mut part = part.map_err(wire::read_failed)?;
+                let snapshot = match self.from_snapshot {
+                    Some(wanted) => wanted.load(reader, stream_id, versions.to, times.until_us)?,
+                    None => None,
+                };
+                let after_snapshot = snapshot.as_ref().map(|it| it.info.entry.version + 1);
+                part.limit_versions(Versions {
+                    from: after_snapshot.or(versions.from),
+                    to: versions.to,
+                });
+                let first = part.begin(reader, start).map_err(wire::read_failed)?;
+                Ok(Events { range: Range::Stream(part), first, next_position, snapshot })
+            }
+            Selected::Store { positions, filter, include_system } => {
+                let removals = reader.removals().map_err(wire::read_failed)?;
+                let scan = Scan::new(reader, next_position, *positions, times);
+                let mut scan = scan.map_err(wire::read_failed)?;
+                scan.direction = direction;
+                scan.filter.clone_from(filter);
+                scan.include_system = *include_system;
+                let first = scan.begin(reader, start).map_err(wire::read_failed)?;
+                Ok(Events {
+                    range: Range::Store { scan, removals },
+                    first,
+                    next_position,
+                    snapshot: None,
+                })
+            }
+        }
+    }
+}
+
+impl Events {
+    /// Returns an empty set for the streams whose events are read. `None`: there is only one.
+    pub fn streams(&self) -> Option<StreamSet> {
+        matches!(self.range, Range::Store { .. }).then(StreamSet::default)
+    }
+
+    /// The version or position from which a page begins with this event.
+    pub const fn number(&self, event: &RecordedEvent) -> u64 {
+        match self.range {
+            Range::Stream(_) => event.version,
+            Range::Store { .. } => event.position,
+        }
+    }
+
+    /// Reads a page from a version or position on.
+    pub fn page(&self, reader: &StateReader, from: u64) -> Result<Page, Status> {
+        match &self.range {
+            Range::Stream(part) => part.page(reader, from, limits::READ_PAGE_EVENTS_MAX),
+            Range::Store { scan, .. } => scan.page(reader, from, limits::READ_PAGE_EVENTS_MAX),
+        }
+    }
+
+    /// Whether no selected event was removed since the selection was opened. `read` contains the streams whose events
+    /// were read. Removals from other streams do not matter: none of their events is in the aggregate.
+    pub fn are_complete(
+        &self,
+        reader: &StateReader,
+        read: Option<&StreamSet>,
+    ) -> Result<bool, ReadError> {
+        let (scan, removals) = match &self.range {
+            Range::Stream(part) => return part.is_complete(reader),
+            Range::Store { scan, removals } => (scan, *removals),
+        };
+        let Some(first_position) = scan.first() else { return Ok(true) };
+        let was_removed = reader.was_removed_since(removals, &mut |stream| {
+            let stream_id = &stream.stream_id;
+            if read.is_some_and(|read| !read.may_contain(stream_id)) {
+                return Ok(false);
+            }
+            // All removed events are before the first remaining one. If that is below the range, so are they.
+            let first_in_range = reader.first_version_from(stream_id, first_position)?;
+            Ok(first_in_range <= stream.first_version)
+        })?;
+        Ok(!was_removed)
+    }
+}

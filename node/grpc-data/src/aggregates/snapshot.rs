@@ -1,0 +1,53 @@
+//! Chooses the snapshot with which a fold begins.
+
+use reckon_base::limits;
+use reckon_engine::engine::{Snapshot, SnapshotAt, StateReader};
+use reckon_requests::wire;
+use tonic::Status;
+
+/// The request to begin with the latest snapshot within the bounds of a fold.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct FromSnapshot {
+    /// Only snapshots with this schema version are considered.
+    pub schema_version: Option<u32>,
+}
+
+impl FromSnapshot {
+    /// Loads the snapshot. `None`: the fold begins with the first event. Refuses a fold that would skip removed events.
+    pub fn load(
+        self,
+        reader: &StateReader,
+        stream_id: &str,
+        to_version: Option<u64>,
+        until_us: Option<u64>,
+    ) -> Result<Option<Snapshot>, Status> {
+        let is_in_bounds = |version: u64| to_version.is_none_or(|to| version <= to);
+        let mut unloadable = None;
+        for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
+            // Must be read first, so that the list has the snapshot that permitted the last scavenge.
+            let state = reader.stream(stream_id).map_err(wire::read_failed)?;
+            let first_version = wire::require_live_stream(stream_id, &state)?.first_version;
+            let saved = reader.snapshots(stream_id).map_err(wire::read_failed)?;
+            let latest = saved.entries().iter().rfind(|entry| {
+                is_in_bounds(entry.version)
+                    && until_us.is_none_or(|until_us| entry.version_at_us <= until_us)
+                    && self.schema_version.is_none_or(|wanted| entry.schema_version == wanted)
+            });
+            // A snapshot that is still listed after it could not be loaded is erased.
+            let latest = latest.filter(|entry| unloadable != Some(entry.position));
+            let needed = latest.map_or(saved.first_version(), |entry| entry.version + 1);
+            if needed < first_version && is_in_bounds(needed) {
+                return Err(wire::removed_without_snapshot(stream_id, first_version));
+            }
+            let Some(entry) = latest else { return Ok(None) };
+            let at = SnapshotAt::Version(entry.version);
+            let loaded = reader.load_snapshot(stream_id, at, self.schema_version);
+            // The snapshot may have been deleted meanwhile.
+            if let Some(snapshot) = loaded.map_err(wire::read_failed)? {
+                return Ok(Some(snapshot));
+            }
+            unloadable = Some(entry.position);
+        }
+        Err(wire::events_removed(limits::AGGREGATION_ATTEMPTS_MAX))
+    }
+}

@@ -1,0 +1,89 @@
+//! `Delete`, `Restore` and the task that sweeps. They run on the leader.
+
+use std::time::Duration;
+
+use reckon_api::v1;
+use reckon_requests::leading::Leading;
+use reckon_requests::refusals::OrStatus as _;
+use reckon_requests::wire;
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::selection::Selection;
+use super::{ArchivesService, page_end};
+
+impl ArchivesService {
+    pub(super) async fn delete_page(
+        &self,
+        leading: Leading,
+        request: v1::DeleteArchivesRequest,
+    ) -> Result<v1::DeleteArchivesResponse, Status> {
+        wire::check_archive_deletion(&request)?;
+        let v1::DeleteArchivesRequest { stream_id, before_version } = request;
+        let Leading { member, deadline, .. } = leading;
+        self.archiver.check_configured().or_status()?;
+        let deleted = self
+            .archiver
+            .delete(&member, &stream_id, before_version, deadline)
+            .await
+            .or_status()?;
+        self.deleted.notify_one();
+        let oldest = Selection::new(stream_id, String::new())?.find(&member, 0, deadline).await?;
+        Ok(v1::DeleteArchivesResponse {
+            archives: deleted.into_iter().map(wire::archive).collect(),
+            has_more: oldest.is_some_and(|oldest| oldest.entry.last_version < before_version),
+        })
+    }
+
+    pub(super) async fn restore_page(
+        &self,
+        leading: Leading,
+        request: v1::RestoreArchiveRequest,
+    ) -> Result<v1::RestoreArchiveResponse, Status> {
+        wire::check_archive_target(&request)?;
+        let v1::RestoreArchiveRequest { stream_id, key, target_stream_id, page_token } = request;
+        let selection = Selection::new(stream_id, key)?;
+        let mut from = wire::archive_page_token(&page_token)?;
+        let _slot = self.downloads.enter()?;
+        let (member, deadline) = (&leading.member, leading.deadline);
+        selection.require(member, deadline).await?;
+        let (mut page, end) = (v1::RestoreArchiveResponse::default(), page_end(deadline));
+        while let Some(archive) = selection.find(member, from, deadline).await? {
+            let mut rest =
+                self.archiver.download(&archive.entry, from, deadline).await.or_status()?;
+            while !rest.is_finished() {
+                let outcome = self
+                    .importer
+                    .restore_events(&leading, &target_stream_id, rest.take_page())
+                    .await?;
+                page.restored += outcome.imported;
+                page.skipped += outcome.skipped;
+                if Instant::now() >= end {
+                    page.next_page_token = rest.next_version().to_string();
+                    return Ok(page);
+                }
+            }
+            from = rest.next_version();
+        }
+        Ok(page)
+    }
+
+    /// Sweeps at each interval and after deletions, while this node is the leader. Ends when the node stops.
+    pub(super) async fn sweep(self, interval: Duration) {
+        let node = self.admission.node();
+        loop {
+            tokio::select! {
+                biased;
+                () = node.wait_for_drain() => return,
+                () = self.deleted.notified() => {}
+                () = tokio::time::sleep(interval) => {}
+            }
+            let Some(member) = node.member().filter(|member| member.leads()) else { continue };
+            match self.archiver.sweep(&member).await {
+                Ok(true) => self.deleted.notify_one(),
+                Ok(false) => {}
+                Err(error) => tracing::warn!(%error, "unused archive objects are not deleted"),
+            }
+        }
+    }
+}

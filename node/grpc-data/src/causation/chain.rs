@@ -1,0 +1,83 @@
+//! `Chain`: an event with all its causes.
+
+use std::collections::HashSet;
+
+use prost::Message as _;
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_engine::engine::{ReadError, StateReader};
+use reckon_member::raft::Member;
+use reckon_requests::{admission, wire};
+use tokio::time::Instant;
+use tonic::Status;
+use uuid::Uuid;
+
+use super::find_event;
+
+/// A chain in progress, from an event to its causes.
+#[derive(Debug)]
+struct Chain {
+    include_system: bool,
+    /// The id of the next cause.
+    next: Option<String>,
+    /// The event first, and the first cause last.
+    answer: v1::ChainResponse,
+    bytes: usize,
+    found: HashSet<Uuid>,
+}
+
+/// Finds an event and its causes, and returns the first cause first.
+pub(super) async fn find(
+    member: &Member,
+    event_id: &str,
+    include_system: bool,
+    deadline: Instant,
+) -> Result<v1::ChainResponse, Status> {
+    let mut chain = Chain {
+        include_system,
+        next: Some(event_id.to_owned()),
+        answer: v1::ChainResponse::default(),
+        bytes: 0,
+        found: HashSet::new(),
+    };
+    while chain.next.is_some() {
+        chain = admission::read_state(member, deadline, move |reader| {
+            chain.step(reader)?;
+            Ok(chain)
+        })
+        .await?;
+    }
+    let mut answer = chain.answer;
+    if answer.events.is_empty() {
+        return Err(wire::unknown_event(event_id));
+    }
+    answer.events.reverse();
+    Ok(answer)
+}
+
+impl Chain {
+    /// Adds the next causes, with bounded work.
+    fn step(&mut self, reader: &StateReader) -> Result<(), ReadError> {
+        for _ in 0..limits::CAUSATION_STEP_SEARCHES {
+            let Some(id) = self.next.take() else { break };
+            let is_full = self.answer.events.len() == limits::CAUSATION_CHAIN_EVENTS_MAX
+                || self.bytes >= limits::CAUSATION_CHAIN_BYTES_MAX;
+            if self.found.contains(&reckon_api::event_id(&id)) {
+                self.answer.cyclic = true;
+            } else if let Some(event) = find_event(reader, &id, self.include_system)? {
+                if is_full {
+                    self.answer.truncated = true;
+                    break;
+                }
+                let event = wire::detached_event(&event);
+                self.found.insert(reckon_api::event_id(&event.event_id));
+                self.bytes += event.encoded_len();
+                self.next.clone_from(&event.causation_id);
+                self.answer.events.push(event);
+            } else if !self.answer.events.is_empty() {
+                self.answer.external_cause_id = Some(id);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,242 @@
+//! `reckon.v1.Causation`: causes and effects of events. Every node answers from its own state, like other reads.
+
+mod chain;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckon_api::v1;
+use reckon_base::metrics::ReadKind;
+use reckon_data::causation::{Explorer, Start};
+use reckon_engine::engine::{AllRead, Page, ReadError, RecordedEvent, Referrers, StateReader};
+use reckon_member::raft::Member;
+use reckon_requests::admission::Admission;
+use reckon_requests::pipeline::Pipeline;
+use reckon_requests::{admission, serve, wire};
+use tokio::time::Instant;
+use tonic::{Request, Status};
+
+/// The causation service of one node.
+#[derive(Debug, Clone)]
+pub struct CausationService {
+    admission: Arc<Admission>,
+}
+
+serve!(Causation for CausationService, data);
+
+/// A page of the events that name an id.
+struct Asked {
+    referrers: Referrers,
+    include_system: bool,
+    events_max: usize,
+    from: u64,
+}
+
+impl CausationService {
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self { admission: pipeline.admission.clone() }
+    }
+
+    /// Executes one read after this node has applied the state that it requires. `read` returns the answer and the number
+    /// of its events.
+    async fn answer<T, A>(
+        &self,
+        kind: ReadKind,
+        consistency: Option<v1::Consistency>,
+        deadline: Instant,
+        read: impl FnOnce(Arc<Member>) -> A,
+    ) -> Result<T, Status>
+    where
+        A: Future<Output = Result<(T, usize), Status>>,
+    {
+        let observed = self.admission.observe_read(kind, consistency.as_ref());
+        let answer = match self.admission.admit_read(consistency, deadline).await {
+            Ok((_slot, member)) => read(member).await,
+            Err(status) => Err(status),
+        };
+        if let Ok((_, events)) = &answer {
+            observed.events(*events);
+        }
+        observed.finish(&answer);
+        answer.map(|(answer, _)| answer)
+    }
+}
+
+impl CausationService {
+    async fn effects(
+        &self,
+        request: Request<v1::EffectsRequest>,
+    ) -> Result<v1::EffectsResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let v1::EffectsRequest { event_id, page_size, page_token, include_system, consistency } =
+            request.into_inner();
+        wire::check_reference_id("event_id", &event_id)?;
+        let (events_max, from) = wire::event_page(page_size, &page_token)?;
+        let referrers = Referrers::of_cause(&event_id);
+        let asked = Asked { referrers, include_system, events_max, from };
+        self.answer(ReadKind::Effects, consistency, deadline, move |member| async move {
+            let page = asked.page(&member, deadline).await?;
+            let has_none = page.events.is_empty() && page.next.is_none() && page_token.is_empty();
+            if has_none {
+                let id = event_id.clone();
+                let event = admission::read_state(&member, deadline, move |reader| {
+                    find_event(reader, &id, include_system)
+                });
+                event.await?.ok_or_else(|| wire::unknown_event(&event_id))?;
+            }
+            let (events, next_page_token) = converted(&page);
+            let count = events.len();
+            Ok((v1::EffectsResponse { events, next_page_token }, count))
+        })
+        .await
+    }
+
+    async fn cause(&self, request: Request<v1::CauseRequest>) -> Result<v1::CauseResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let v1::CauseRequest { event_id, include_system, consistency } = request.into_inner();
+        wire::check_reference_id("event_id", &event_id)?;
+        self.answer(ReadKind::Cause, consistency, deadline, move |member| async move {
+            let found = admission::read_state(&member, deadline, move |reader| {
+                Ok(cause_of(reader, &event_id, include_system))
+            });
+            let cause = found.await??;
+            Ok((v1::CauseResponse { event: Some(wire::event(&cause)) }, 1))
+        })
+        .await
+    }
+
+    async fn chain(&self, request: Request<v1::ChainRequest>) -> Result<v1::ChainResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let v1::ChainRequest { event_id, include_system, consistency } = request.into_inner();
+        wire::check_reference_id("event_id", &event_id)?;
+        self.answer(ReadKind::Chain, consistency, deadline, move |member| async move {
+            let chain = chain::find(&member, &event_id, include_system, deadline).await?;
+            let count = chain.events.len();
+            Ok((chain, count))
+        })
+        .await
+    }
+
+    async fn correlated(
+        &self,
+        request: Request<v1::CorrelatedRequest>,
+    ) -> Result<v1::CorrelatedResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let v1::CorrelatedRequest {
+            correlation_id,
+            page_size,
+            page_token,
+            include_system,
+            consistency,
+        } = request.into_inner();
+        wire::check_reference_id("correlation_id", &correlation_id)?;
+        let (events_max, from) = wire::event_page(page_size, &page_token)?;
+        let referrers = Referrers::of_correlation(&correlation_id);
+        let asked = Asked { referrers, include_system, events_max, from };
+        self.answer(ReadKind::Correlated, consistency, deadline, move |member| async move {
+            let page = asked.page(&member, deadline).await?;
+            let (events, next_page_token) = converted(&page);
+            let count = events.len();
+            Ok((v1::CorrelatedResponse { events, next_page_token }, count))
+        })
+        .await
+    }
+
+    async fn graph(&self, request: Request<v1::GraphRequest>) -> Result<v1::GraphResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
+        let start = wire::graph_start(request.start)?;
+        let event_id = match &start {
+            Start::Event(id) => Some(id.clone()),
+            Start::Correlation(_) => None,
+        };
+        let times = wire::times(request.since_us, request.until_us)?;
+        let nodes_max = wire::graph_nodes_max(request.nodes_max)?;
+        let format = wire::graph_format(request.format, request.types_only)?;
+        let include_system = request.include_system;
+        self.answer(ReadKind::Graph, request.consistency, deadline, move |member| async move {
+            let begun = admission::read_state(&member, deadline, move |reader| {
+                let bounds = positions_within(reader, times)?;
+                Ok(Explorer::new(start, bounds, include_system, nodes_max))
+            });
+            let mut explorer = begun.await?;
+            loop {
+                let stepping = admission::read_state(&member, deadline, move |reader| {
+                    let is_complete = explorer.step(reader)?;
+                    Ok((explorer, is_complete))
+                });
+                let (stepped, is_complete) = stepping.await?;
+                explorer = stepped;
+                if is_complete {
+                    break;
+                }
+            }
+            let graph = explorer.finish();
+            if let Some(id) = event_id.filter(|_| graph.nodes().is_empty()) {
+                return Err(wire::unknown_event(&id));
+            }
+            Ok((wire::graph_response(&graph, format), graph.nodes().len()))
+        })
+        .await
+    }
+}
+
+impl Asked {
+    /// Returns the next events. Skips removed ones until the deadline. The page can then be empty, but contains the point
+    /// at which to continue.
+    async fn page(self, member: &Member, deadline: Instant) -> Result<Page, Status> {
+        let Self { referrers, include_system, events_max, mut from } = self;
+        let referrers = Arc::new(referrers);
+        loop {
+            let referrers = Arc::clone(&referrers);
+            let reading = admission::read_state(member, deadline, move |reader| {
+                let read = AllRead { from, include_system, events_max, ..AllRead::default() };
+                reader.referrers(&referrers, &read)
+            });
+            let page = reading.await?;
+            match page.next {
+                Some(next) if page.events.is_empty() && Instant::now() + ANSWER_TIME < deadline => {
+                    from = next;
+                }
+                _ => return Ok(page),
+            }
+        }
+    }
+}
+
+/// The part of the deadline that is reserved for sending the answer.
+const ANSWER_TIME: Duration = Duration::from_millis(200);
+
+/// Converts a page to its events and the token of the next page.
+fn converted(page: &Page) -> (Vec<v1::Event>, String) {
+    let events = page.events.iter().map(wire::event).collect();
+    (events, page.next.map(|next| next.to_string()).unwrap_or_default())
+}
+
+/// Finds an event by its id, or by the id that its id was made from.
+fn find_event(
+    reader: &StateReader,
+    id: &str,
+    include_system: bool,
+) -> Result<Option<RecordedEvent>, ReadError> {
+    let found = reader.event(reckon_api::event_id(id))?;
+    Ok(found.filter(|event| include_system || !event.is_system()))
+}
+
+fn cause_of(reader: &StateReader, id: &str, include_system: bool) -> Result<RecordedEvent, Status> {
+    let find = |id: &str| find_event(reader, id, include_system).map_err(wire::read_failed);
+    let effect = find(id)?.ok_or_else(|| wire::unknown_event(id))?;
+    let effect = effect.event();
+    let causation_id = effect.causation_id.ok_or_else(|| wire::no_cause(effect.event_id))?;
+    find(causation_id)?.ok_or_else(|| wire::cause_not_in_store(effect.event_id, causation_id))
+}
+
+/// Returns the first and the last position within the times. If there is none, the first is above the last.
+fn positions_within(reader: &StateReader, times: wire::Times) -> Result<(u64, u64), ReadError> {
+    let first = times.since_us.map_or(Ok(0), |since_us| reader.first_position_at(since_us))?;
+    let last = match times.until_us {
+        None => Some(u64::MAX),
+        Some(until_us) => reader.last_position_at(until_us)?,
+    };
+    Ok(last.map_or((1, 0), |last| (first, last)))
+}

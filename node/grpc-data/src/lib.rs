@@ -1,0 +1,50 @@
+//! The gRPC services for events and for what is derived from them, one module per service. They check requests, call the
+//! other crates, and convert the answers.
+
+mod aggregates;
+mod archives;
+mod causation;
+mod links;
+mod scavenge;
+mod schemas;
+mod snapshots;
+mod streams;
+mod subscriptions;
+mod transfer;
+
+use std::time::Duration;
+
+use reckon_backup::Repository;
+use reckon_requests::pipeline::Pipeline;
+use reckon_requests::routes::ClientRoutes;
+use reckon_retention::archive::Archiver;
+
+/// The settings of these services.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The interval at which the leader checks the health of all subscriptions.
+    pub subscription_health_interval: Duration,
+    /// The time between two passes of the retention rules.
+    pub retention_interval: Duration,
+    /// The object store for archived events; `None`: the node has no archive URL.
+    pub archives: Option<Repository>,
+}
+
+/// Creates the services, and starts their tasks on the current runtime.
+pub fn add_services(routes: &mut ClientRoutes, pipeline: &Pipeline, options: Options) {
+    let Options { subscription_health_interval, retention_interval, archives } = options;
+    let (node, metrics) = (pipeline.admission.node(), pipeline.admission.metrics());
+    let archiver = Archiver::new(node.environment().clone(), archives, metrics.archives().clone());
+    scavenge::ScavengeService::new(pipeline, archiver.clone(), retention_interval).add_to(routes);
+    archives::ArchivesService::new(pipeline, archiver, retention_interval).add_to(routes);
+    aggregates::AggregatesService::new(pipeline).add_to(routes);
+    causation::CausationService::new(pipeline).add_to(routes);
+    schemas::SchemasService::new(pipeline).add_to(routes);
+    snapshots::SnapshotsService::new(pipeline).add_to(routes);
+    transfer::TransferService::new(pipeline).add_to(routes);
+    streams::StreamsService::new(pipeline).add_to(routes);
+    let subscriptions =
+        subscriptions::SubscriptionsService::new(pipeline, subscription_health_interval);
+    links::LinksService::new(pipeline, subscriptions.interests()).add_to(routes);
+    subscriptions.add_to(routes);
+}

@@ -1,0 +1,270 @@
+//! `reckon.v1.Links`: streams that the leader derives from other streams. The leader executes all calls, because it has
+//! the status of the running links; other nodes forward them.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_delivery::interests::Interests;
+use reckon_delivery::links::lag::Lag;
+use reckon_delivery::links::linker::Linker;
+use reckon_engine::engine::links::{LinkCommand, LinkOutcome, LinkRefusal, LinkState};
+use reckon_engine::engine::{Command, FeatureLevel, Outcome};
+use reckon_requests::admission::{Admission, read_state};
+use reckon_requests::forward::deadline_exceeded;
+use reckon_requests::in_flight::InFlight;
+use reckon_requests::leading::{Leading, Router};
+use reckon_requests::pipeline::Pipeline;
+use reckon_requests::{outcome_or_status, serve, wire};
+use tonic::transport::Channel;
+use tonic::{Request, Status};
+use v1::links_client::LinksClient;
+
+/// The links service of one node.
+#[derive(Debug, Clone)]
+pub struct LinksService {
+    admission: Arc<Admission>,
+    router: Arc<Router>,
+    creations: InFlight,
+    linker: Arc<Linker>,
+}
+
+serve!(Links for LinksService, control);
+
+impl LinksService {
+    /// Creates the service. On the current runtime it starts the task that runs the links.
+    pub fn new(pipeline: &Pipeline, interests: Interests) -> Self {
+        let admission = &pipeline.admission;
+        let linker =
+            Linker::start(admission.node().clone(), interests, admission.metrics().clone());
+        let creations = InFlight::new("link_creations_max", limits::LINK_CREATIONS_MAX);
+        Self {
+            admission: pipeline.admission.clone(),
+            router: pipeline.router.clone(),
+            creations,
+            linker,
+        }
+    }
+
+    async fn create_here(
+        &self,
+        leading: Leading,
+        request: v1::CreateLinkRequest,
+    ) -> Result<v1::CreateLinkResponse, Status> {
+        leading.require_level(FeatureLevel::DATA)?;
+        let slot = self.creations.enter()?;
+        let (definition, start) = (request.definition.unwrap_or_default(), request.start);
+        let name = definition.name.clone();
+        let creation = (self.admission.node().environment().new_id)();
+        let compiling = leading.member.offload().run(move || {
+            let command = wire::create_link_command(definition, start, creation);
+            drop(slot);
+            command
+        });
+        let command = compiling.await?;
+        let LinkOutcome::State { state, changed } = self.propose(&leading, command).await? else {
+            return Err(wire::outcome_mismatch());
+        };
+        Ok(v1::CreateLinkResponse { link: Some(self.describe(&name, &state)), created: changed })
+    }
+
+    fn get_here(&self, leading: &Leading, name: &str) -> Result<v1::GetLinkResponse, Status> {
+        let state = find_link(leading, name)?;
+        Ok(v1::GetLinkResponse { link: Some(self.describe(name, &state)) })
+    }
+
+    fn list_here(&self, leading: &Leading) -> Result<v1::ListLinksResponse, Status> {
+        leading.require_level(FeatureLevel::DATA)?;
+        let all = leading.member.reader().links();
+        let links = all.iter().map(|(name, state)| self.describe(name, state)).collect();
+        Ok(v1::ListLinksResponse { links })
+    }
+
+    async fn set_running(
+        &self,
+        leading: Leading,
+        name: String,
+        running: bool,
+    ) -> Result<v1::Link, Status> {
+        find_link(&leading, &name)?;
+        let command = LinkCommand::SetRunning { name: name.clone(), running };
+        let LinkOutcome::State { state, .. } = self.propose(&leading, command).await? else {
+            return Err(wire::outcome_mismatch());
+        };
+        Ok(self.describe(&name, &state))
+    }
+
+    async fn delete_here(
+        &self,
+        leading: Leading,
+        request: v1::DeleteLinkRequest,
+    ) -> Result<v1::DeleteLinkResponse, Status> {
+        leading.require_level(FeatureLevel::DATA)?;
+        wire::check_link_name("name", &request.name)?;
+        let command =
+            LinkCommand::Delete { name: request.name, with_stream: request.delete_stream };
+        let LinkOutcome::Deleted { stream_deleted } = self.propose(&leading, command).await? else {
+            return Err(wire::outcome_mismatch());
+        };
+        Ok(v1::DeleteLinkResponse { stream_deleted })
+    }
+
+    async fn info_here(
+        &self,
+        leading: Leading,
+        name: String,
+    ) -> Result<v1::LinkInfoResponse, Status> {
+        let state = find_link(&leading, &name)?;
+        let link = self.describe(&name, &state);
+        let reading = read_state(&leading.member, leading.deadline, move |reader| {
+            let stream = reader.stream(&link.link_stream)?;
+            let version = stream.summary().and_then(|summary| summary.last_version);
+            let lag = Lag::count(reader, &state)?;
+            Ok(v1::LinkInfoResponse {
+                link: Some(link),
+                lag_events: lag.events,
+                lag_estimated: lag.estimated,
+                link_stream_version: version.map_or(-1, u64::cast_signed),
+            })
+        });
+        reading.await
+    }
+
+    async fn propose(
+        &self,
+        leading: &Leading,
+        command: LinkCommand,
+    ) -> Result<LinkOutcome, Status> {
+        // Accepted while appends are refused: a link that fills the disk must be possible to stop and delete.
+        let proposing = leading.member.proposer().propose_removal(Command::Link(command).encode());
+        let decided = tokio::time::timeout_at(leading.deadline, proposing).await;
+        self.linker.refresh();
+        match outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)? {
+            Outcome::Link(outcome) => Ok(outcome),
+            _ => Err(wire::outcome_mismatch()),
+        }
+    }
+
+    fn describe(&self, name: &str, state: &LinkState) -> v1::Link {
+        wire::link(name, state, self.linker.error(name, state.run))
+    }
+}
+
+fn find_link(leading: &Leading, name: &str) -> Result<Arc<LinkState>, Status> {
+    leading.require_level(FeatureLevel::DATA)?;
+    wire::check_link_name("name", name)?;
+    let found = leading.member.reader().link(name);
+    found.ok_or_else(|| wire::link_refusal(&LinkRefusal::NotFound { name: name.to_owned() }))
+}
+
+/// Creates a client of this service on the leader.
+fn client(channel: Channel) -> LinksClient<Channel> {
+    LinksClient::new(channel).max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
+}
+
+impl LinksService {
+    async fn create(
+        &self,
+        request: Request<v1::CreateLinkRequest>,
+    ) -> Result<v1::CreateLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| self.create_here(leading, request),
+                |leader, request| async move { client(leader).create(request).await },
+            )
+            .await
+    }
+
+    async fn get(
+        &self,
+        request: Request<v1::GetLinkRequest>,
+    ) -> Result<v1::GetLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| ready(self.get_here(&leading, &request.name)),
+                |leader, request| async move { client(leader).get(request).await },
+            )
+            .await
+    }
+
+    async fn list(
+        &self,
+        request: Request<v1::ListLinksRequest>,
+    ) -> Result<v1::ListLinksResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, _request| ready(self.list_here(&leading)),
+                |leader, request| async move { client(leader).list(request).await },
+            )
+            .await
+    }
+
+    async fn start(
+        &self,
+        request: Request<v1::StartLinkRequest>,
+    ) -> Result<v1::StartLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| async move {
+                    let link = self.set_running(leading, request.name, true).await?;
+                    Ok(v1::StartLinkResponse { link: Some(link) })
+                },
+                |leader, request| async move { client(leader).start(request).await },
+            )
+            .await
+    }
+
+    async fn stop(
+        &self,
+        request: Request<v1::StopLinkRequest>,
+    ) -> Result<v1::StopLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| async move {
+                    let link = self.set_running(leading, request.name, false).await?;
+                    Ok(v1::StopLinkResponse { link: Some(link) })
+                },
+                |leader, request| async move { client(leader).stop(request).await },
+            )
+            .await
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::DeleteLinkRequest>,
+    ) -> Result<v1::DeleteLinkResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| self.delete_here(leading, request),
+                |leader, request| async move { client(leader).delete(request).await },
+            )
+            .await
+    }
+
+    async fn info(
+        &self,
+        request: Request<v1::LinkInfoRequest>,
+    ) -> Result<v1::LinkInfoResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| self.info_here(leading, request.name),
+                |leader, request| async move { client(leader).info(request).await },
+            )
+            .await
+    }
+}

@@ -1,0 +1,52 @@
+//! `SetRetention` and `GetRetention`.
+
+use prost::Message as _;
+use reckon_api::{Reason, v1};
+use reckon_engine::engine::{Command, FeatureLevel, Outcome};
+use reckon_requests::forward::deadline_exceeded;
+use reckon_requests::leading::Leading;
+use reckon_requests::{outcome_or_status, wire};
+use tonic::Status;
+
+use super::ScavengeService;
+
+impl ScavengeService {
+    pub(super) async fn set_retention_here(
+        &self,
+        leading: Leading,
+        request: v1::SetRetentionRequest,
+    ) -> Result<v1::SetRetentionResponse, Status> {
+        leading.require_level(FeatureLevel::SCAVENGES)?;
+        let retention = request.retention.unwrap_or_default();
+        let offload = leading.member.offload();
+        let definition = offload.run(move || wire::checked_retention(&retention)).await?;
+        let command = Command::SetRetention { definition }.encode();
+        // Accepted while appends are refused: the rules free space.
+        let proposing = leading.member.proposer().propose_removal(command);
+        let decided = tokio::time::timeout_at(leading.deadline, proposing).await;
+        match outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)? {
+            Outcome::RetentionSet { changed } => {
+                self.keeper.begin_now();
+                Ok(v1::SetRetentionResponse { changed })
+            }
+            _ => Err(wire::outcome_mismatch()),
+        }
+    }
+
+    #[allow(
+        clippy::unused_async,
+        reason = "has the same signature as the other calls on the leader"
+    )]
+    pub(super) async fn get_retention_here(
+        &self,
+        leading: Leading,
+    ) -> Result<v1::GetRetentionResponse, Status> {
+        leading.require_level(FeatureLevel::SCAVENGES)?;
+        let retention = v1::Retention::decode(leading.member.reader().retention());
+        let retention = retention.map_err(|error| {
+            Reason::Internal.plain(format!("the retention rules cannot be read: {error}"))
+        })?;
+        let status = Some(wire::retention_status(self.keeper.report()));
+        Ok(v1::GetRetentionResponse { retention: Some(retention), status })
+    }
+}

@@ -1,0 +1,76 @@
+//! `Save` and `Delete`. The leader proposes them; other nodes forward them.
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_engine::engine::{FeatureLevel, Outcome};
+use reckon_requests::decide::{Arrival, Decision, Effect};
+use reckon_requests::wire;
+use tonic::Status;
+
+use super::{SnapshotsService, client};
+
+impl SnapshotsService {
+    pub(super) async fn save_snapshot(
+        &self,
+        request: v1::SaveSnapshotRequest,
+        arrival: Arrival,
+    ) -> Result<v1::SaveSnapshotResponse, Status> {
+        let command = wire::save_snapshot_command(&request)?;
+        let data_bytes = request.data.len();
+        let stream_id = request.stream_id.clone();
+        let answer = self.executor.execute(
+            Decision { request, command, effect: Effect::UsesSpace },
+            arrival,
+            |leader, request| async move {
+                let answer = client(leader).save(request).await;
+                answer
+                    .map_err(|status| self.router.of_older_leader(status, FeatureLevel::SNAPSHOTS))
+            },
+            |_request, outcome| match outcome {
+                Outcome::SnapshotSaved(saved) => Some(v1::SaveSnapshotResponse {
+                    saved_at_us: saved.saved_at_us,
+                    replaced: saved.replaced,
+                    deleted: saved.deleted,
+                }),
+                _ => None,
+            },
+        );
+        let answer = answer.await?;
+        // The node that the client called counts the snapshot, not the leader too.
+        if !arrival.forwarded {
+            self.admission.metrics().snapshots().count_saved(data_bytes);
+            if data_bytes > limits::SNAPSHOT_LARGE_BYTES {
+                tracing::warn!(
+                    stream = stream_id,
+                    bytes = data_bytes,
+                    "a large snapshot was saved; it delays the replication of events"
+                );
+            }
+        }
+        Ok(answer)
+    }
+
+    pub(super) async fn delete_snapshots(
+        &self,
+        request: v1::DeleteSnapshotsRequest,
+        arrival: Arrival,
+    ) -> Result<v1::DeleteSnapshotsResponse, Status> {
+        let command = wire::delete_snapshots_command(&request)?;
+        let answer = self.executor.execute(
+            Decision { request, command, effect: Effect::FreesSpace },
+            arrival,
+            |leader, request| async move {
+                let answer = client(leader).delete(request).await;
+                answer
+                    .map_err(|status| self.router.of_older_leader(status, FeatureLevel::SNAPSHOTS))
+            },
+            |_request, outcome| match outcome {
+                Outcome::SnapshotsDeleted { snapshots } => {
+                    Some(v1::DeleteSnapshotsResponse { deleted: snapshots })
+                }
+                _ => None,
+            },
+        );
+        answer.await
+    }
+}

@@ -1,0 +1,89 @@
+//! `Load`, `List` and `Exists`. Every node answers them from its own state, after it has applied what the request's
+//! consistency requires.
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_engine::engine::{FeatureLevel, ReadError, StateReader};
+use reckon_requests::{admission, level, wire};
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::SnapshotsService;
+
+impl SnapshotsService {
+    pub(super) async fn load_snapshot(
+        &self,
+        request: v1::LoadSnapshotRequest,
+        deadline: Instant,
+    ) -> Result<v1::LoadSnapshotResponse, Status> {
+        let v1::LoadSnapshotRequest { stream_id, at, schema_version, consistency } = request;
+        wire::check_stream_id(&stream_id)?;
+        let at = wire::snapshot_at(at);
+        let schema_version = wire::snapshot_schema_version(schema_version)?;
+        let wanted = stream_id.clone();
+        let found = self.read(consistency, deadline, move |reader| {
+            reader.load_snapshot(&wanted, at, schema_version)
+        });
+        let Some(snapshot) = found.await? else {
+            return Err(wire::no_snapshot(&stream_id, at, schema_version));
+        };
+        self.admission.metrics().snapshots().count_loaded(snapshot.data.len());
+        Ok(v1::LoadSnapshotResponse { snapshot: Some(wire::snapshot(stream_id, snapshot)) })
+    }
+
+    pub(super) async fn list_snapshots(
+        &self,
+        request: v1::ListSnapshotsRequest,
+        deadline: Instant,
+    ) -> Result<v1::ListSnapshotsResponse, Status> {
+        let v1::ListSnapshotsRequest { stream_id, page_size, page_token, consistency } = request;
+        wire::check_stream_id(&stream_id)?;
+        let below = wire::snapshot_page_token(&page_token)?;
+        let snapshots_max = wire::snapshot_page_size(page_size)?;
+        let wanted = stream_id.clone();
+        let page = self.read(consistency, deadline, move |reader| {
+            reader.list_snapshots(&wanted, below, snapshots_max, limits::SNAPSHOTS_PAGE_BYTES)
+        });
+        let page = page.await?;
+        Ok(v1::ListSnapshotsResponse {
+            snapshots: page
+                .snapshots
+                .into_iter()
+                .map(|info| wire::snapshot_info(stream_id.clone(), info))
+                .collect(),
+            next_page_token: page.next_below.map_or_else(String::new, |below| below.to_string()),
+        })
+    }
+
+    pub(super) async fn snapshot_exists(
+        &self,
+        request: v1::ExistsSnapshotRequest,
+        deadline: Instant,
+    ) -> Result<v1::ExistsSnapshotResponse, Status> {
+        let v1::ExistsSnapshotRequest { stream_id, version, consistency } = request;
+        wire::check_stream_id(&stream_id)?;
+        let snapshots =
+            self.read(consistency, deadline, move |reader| reader.snapshots(&stream_id)).await?;
+        let exists = match version {
+            Some(version) => snapshots.get(version).is_some(),
+            None => !snapshots.is_empty(),
+        };
+        Ok(v1::ExistsSnapshotResponse { exists })
+    }
+
+    /// Executes one read after this node has applied the state that it requires.
+    async fn read<T, F>(
+        &self,
+        consistency: Option<v1::Consistency>,
+        deadline: Instant,
+        read: F,
+    ) -> Result<T, Status>
+    where
+        F: FnOnce(&StateReader) -> Result<T, ReadError> + Send + 'static,
+        T: Send + 'static,
+    {
+        let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
+        level::require(&member, FeatureLevel::SNAPSHOTS)?;
+        admission::read_state(&member, deadline, read).await
+    }
+}

@@ -1,0 +1,132 @@
+//! Reads as streamed answers. They read page by page; between two pages a read keeps only a position.
+
+use std::sync::Arc;
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_base::metrics::ReadObserved;
+use reckon_engine::engine::{Page, StateReader};
+use reckon_member::raft::Member;
+use reckon_requests::answer::{Answer, Pages, Unread};
+use reckon_requests::wire;
+use tokio::sync::OwnedSemaphorePermit;
+use tonic::Status;
+
+/// A page in the form of the protocol.
+#[derive(Debug, Default)]
+pub(super) struct SentPage {
+    events: Vec<v1::Event>,
+    /// Where the next page begins. `None`: this is the last page.
+    next: Option<u64>,
+}
+
+impl From<Page> for SentPage {
+    fn from(page: Page) -> Self {
+        Self { events: page.events.iter().map(wire::event).collect(), next: page.next }
+    }
+}
+
+/// Returns the maximum number of events on the next page. `left` is the rest of the read's limit.
+pub(super) fn page_events_max(left: u64) -> usize {
+    limits::READ_PAGE_EVENTS_MAX.min(usize::try_from(left).unwrap_or(usize::MAX))
+}
+
+/// The source of the pages of a read.
+pub(super) struct PageSource<R> {
+    pub member: Arc<Member>,
+    pub limit: u64,
+    pub read: R,
+}
+
+impl<R> PageSource<R>
+where
+    R: Fn(&StateReader, u64, usize) -> Result<Page, Status> + Send + Sync + 'static,
+{
+    /// Streams the header and the first page, which were read together, then the further pages. The slot is kept until
+    /// the stream ends or is dropped.
+    pub fn stream<T: Send + 'static>(
+        self,
+        slot: OwnedSemaphorePermit,
+        observed: ReadObserved,
+        header: T,
+        first: SentPage,
+        batch: impl Fn(Vec<v1::Event>) -> T + Send + Sync + 'static,
+    ) -> Pages<T> {
+        let (answer, pages) = Answer::new(limits::READ_PAGES_AHEAD_MAX);
+        tokio::spawn(async move {
+            let _slot = slot;
+            match self.answer(&answer, &observed, header, first, batch).await {
+                Ok(()) => observed.finish(&Ok(())),
+                Err(Stop::Unread(unread)) => answer.fail_unread(unread),
+                Err(Stop::Failed(status)) => {
+                    observed.finish(&Err::<(), _>(status.clone()));
+                    answer.fail(status);
+                }
+            }
+        });
+        pages
+    }
+
+    async fn answer<T: Send + 'static>(
+        self,
+        answer: &Answer<T>,
+        observed: &ReadObserved,
+        header: T,
+        first: SentPage,
+        batch: impl Fn(Vec<v1::Event>) -> T,
+    ) -> Result<(), Stop> {
+        answer.send(header).await?;
+        let read = Arc::new(self.read);
+        let mut left = self.limit;
+        let mut page = first;
+        loop {
+            left = left.saturating_sub(page.events.len() as u64);
+            if page.events.is_empty() {
+                // All events of the page were filtered out. Other tasks must be able to run in between.
+                tokio::task::yield_now().await;
+                if answer.is_closed() {
+                    return Err(Stop::Unread(Unread));
+                }
+            } else {
+                observed.events(page.events.len());
+                answer.send(batch(page.events)).await?;
+            }
+            let Some(at) = page.next.filter(|_| left > 0) else { return Ok(()) };
+            slow_down(&self.member, answer).await?;
+            let (reader, read) = (self.member.reader(), Arc::clone(&read));
+            let next = move || read(&reader, at, page_events_max(left)).map(SentPage::from);
+            page = self.member.offload().run(next).await?;
+        }
+    }
+}
+
+/// Reduces the memory of long reads while memory is short: no page is prepared before the client has received the last
+/// one, and at the critical level there is a pause between them.
+async fn slow_down<T: Send + 'static>(member: &Member, answer: &Answer<T>) -> Result<(), Unread> {
+    let memory = member.intake().memory();
+    memory.count_taken(limits::READ_PAGE_BYTES_MAX as u64);
+    if !memory.pressure().reads_ahead() {
+        answer.wait_until_read().await?;
+    }
+    memory.pause_read().await;
+    Ok(())
+}
+
+/// Why an answer ends before it is complete.
+#[derive(Debug)]
+enum Stop {
+    Unread(Unread),
+    Failed(Status),
+}
+
+impl From<Unread> for Stop {
+    fn from(unread: Unread) -> Self {
+        Self::Unread(unread)
+    }
+}
+
+impl From<Status> for Stop {
+    fn from(status: Status) -> Self {
+        Self::Failed(status)
+    }
+}

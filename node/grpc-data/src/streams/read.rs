@@ -1,0 +1,160 @@
+//! `Read` and `ReadAll`.
+
+use reckon_api::v1;
+use reckon_base::metrics::{ReadKind, ReadObserved};
+use reckon_data::schemas::upcast::Upcaster;
+use reckon_engine::engine::{Page, RecordedEvent};
+use reckon_requests::answer::Pages;
+use reckon_requests::upcast::Upcasting;
+use reckon_requests::wire::Positions;
+use reckon_requests::{admission, wire};
+use tonic::{Request, Status};
+
+use super::StreamsService;
+use super::pages::{PageSource, SentPage, page_events_max};
+use super::scan::Scan;
+use super::stream_part::StreamPart;
+
+impl StreamsService {
+    pub(super) async fn read(
+        &self,
+        request: Request<v1::ReadRequest>,
+    ) -> Result<Pages<v1::ReadResponse>, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
+        wire::check_stream_id(&request.stream_id)?;
+        let direction = wire::direction(request.direction)?;
+        let start = wire::start(request.from, direction)?;
+        let times = wire::times(request.since_us, request.until_us)?;
+        let observed = self.admission.observe_read(ReadKind::Stream, request.consistency.as_ref());
+        let fresh = self.admission.admit_read(request.consistency, deadline).await;
+        let (observed, (slot, member)) = continue_read(observed, fresh)?;
+        let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
+        let (observed, admitted) = continue_read(observed, admitted)?;
+        let upcaster = admitted.as_ref().map(Upcasting::current);
+        let convert = page_converter(upcaster, |event| event.version);
+
+        let stream_id = request.stream_id;
+        let limit = wire::limit(request.limit);
+        let opened = admission::read_state(&member, deadline, move |reader| {
+            loop {
+                // Must be read first, so that the following reads include all events below this position.
+                let next_position = reader.next_position();
+                let before = reader.stream(&stream_id)?;
+                let part = match wire::require_live_stream(&stream_id, &before) {
+                    Ok(summary) => {
+                        StreamPart::new(reader, stream_id.clone(), direction, summary, times)?
+                    }
+                    Err(status) => return Ok(Err(status)),
+                };
+                let first = first_page(part.begin(reader, start)?, limit, |from, events_max| {
+                    part.page(reader, from, events_max).map(&convert)
+                });
+                // Repeat if events were removed meanwhile, because header and events would reflect different states.
+                if !reader.stream(&stream_id)?.was_removed_or_reopened_since(&before) {
+                    return Ok(
+                        first.map(|first| (part.header(next_position), part, convert, first))
+                    );
+                }
+            }
+        });
+        let (observed, (header, part, convert, first)) =
+            continue_read(observed, opened.await.flatten())?;
+        let pages = PageSource {
+            member,
+            limit,
+            read: move |reader: &_, from, events_max| {
+                part.page(reader, from, events_max).map(&convert)
+            },
+        };
+        let header = v1::read_response::Message::Header(header);
+        let wrap = |message| v1::ReadResponse { message: Some(message) };
+        Ok(pages.stream(slot, observed, wrap(header), first, move |events| {
+            wrap(v1::read_response::Message::Events(v1::EventBatch { events }))
+        }))
+    }
+
+    pub(super) async fn read_all(
+        &self,
+        request: Request<v1::ReadAllRequest>,
+    ) -> Result<Pages<v1::ReadAllResponse>, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
+        let direction = wire::direction(request.direction)?;
+        let start = wire::start(request.from, direction)?;
+        let times = wire::times(request.since_us, request.until_us)?;
+        let filter = self.admission.compile_filter(request.filter).await?;
+        let observed = self.admission.observe_read(ReadKind::All, request.consistency.as_ref());
+        let fresh = self.admission.admit_read(request.consistency, deadline).await;
+        let (observed, (slot, member)) = continue_read(observed, fresh)?;
+        let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
+        let (observed, admitted) = continue_read(observed, admitted)?;
+        let upcaster = admitted.as_ref().map(Upcasting::current);
+        let convert = page_converter(upcaster, |event| event.position);
+
+        let limit = wire::limit(request.limit);
+        let opened = admission::read_state(&member, deadline, move |reader| {
+            let next_position = reader.next_position();
+            let mut scan = Scan::new(reader, next_position, Positions::default(), times)?;
+            scan.direction = direction;
+            scan.include_system = request.include_system;
+            scan.filter = filter;
+            let first = first_page(scan.begin(reader, start)?, limit, |from, events_max| {
+                scan.page(reader, from, events_max).map(&convert)
+            });
+            Ok(first.map(|first| (next_position, scan, convert, first)))
+        });
+        let (observed, (next_position, scan, convert, first)) =
+            continue_read(observed, opened.await.flatten())?;
+        let pages = PageSource {
+            member,
+            limit,
+            read: move |reader: &_, from, events_max| {
+                scan.page(reader, from, events_max).map(&convert)
+            },
+        };
+        let header = v1::read_all_response::Message::Header(v1::ReadAllHeader { next_position });
+        let wrap = |message| v1::ReadAllResponse { message: Some(message) };
+        Ok(pages.stream(slot, observed, wrap(header), first, move |events| {
+            wrap(v1::read_all_response::Message::Events(v1::EventBatch { events }))
+        }))
+    }
+}
+
+/// Returns a function that upcasts a page, if the read requests that. If it shortens the page, the next one begins at
+/// the `number` of the first remaining event: its version or position.
+fn page_converter(
+    upcaster: Option<Upcaster>,
+    number: fn(&RecordedEvent) -> u64,
+) -> impl Fn(Page) -> Page + Send + Sync + 'static {
+    move |page| match &upcaster {
+        Some(upcaster) => upcaster.upcast_page(&page, number),
+        None => page,
+    }
+}
+
+/// Returns the first page of an answer. It is empty if the range has no events.
+fn first_page(
+    from: Option<u64>,
+    limit: u64,
+    read: impl FnOnce(u64, usize) -> Result<Page, Status>,
+) -> Result<SentPage, Status> {
+    match from.filter(|_| limit > 0) {
+        Some(from) => read(from, page_events_max(limit)).map(SentPage::from),
+        None => Ok(SentPage::default()),
+    }
+}
+
+/// Returns the value of a successful step. After an error it ends the read in the metrics.
+fn continue_read<T>(
+    observed: ReadObserved,
+    step: Result<T, Status>,
+) -> Result<(ReadObserved, T), Status> {
+    match step {
+        Ok(value) => Ok((observed, value)),
+        Err(status) => {
+            observed.finish(&Err::<(), _>(status.clone()));
+            Err(status)
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! A scan over all streams: the range of positions and the filter of `ReadAll`, `Count`, `Any` and aggregations.
+
+use std::sync::Arc;
+
+use reckon_base::limits;
+use reckon_engine::engine::{AllRead, Direction, Page, ReadError, Select, StateReader};
+use reckon_engine::filter::Filter;
+use reckon_requests::wire;
+use reckon_requests::wire::{Positions, Start, Times};
+use tonic::Status;
+
+/// The events that a scan over all streams selects.
+#[derive(Debug, Clone)]
+pub(crate) struct Scan {
+    /// The first and the last position of the range. `None`: the range is empty.
+    bounds: Option<(u64, u64)>,
+    pub direction: Direction,
+    pub include_system: bool,
+    /// `None`: all events.
+    pub filter: Option<Arc<Filter>>,
+}
+
+impl Scan {
+    /// Creates a scan of all events within the bounds and below `next_position`.
+    pub fn new(
+        reader: &StateReader,
+        next_position: u64,
+        positions: Positions,
+        times: Times,
+    ) -> Result<Self, ReadError> {
+        let bounds = bounds(reader, next_position, positions, times)?;
+        Ok(Self { bounds, direction: Direction::Forward, include_system: false, filter: None })
+    }
+
+    /// Returns the position at which to begin. `None`: there are no events to read.
+    pub fn begin(&self, reader: &StateReader, start: Start) -> Result<Option<u64>, ReadError> {
+        let Some((first, last)) = self.bounds else { return Ok(None) };
+        let forward = self.direction == Direction::Forward;
+        let from = match start {
+            Start::First => Some(first),
+            Start::Last => (!forward).then_some(last),
+            Start::At(position) => Some(position),
+            Start::Time(time_us) if forward => Some(reader.first_position_at(time_us)?),
+            Start::Time(time_us) => reader.last_position_at(time_us)?,
+        };
+        Ok(from.filter(|&from| if forward { from <= last } else { from >= first }))
+    }
+
+    /// Returns the first position of the range, for a forward scan.
+    pub fn first(&self) -> Option<u64> {
+        self.bounds.map(|(first, _)| first)
+    }
+
+    /// Returns the parameters for the engine to read from a position on.
+    pub fn read(&self, from: u64, events_max: usize) -> AllRead<'_> {
+        let (first, last) = self.bounds.unwrap_or((1, 0));
+        AllRead {
+            from,
+            first,
+            last,
+            direction: self.direction,
+            include_system: self.include_system,
+            select: self.filter.as_deref().map(|filter| filter as &dyn Select),
+            events_max,
+            bytes_max: limits::READ_PAGE_BYTES_MAX,
+        }
+    }
+
+    /// Reads a page from a position on.
+    pub fn page(&self, reader: &StateReader, from: u64, events_max: usize) -> Result<Page, Status> {
+        reader.read_all(&self.read(from, events_max)).map_err(wire::read_failed)
+    }
+}
+
+fn bounds(
+    reader: &StateReader,
+    next_position: u64,
+    positions: Positions,
+    times: Times,
+) -> Result<Option<(u64, u64)>, ReadError> {
+    let Some(mut last) = next_position.checked_sub(1) else { return Ok(None) };
+    let mut first = positions.from.unwrap_or(0);
+    if let Some(to) = positions.to {
+        last = last.min(to);
+    }
+    if let Some(since_us) = times.since_us {
+        first = first.max(reader.first_position_at(since_us)?);
+    }
+    if let Some(until_us) = times.until_us {
+        match reader.last_position_at(until_us)? {
+            Some(until) => last = last.min(until),
+            None => return Ok(None),
+        }
+    }
+    Ok((first <= last).then_some((first, last)))
+}

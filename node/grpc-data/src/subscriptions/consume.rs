@@ -1,0 +1,344 @@
+//! `Consume`: one consumer for the duration of a call. The leader connects it to the subscription's emitter. Any other
+//! node forwards the messages in both directions.
+
+use std::sync::Arc;
+
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt as _, stream};
+use reckon_api::{Reason, v1};
+use reckon_delivery::dispatch::{ConsumerId, Delivery, Demand};
+use reckon_delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order, Sent};
+use reckon_engine::engine::RecordedEvent;
+use reckon_member::raft::Member;
+use reckon_requests::answer::Pages;
+use reckon_requests::decide::Arrival;
+use reckon_requests::forward::{Leader, Route, deadline_exceeded};
+use reckon_requests::guard::Permit;
+use reckon_requests::refusals::{IntoStatus as _, OrStatus as _};
+use reckon_requests::upcast::Upcasting;
+use reckon_requests::{forward, wire};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::time::Instant;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::{Code, Request, Response, Status, Streaming};
+use v1::consume_request::Message as FromConsumer;
+use v1::consume_response::Message as ToConsumer;
+
+use super::SubscriptionsService;
+use super::definitions::find;
+use super::lease::{ConsumerLease, Messages};
+use super::on_leader::{Leading, client};
+
+impl SubscriptionsService {
+    pub(super) async fn consume(
+        &self,
+        request: Request<Streaming<v1::ConsumeRequest>>,
+    ) -> Result<Pages<v1::ConsumeResponse>, Status> {
+        let arrival = self.admission.arrival(&request);
+        let slot = self.consumers.enter()?;
+        let permit = request.extensions().get::<Permit>().cloned();
+        let mut requests = request.into_inner();
+        let open = receive_open(&mut requests, arrival.deadline).await?;
+        let requests = Messages::new(requests);
+        let Some(mut permit) = permit else {
+            return self.connect_consumer(slot, open, requests, arrival).await;
+        };
+        permit.refresh().await?;
+        permit.check(&open)?;
+        let lease = ConsumerLease::new(permit.lapse(open.clone()));
+        let requests = lease.limit_requests(requests);
+        let answers = self.connect_consumer(slot, open, requests, arrival).await?;
+        Ok(lease.limit_answers(answers))
+    }
+
+    /// Connects a consumer to the emitter on this node, or to the leader.
+    async fn connect_consumer(
+        &self,
+        slot: OwnedSemaphorePermit,
+        open: v1::OpenConsumer,
+        requests: Messages,
+        arrival: Arrival,
+    ) -> Result<Pages<v1::ConsumeResponse>, Status> {
+        let member = self.admission.open_store()?;
+        // Checked before forwarding, because a leader of an older version would ignore the field.
+        let upcasts = self.upcasts.admit(open.upcast, &member, arrival.deadline).await?;
+        let (forwarder, open) = (self.router.forwarder(), &open);
+        // Forward only the first message until the leader has accepted the consumer. If it does not, the other messages
+        // can still go to the next leader.
+        let attempt = move |leader: Leader| async move {
+            let (rest, following) = oneshot::channel();
+            let first = v1::ConsumeRequest { message: Some(FromConsumer::Open(open.clone())) };
+            let messages = stream::once(async { first }).chain(forward_requests(following));
+            let asking = async {
+                let mut asked = Request::new(messages);
+                forward::mark_forwarded(&mut asked);
+                client(leader.channel.clone()).consume(asked).await
+            };
+            let Ok(asked) = tokio::time::timeout_at(arrival.deadline, asking).await else {
+                return Ok(Err(deadline_exceeded()));
+            };
+            forwarder.check_first_answer(&leader, asked).map(|answer| Ok((rest, answer)))
+        };
+        let route = Route::new(forwarder, &member, arrival);
+        loop {
+            if let Some((rest, answer)) = route.forward_with(attempt).await? {
+                let _ = rest.send(requests);
+                return Ok(forward_answers(slot, answer.map_err(|status| leader_status(&status))?));
+            }
+            let refused = match self.attach(&member, open, arrival.deadline).await {
+                Ok((emitter, attached, opened)) => {
+                    let requests = Requests { messages: requests, is_forwarded: arrival.forwarded };
+                    return Ok(serve(slot, requests, emitter, attached, opened, upcasts));
+                }
+                Err(status) => status,
+            };
+            route.pause_if_leader_changed(refused).await?;
+        }
+    }
+
+    async fn attach(
+        &self,
+        member: &Arc<Member>,
+        open: &v1::OpenConsumer,
+        deadline: Instant,
+    ) -> Result<(EmitterHandle, Attached, v1::ConsumerOpened), Status> {
+        let leading = Leading::confirm(member, deadline).await?;
+        let emitters = self.emitters(member);
+        loop {
+            let found = find(&leading.member.reader(), open.subscription.as_ref())?;
+            let emitter = emitters.get(&found.name, leading.term).await.or_status()?;
+            let (answer, attached) = oneshot::channel();
+            let consumer = NewConsumer {
+                name: open.consumer.clone(),
+                demand: if open.pull { Demand::Events(0) } else { Demand::Unlimited },
+                key_window: open.key_window as usize,
+            };
+            let told = emitter.tell(Order::Attach { consumer, answer }).await;
+            let Ok(attached) = (match told {
+                Ok(()) => attached.await.map_err(drop),
+                Err(_ended) => Err(()),
+            }) else {
+                // The emitter has just ended, because it had no consumers or because the leader has changed.
+                if Instant::now() >= deadline || !member.leads() {
+                    return Err(Reason::NotLeader.plain("the leader has changed; retry"));
+                }
+                tokio::task::yield_now().await;
+                continue;
+            };
+            let subscription = Some(wire::subscription(&found.state, Vec::new())?);
+            let opened = v1::ConsumerOpened { subscription, standby: attached.standby };
+            return Ok((emitter, attached, opened));
+        }
+    }
+}
+
+/// Receives the first message, which opens the consumer.
+async fn receive_open(
+    requests: &mut Streaming<v1::ConsumeRequest>,
+    deadline: Instant,
+) -> Result<v1::OpenConsumer, Status> {
+    let first = tokio::time::timeout_at(deadline, requests.message());
+    match first.await.map_err(|_elapsed| deadline_exceeded())?? {
+        Some(v1::ConsumeRequest { message: Some(FromConsumer::Open(open)) }) => {
+            wire::check_consumer(&open)?;
+            Ok(open)
+        }
+        _ => Err(Reason::InvalidArgument
+            .status("the first message must be `open`", [("field", "open"), ("value", "")])),
+    }
+}
+
+/// The messages of a consumer.
+struct Requests {
+    messages: Messages,
+    /// Another node forwards the call. If its connection breaks, the consumer itself may still be available.
+    is_forwarded: bool,
+}
+
+impl Requests {
+    /// Returns the order for the emitter after the call has ended with an error.
+    fn end(&self, id: ConsumerId, broken: &Status) -> Order {
+        if self.is_forwarded || !is_lost(broken) { Order::Detach(id) } else { Order::Lose(id) }
+    }
+}
+
+/// Whether the connection to the consumer broke. A consumer that ended the call itself is not lost.
+fn is_lost(broken: &Status) -> bool {
+    broken.code() != Code::Cancelled
+}
+
+/// Serves a consumer that is connected to the emitter.
+fn serve(
+    slot: OwnedSemaphorePermit,
+    requests: Requests,
+    emitter: EmitterHandle,
+    attached: Attached,
+    opened: v1::ConsumerOpened,
+    upcasts: Option<Upcasting>,
+) -> Pages<v1::ConsumeResponse> {
+    let Attached { id, messages, .. } = attached;
+    let (fail, failed) = oneshot::channel();
+    tokio::spawn(send_to_emitter(requests, emitter, id, fail));
+    let opened = stream::once(async { Ok(wrap(ToConsumer::Opened(opened))) });
+    let messages = UnboundedReceiverStream::new(messages);
+    let messages = match upcasts {
+        Some(upcasts) => messages.flat_map(move |sent| upcast_deliveries(&upcasts, sent)).boxed(),
+        None => messages.boxed(),
+    };
+    let sent = messages.map(|sent| match sent {
+        Sent::Deliveries(deliveries) => {
+            let deliveries = deliveries.iter().map(delivery).collect();
+            Ok(wrap(ToConsumer::Deliveries(v1::Deliveries { deliveries })))
+        }
+        Sent::CaughtUp(next_position) => {
+            Ok(wrap(ToConsumer::CaughtUp(v1::CaughtUp { next_position })))
+        }
+        Sent::Role { standby } => Ok(wrap(ToConsumer::Role(v1::ConsumerRole { standby }))),
+        Sent::End(why) => Err(why.into_status()),
+    });
+    // An invalid request ends the call with its reason, even if no other message is sent.
+    let failed = stream::once(failed).filter_map(|failed| async { failed.ok().map(Err) });
+    let answers = opened.chain(until_failed(sent, failed));
+    hold_slot(slot, answers)
+}
+
+/// Upcasts the events of a message. They can need several messages afterwards.
+fn upcast_deliveries(upcasts: &Upcasting, sent: Sent) -> BoxStream<'static, Sent> {
+    match sent {
+        Sent::Deliveries(all) => stream::unfold((upcasts.clone(), all), upcast_next).boxed(),
+        other => stream::iter([other]).boxed(),
+    }
+}
+
+type Unsent = (Upcasting, Vec<Delivery<RecordedEvent>>);
+
+async fn upcast_next((upcasts, mut deliveries): Unsent) -> Option<(Sent, Unsent)> {
+    if deliveries.is_empty() {
+        return None;
+    }
+    let events = deliveries.iter().map(|delivery| delivery.event.clone()).collect();
+    let converted = upcasts.convert_first(events).await;
+    let rest = deliveries.split_off(converted.len());
+    for (delivery, event) in deliveries.iter_mut().zip(converted) {
+        delivery.event = event;
+    }
+    Some((Sent::Deliveries(deliveries), (upcasts, rest)))
+}
+
+/// Returns the answers, and keeps the slot until they end.
+fn hold_slot(
+    slot: OwnedSemaphorePermit,
+    answers: impl Stream<Item = Result<v1::ConsumeResponse, Status>> + Send + 'static,
+) -> Pages<v1::ConsumeResponse> {
+    answers
+        .map(move |answer| {
+            let _held = &slot;
+            answer
+        })
+        .boxed()
+}
+
+/// Returns the sent messages until they end or a request fails.
+fn until_failed(
+    sent: impl Stream<Item = Result<v1::ConsumeResponse, Status>> + Send + 'static,
+    failed: impl Stream<Item = Result<v1::ConsumeResponse, Status>> + Send + 'static,
+) -> impl Stream<Item = Result<v1::ConsumeResponse, Status>> + Send {
+    let end = sent.map(Some).chain(stream::once(async { None }));
+    let merged = stream::select(end, failed.map(Some));
+    let mut ended = false;
+    merged
+        .take_while(move |next| {
+            let goes_on = !ended && next.is_some();
+            ended |= next.as_ref().is_some_and(Result::is_err);
+            async move { goes_on }
+        })
+        .filter_map(|next| async { next })
+}
+
+/// Sends the consumer's requests to the emitter until the call ends.
+async fn send_to_emitter(
+    mut requests: Requests,
+    emitter: EmitterHandle,
+    id: ConsumerId,
+    fail: oneshot::Sender<Status>,
+) {
+    let last = loop {
+        let order = match requests.messages.next().await.transpose() {
+            Ok(None) => break Order::Leave(id),
+            Err(broken) => break requests.end(id, &broken),
+            Ok(Some(request)) => match request.message {
+                Some(FromConsumer::Demand(demand)) => Order::Demand(id, demand),
+                Some(FromConsumer::Settle(settle)) => Order::Settle(id, settle),
+                Some(FromConsumer::Lost(_)) => break Order::Lose(id),
+                Some(FromConsumer::Open(_)) => {
+                    let _ = fail.send(Reason::InvalidArgument.status(
+                        "the consumer is already open; `open` must be sent only once",
+                        [("field", "open"), ("value", "")],
+                    ));
+                    break Order::Detach(id);
+                }
+                None => continue,
+            },
+        };
+        if emitter.tell(order).await.is_err() {
+            return;
+        }
+    };
+    let _ = emitter.tell(last).await;
+}
+
+fn delivery(delivery: &Delivery<RecordedEvent>) -> v1::Delivery {
+    let is_stream = *delivery.key == *delivery.event.stream_id();
+    v1::Delivery {
+        event: Some(wire::event(&delivery.event)),
+        id: delivery.id,
+        attempt: delivery.attempt,
+        replayed: delivery.replayed,
+        key: if is_stream { String::new() } else { delivery.key.to_string() },
+        epoch: delivery.epoch,
+    }
+}
+
+/// Returns the messages after the first one, to forward them once the leader has accepted the consumer.
+fn forward_requests(
+    following: oneshot::Receiver<Messages>,
+) -> impl Stream<Item = v1::ConsumeRequest> + Send {
+    let requests = stream::once(following).filter_map(|requests| async { requests.ok() });
+    requests.flat_map(|requests| {
+        let requests = requests.map(|request| match request {
+            Ok(request) => Some(request),
+            // If the consumer's connection breaks, this stream ends, and with it the call to the leader.
+            Err(broken) => is_lost(&broken)
+                .then_some(v1::ConsumeRequest { message: Some(FromConsumer::Lost(true)) }),
+        });
+        requests
+            .take_while(|request| std::future::ready(request.is_some()))
+            .filter_map(|it| async { it })
+    })
+}
+
+/// Returns the leader's answers for the consumer.
+fn forward_answers(
+    slot: OwnedSemaphorePermit,
+    answer: Response<Streaming<v1::ConsumeResponse>>,
+) -> Pages<v1::ConsumeResponse> {
+    let answers = answer.into_inner().map(|answer| answer.map_err(|status| leader_status(&status)));
+    hold_slot(slot, answers)
+}
+
+/// Converts an error of the forwarded call. A refusal by the leader keeps its code, message and details, but not the
+/// headers. An error without a reason means that the connection to the leader broke.
+fn leader_status(status: &Status) -> Status {
+    // These two reasons concern a plain connection of this node after a change of the policy, not the consumer.
+    if matches!(Reason::of(status), None | Some(Reason::TlsRequired | Reason::CredentialsRequired))
+    {
+        return Reason::NotLeader
+            .plain(format!("the connection to the leader broke: {}", status.message()));
+    }
+    let details = bytes::Bytes::copy_from_slice(status.details());
+    Status::with_details(status.code(), status.message(), details)
+}
+
+fn wrap(message: ToConsumer) -> v1::ConsumeResponse {
+    v1::ConsumeResponse { message: Some(message) }
+}

@@ -1,0 +1,284 @@
+//! `Follow`: the stored events from any point on, then new events, without a subscription.
+//!
+//! A follower stream reads events only when it is polled, that is when the client can receive more. There is no
+//! channel. For a slow client, the node keeps only the page that the client has not received yet and, while the stream
+//! catches up, the next page. Only HTTP/2's flow control limits how slowly a client may read. While memory is critical,
+//! a stream that catches up pauses.
+
+use std::sync::Arc;
+
+use futures::stream;
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_base::metrics::FollowerObserved;
+use reckon_delivery::interests::Registered;
+use reckon_delivery::source::{Source, Start};
+use reckon_engine::engine::{Direction, RecordedEvent, StateReader};
+use reckon_engine::filter::selector::{Selector, SelectorKind};
+use reckon_member::node::Node;
+use reckon_member::raft::Member;
+use reckon_requests::answer::Pages;
+use reckon_requests::upcast::Upcasting;
+use reckon_requests::{admission, consistency, wire};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::JoinHandle;
+use tonic::{Request, Status};
+use v1::follow_response::Message;
+
+use super::SubscriptionsService;
+
+impl SubscriptionsService {
+    pub(super) async fn follow(
+        &self,
+        request: Request<v1::FollowRequest>,
+    ) -> Result<Pages<v1::FollowResponse>, Status> {
+        let deadline = self.admission.deadline(&request);
+        let request = request.into_inner();
+        let slot = self.admission.count_refusal(self.followers.enter())?;
+        let from = wire::start(request.from, Direction::Forward)?;
+        let v1::FollowRequest { selector, filter, include_system, .. } = request;
+        let offload = &self.admission.node().environment().offload;
+        let compiled = offload
+            .run(move || Selector::compile("", selector.as_ref(), None, filter.as_ref()))
+            .await
+            .map_err(wire::selector_refused)?;
+        let selector = Arc::new(compiled.including_system(include_system));
+        let member = self.admission.open_store()?;
+        consistency::ensure(&member, request.consistency, deadline).await?;
+        admission::check_activated(&member)?;
+        let upcasts = self.upcasts.admit(request.upcast, &member, deadline).await?;
+
+        // Register before the first read, so that no event is missed between the last page and the first wait.
+        let registered = self.interests.register(selector.interest());
+        let start = begin(from, &selector);
+        let opened = admission::read_state(&member, deadline, move |reader| {
+            let mut source = Source::new(selector, start);
+            let from_position = source.begin(reader)?;
+            Ok(Ok((source, from_position)))
+        });
+        let (source, from_position) = opened.await.flatten()?;
+        let follower = Follower {
+            node: self.admission.node().clone(),
+            member,
+            source: Some(SourceState::Idle(source)),
+            registered,
+            upcasts,
+            to_upcast: Vec::new(),
+            is_caught_up: false,
+            next: Step::Header { from_position },
+            _slot: slot,
+            _observed: self.admission.metrics().subscriptions().count_follower(),
+        };
+        Ok(Box::pin(stream::unfold(follower, Follower::next_message)))
+    }
+}
+
+/// Returns where a follower stream begins. `at` is a version if the selector names one stream, otherwise a position.
+fn begin(from: wire::Start, selector: &Selector) -> Start {
+    match from {
+        wire::Start::First => Start::Beginning,
+        wire::Start::Last => Start::End,
+        wire::Start::At(version) if selector.kind() == SelectorKind::Stream => {
+            Start::Version(version)
+        }
+        wire::Start::At(position) => Start::Position(position),
+        wire::Start::Time(time_us) => Start::Time(time_us),
+    }
+}
+
+/// An open follower stream.
+struct Follower {
+    node: Node,
+    member: Arc<Member>,
+    /// `None` while a page is being read.
+    source: Option<SourceState>,
+    registered: Registered,
+    upcasts: Option<Upcasting>,
+    /// Events of the last page that are not sent yet. Upcast events can need several messages.
+    to_upcast: Vec<RecordedEvent>,
+    /// `CaughtUp` was sent, and no event since.
+    is_caught_up: bool,
+    next: Step,
+    _slot: OwnedSemaphorePermit,
+    _observed: FollowerObserved,
+}
+
+/// The state of the source between two pages.
+enum SourceState {
+    Idle(Source),
+    /// The next page is being read while the previous one is sent.
+    ReadsAhead(JoinHandle<(Source, Result<Page, Status>)>),
+}
+
+/// The next step of a follower stream when it is polled.
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Header { from_position: u64 },
+    Read,
+    TellCaughtUp { next_position: u64 },
+    Wait,
+    End,
+}
+
+/// Events in the form of the protocol.
+struct Page {
+    events: Vec<v1::Event>,
+    /// Instead of `events`, if the stream upcasts them.
+    to_upcast: Vec<RecordedEvent>,
+    caught_up: bool,
+    next_position: u64,
+}
+
+impl Follower {
+    /// Waits for the next message. Returns `None` when the stream has ended.
+    async fn next_message(mut self) -> Option<(Result<v1::FollowResponse, Status>, Self)> {
+        let message = match self.step().await {
+            Ok(Some(message)) => Ok(v1::FollowResponse { message: Some(message) }),
+            Ok(None) => return None,
+            Err(status) => {
+                self.next = Step::End;
+                Err(status)
+            }
+        };
+        Some((message, self))
+    }
+
+    async fn step(&mut self) -> Result<Option<Message>, Status> {
+        loop {
+            if let Some(upcasts) = &self.upcasts
+                && !self.to_upcast.is_empty()
+            {
+                let converted = upcasts.convert_first(self.to_upcast.clone()).await;
+                self.to_upcast.drain(..converted.len());
+                self.is_caught_up = false;
+                let events = converted.iter().map(wire::event).collect();
+                return Ok(Some(Message::Events(v1::EventBatch { events })));
+            }
+            match self.next {
+                Step::Header { from_position } => {
+                    self.next = Step::Read;
+                    return Ok(Some(Message::Header(v1::FollowHeader { from_position })));
+                }
+                Step::Wait => {
+                    tokio::select! {
+                        biased;
+                        () = self.node.wait_for_drain() => return Err(admission::stopping_status()),
+                        () = self.registered.notified() => self.next = Step::Read,
+                    }
+                }
+                Step::Read => {
+                    if self.node.draining() {
+                        return Err(admission::stopping_status());
+                    }
+                    let Page { events, to_upcast, caught_up, next_position } = self.page().await?;
+                    self.to_upcast = to_upcast;
+                    if caught_up {
+                        self.next = Step::TellCaughtUp { next_position };
+                    }
+                    if !events.is_empty() {
+                        self.is_caught_up = false;
+                        return Ok(Some(Message::Events(v1::EventBatch { events })));
+                    }
+                    if !caught_up {
+                        // No event of the page is selected. Other tasks must be able to run in between.
+                        tokio::task::yield_now().await;
+                    }
+                }
+                Step::TellCaughtUp { next_position } => {
+                    self.next = Step::Wait;
+                    if !self.is_caught_up {
+                        self.is_caught_up = true;
+                        return Ok(Some(Message::CaughtUp(v1::CaughtUp { next_position })));
+                    }
+                }
+                Step::End => return Ok(None),
+            }
+        }
+    }
+
+    /// Reads a page: new events in memory directly, everything else on another thread. In the second case it also
+    /// starts to read the next page.
+    async fn page(&mut self) -> Result<Page, Status> {
+        let reading = match self.source.take().expect("every page puts the source back") {
+            SourceState::ReadsAhead(reading) => reading,
+            SourceState::Idle(mut source) => {
+                let reader = self.member.reader();
+                if !source.selector().is_costly() && source.is_short_and_in_memory(&reader) {
+                    let page = Page::read(
+                        &mut source,
+                        &reader,
+                        limits::LIVE_PAGE_EVENTS_MAX,
+                        self.upcasts.is_some(),
+                    );
+                    self.source = Some(SourceState::Idle(source));
+                    return page;
+                }
+                if !source.is_in_memory(&reader) {
+                    wait_for_memory(&self.node, &self.member).await?;
+                }
+                self.read_elsewhere(source)
+            }
+        };
+        let (source, page) = match reading.await {
+            Ok(read) => read,
+            Err(ended) if ended.is_panic() => std::panic::resume_unwind(ended.into_panic()),
+            // The runtime is being dropped, and this stream with it.
+            Err(_never_read) => std::future::pending().await,
+        };
+        let reads_ahead = self.member.intake().memory().pressure().reads_ahead();
+        self.source = Some(match &page {
+            Ok(page) if !page.caught_up && reads_ahead => {
+                SourceState::ReadsAhead(self.read_elsewhere(source))
+            }
+            _ => SourceState::Idle(source),
+        });
+        page
+    }
+
+    /// Starts to read a page on another thread.
+    fn read_elsewhere(&self, mut source: Source) -> JoinHandle<(Source, Result<Page, Status>)> {
+        let member = Arc::clone(&self.member);
+        let upcast = self.upcasts.is_some();
+        tokio::spawn(async move {
+            let reader = member.reader();
+            let read = move || {
+                let page = Page::read(&mut source, &reader, limits::READ_PAGE_EVENTS_MAX, upcast);
+                (source, page)
+            };
+            member.offload().run(read).await
+        })
+    }
+}
+
+/// Waits while memory is critical. Only events in files wait: new ones are in memory already.
+async fn wait_for_memory(node: &Node, member: &Member) -> Result<(), Status> {
+    tokio::select! {
+        biased;
+        () = member.intake().memory().wait_for_relief() => Ok(()),
+        () = node.wait_for_drain() => Err(admission::stopping_status()),
+    }
+}
+
+impl Page {
+    fn read(
+        source: &mut Source,
+        reader: &StateReader,
+        events_max: usize,
+        upcast: bool,
+    ) -> Result<Self, Status> {
+        let page = source
+            .page(reader, events_max, limits::READ_PAGE_BYTES_MAX)
+            .map_err(wire::read_failed)?;
+        let (events, to_upcast) = if upcast {
+            (Vec::new(), page.events)
+        } else {
+            (page.events.iter().map(wire::event).collect(), Vec::new())
+        };
+        Ok(Self {
+            events,
+            to_upcast,
+            caught_up: page.caught_up,
+            next_position: source.next_position(),
+        })
+    }
+}

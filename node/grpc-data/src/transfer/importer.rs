@@ -1,0 +1,208 @@
+//! Imports events on the leader: drops those that are already stored, validates and encrypts the others, and proposes
+//! them. Archives are restored in the same way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_engine::engine::import::{
+    IMPORT_EVENTS_MAX, ImportCommand, ImportEvent, ImportMode, ImportOutcome,
+};
+use reckon_engine::engine::keys::Keys;
+use reckon_engine::engine::{
+    Command, Outcome, ReadError, RecordedEvent, Refusal, StateReader, with_schema_revision,
+};
+use reckon_engine::event::{EventDraft, KeyId, RecordView, encode_record};
+use reckon_requests::admission::{Admission, read_state};
+use reckon_requests::forward::deadline_exceeded;
+use reckon_requests::leading::Leading;
+use reckon_requests::pipeline::Pipeline;
+use reckon_requests::prepare::Preparer;
+use reckon_requests::wire::key_erased;
+use reckon_requests::wire::schema::violation_status;
+use reckon_requests::{deadline, outcome_or_status, wire};
+use tonic::Status;
+
+/// The events of one command, before the leader encrypts them.
+#[derive(Debug)]
+pub(super) struct Batch {
+    mode: ImportMode,
+    events: Vec<ImportEvent>,
+    /// The name of the key that each event had in its old store. Absent or empty: the event may be stored plain.
+    old_keys: Vec<String>,
+}
+
+impl Batch {
+    pub fn of_request(request: v1::ImportRequest) -> Result<Self, Status> {
+        let events = wire::import_events(&request)?;
+        let mode = if request.preserve { ImportMode::Preserve } else { ImportMode::Append };
+        let old_keys = if request.allow_plain {
+            Vec::new()
+        } else {
+            request.events.into_iter().map(|event| event.encryption_key).collect()
+        };
+        Ok(Self { mode, events, old_keys })
+    }
+
+    /// The indexes of the events that are not stored. Schemas and keys may have changed since the others were stored.
+    fn find_new(&self, reader: &StateReader) -> Result<Result<Vec<usize>, Refusal>, ReadError> {
+        let mut new = Vec::with_capacity(self.events.len());
+        for (index, event) in self.events.iter().enumerate() {
+            let event_id = event.event().event_id;
+            match reader.event(event_id)? {
+                None => new.push(index),
+                Some(recorded) if event.repeats(&recorded, self.mode) => {}
+                Some(_) => return Ok(Err(Refusal::EventIdReused { event_id })),
+            }
+        }
+        Ok(Ok(new))
+    }
+
+    /// The names of the keys that the new events need.
+    fn key_names(&self, new: &[usize], keys: &Keys) -> Result<BTreeSet<String>, Status> {
+        let mut names = BTreeSet::new();
+        for &index in new {
+            let event = &self.events[index];
+            if event.event().key_id.is_some() {
+                continue;
+            }
+            if let Some(name) = keys.key_name_of(event.record.stream_id()) {
+                names.insert(name.to_owned());
+            } else if let Some(old) = self.old_keys.get(index).filter(|old| !old.is_empty()) {
+                return Err(wire::not_encrypted(index, old));
+            }
+        }
+        Ok(names)
+    }
+}
+
+/// Imports batches of events.
+#[derive(Debug, Clone)]
+pub struct Importer {
+    admission: Arc<Admission>,
+    preparer: Arc<Preparer>,
+}
+
+impl Importer {
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self { admission: pipeline.admission.clone(), preparer: pipeline.preparer.clone() }
+    }
+
+    /// Appends archived events to a stream, with their ids and keys. Skips those that the stream already has.
+    pub async fn restore_events(
+        &self,
+        leading: &Leading,
+        stream_id: &str,
+        archived: Vec<RecordedEvent>,
+    ) -> Result<ImportOutcome, Status> {
+        let mut total = ImportOutcome::default();
+        let mut archived = archived.into_iter();
+        loop {
+            let (mut events, mut bytes) = (Vec::new(), 0);
+            while events.len() < IMPORT_EVENTS_MAX && bytes < limits::EVENT_BYTES_MAX {
+                let Some(next) = archived.next() else { break };
+                let event = wire::restored_event(stream_id, &next)?;
+                bytes += event.record.bytes().len();
+                events.push(event);
+            }
+            if events.is_empty() {
+                return Ok(total);
+            }
+            let batch = Batch { mode: ImportMode::Restore, events, old_keys: Vec::new() };
+            let outcome = self.import(leading, batch).await?;
+            total.imported += outcome.imported;
+            total.skipped += outcome.skipped;
+        }
+    }
+
+    pub(super) async fn import(
+        &self,
+        leading: &Leading,
+        batch: Batch,
+    ) -> Result<ImportOutcome, Status> {
+        let _slot = self.admission.appends().enter()?;
+        let batch = Arc::new(batch);
+        loop {
+            let attempt = Box::pin(self.try_import(leading, &batch));
+            let ended = tokio::time::timeout_at(leading.deadline, attempt).await;
+            if let Some(imported) = ended.map_err(|_elapsed| deadline_exceeded())?? {
+                let skipped = batch.events.len() as u64 - imported;
+                self.admission.metrics().imports().count_events(imported, skipped);
+                return Ok(ImportOutcome { imported, skipped });
+            }
+            deadline::pause_or_give_up(leading.deadline, deadline_exceeded()).await?;
+        }
+    }
+
+    /// Returns the number of stored events; `None` if schemas or keys have changed meanwhile.
+    async fn try_import(
+        &self,
+        leading: &Leading,
+        batch: &Arc<Batch>,
+    ) -> Result<Option<u64>, Status> {
+        let (member, shared) = (&leading.member, Arc::clone(batch));
+        let new =
+            read_state(member, leading.deadline, move |reader| shared.find_new(reader)).await?;
+        let new = new.map_err(|refusal| wire::refusal_status(&refusal))?;
+        if new.is_empty() {
+            return Ok(Some(0));
+        }
+        let schemas = member.reader().schemas();
+        if batch.mode != ImportMode::Restore {
+            let records: Vec<_> =
+                new.iter().map(|&index| batch.events[index].record.clone()).collect();
+            let rejected =
+                self.preparer.validate(member, &schemas, &records, leading.deadline).await?;
+            if let Some(first) = rejected.first() {
+                return Err(violation_status(&format!("events[{}]", new[first.record]), first));
+            }
+        }
+        let events = self.encrypt_imported(leading, batch, &new).await?;
+        let command = Command::Import(ImportCommand { mode: batch.mode, events });
+        let command = with_schema_revision(&command.encode(), schemas.revision());
+        match member.proposer().propose(command).await {
+            Ok(Outcome::Refused(Refusal::Outdated)) => Ok(None),
+            Ok(Outcome::Import(outcome)) => Ok(Some(outcome.imported)),
+            other => Err(outcome_or_status(other).err().unwrap_or_else(wire::outcome_mismatch)),
+        }
+    }
+
+    /// Encrypts the plain events of streams that have a rule, and drops the data of events whose key is erased.
+    async fn encrypt_imported(
+        &self,
+        leading: &Leading,
+        batch: &Batch,
+        new: &[usize],
+    ) -> Result<Vec<ImportEvent>, Status> {
+        let keys = leading.member.reader().keys();
+        let names = batch.key_names(new, &keys)?;
+        let data_keys = if names.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.preparer.encrypter().data_keys(&leading.member, &names, leading.deadline).await?
+        };
+        let mut events = Vec::with_capacity(new.len());
+        for &index in new {
+            let event = &batch.events[index];
+            let record = match (event.event().key_id, keys.key_name_of(event.record.stream_id())) {
+                (Some(_), _) if !keys.accepts(&event.record) => erased_record(event),
+                (None, Some(name)) => {
+                    let key = data_keys.get(name).and_then(Option::as_ref);
+                    key.ok_or_else(|| key_erased(name))?.encrypt_record(&event.record)
+                }
+                _ => event.record.clone(),
+            };
+            events.push(ImportEvent { record, version: event.version, epoch_us: event.epoch_us });
+        }
+        Ok(events)
+    }
+}
+
+fn erased_record(event: &ImportEvent) -> RecordView {
+    let view = event.event();
+    let mut draft = EventDraft::from(&view);
+    draft.data = &[];
+    draft.key_id = Some(KeyId::ERASED);
+    encode_record(event.record.stream_id(), &[draft]).expect("a checked record without its data")
+}

@@ -1,0 +1,58 @@
+//! `reckon.v1.Transfer`: imports. The leader executes them; other nodes forward them.
+
+mod importer;
+
+use std::sync::Arc;
+
+use importer::Batch;
+pub(super) use importer::Importer;
+use reckon_api::v1;
+use reckon_engine::engine::FeatureLevel;
+use reckon_engine::engine::import::ImportOutcome;
+use reckon_requests::leading::{Leading, Router};
+use reckon_requests::pipeline::Pipeline;
+use reckon_requests::serve;
+use tonic::{Request, Status};
+use v1::transfer_client::TransferClient;
+
+/// The transfer service of one node.
+#[derive(Debug, Clone)]
+pub struct TransferService {
+    router: Arc<Router>,
+    importer: Importer,
+}
+
+serve!(Transfer for TransferService, data);
+
+impl TransferService {
+    pub fn new(pipeline: &Pipeline) -> Self {
+        Self { router: pipeline.router.clone(), importer: Importer::new(pipeline) }
+    }
+
+    async fn import_here(
+        &self,
+        leading: Leading,
+        request: v1::ImportRequest,
+    ) -> Result<v1::ImportResponse, Status> {
+        leading.require_level(FeatureLevel::DATA)?;
+        let batch = leading.member.offload().run(move || Batch::of_request(request)).await?;
+        let ImportOutcome { imported, skipped } = self.importer.import(&leading, batch).await?;
+        Ok(v1::ImportResponse { imported, skipped })
+    }
+}
+
+impl TransferService {
+    async fn import(
+        &self,
+        request: Request<v1::ImportRequest>,
+    ) -> Result<v1::ImportResponse, Status> {
+        self.router
+            .on_leader_since(
+                FeatureLevel::DATA,
+                request,
+                |leading, request| self.import_here(leading, request),
+                |leader, request| async move { TransferClient::new(leader).import(request).await },
+            )
+            .await
+    }
+}

@@ -1,0 +1,194 @@
+//! The consistency checker requests the status of all members in parallel, and keeps the report that follows from it.
+//!
+//! Every node runs its own checker. [`crate::judgement`] decides what the statuses mean.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckon_api::v1::cluster_client::ClusterClient;
+use reckon_api::v1::{self, CheckKind, ConsistencyResult};
+use reckon_base::limits;
+use reckon_base::metrics::HealthMetrics;
+use reckon_member::node::Node;
+use reckon_member::raft::Member;
+use reckon_member::raft::network::Connections;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, timeout};
+
+use crate::judgement;
+use crate::judgement::{CHECKS, CheckTiming, MemberAnswer, Observer};
+use crate::settings::Settings;
+
+/// The report of all checks.
+pub type Report = Arc<v1::ConsistencyReport>;
+
+/// Handle to the checker of a node. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Checker {
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    node: Node,
+    metrics: HealthMetrics,
+    settings: watch::Receiver<Settings>,
+    connections: Connections,
+    /// Held while a check runs: only one check at a time requests the status of the members.
+    running: Mutex<()>,
+    last: watch::Sender<Option<Report>>,
+}
+
+impl Checker {
+    pub(super) fn new(
+        node: Node,
+        connections: Connections,
+        metrics: HealthMetrics,
+        settings: watch::Receiver<Settings>,
+    ) -> Self {
+        let (running, last) = (Mutex::default(), watch::Sender::new(None));
+        let shared = Shared { node, metrics, settings, connections, running, last };
+        Self { shared: Arc::new(shared) }
+    }
+
+    /// Runs all checks at each interval until the node stops.
+    pub(super) async fn run(self) {
+        let Some(member) = crate::wait_for_member(&self.shared.node).await else { return };
+        let mut settings = self.shared.settings.clone();
+        loop {
+            let began = Instant::now();
+            let interval = settings.borrow_and_update().consistency_interval;
+            self.check(&member, &CHECKS).await;
+            if !crate::wait_for_next_round(&self.shared.node, &mut settings, began + interval).await
+            {
+                return;
+            }
+        }
+    }
+
+    /// Runs a check now. Keeps the report as the last one if it covers all checks.
+    pub async fn check(&self, member: &Member, wanted: &[CheckKind]) -> Report {
+        let _one_at_a_time = self.shared.running.lock().await;
+        let (at_us, began) = ((self.shared.node.environment().clock)(), Instant::now());
+        let membership = member.membership();
+        let answers = self.request_all(member, &membership).await;
+        record_held_indexes(member, &answers);
+        let took = began.elapsed();
+        let duration_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        let identity = member.identity();
+        let observer = Observer {
+            node_id: identity.node_id,
+            cluster_id: identity.cluster_id.clone(),
+            epoch: identity.epoch,
+        };
+        let timing = CheckTiming { at_us, duration_us };
+        let report = judgement::judge(&observer, &membership, &answers, wanted, timing);
+        let report = Arc::new(report);
+        if wanted == CHECKS {
+            let time_ahead = Duration::from_micros(judgement::time_ahead_us(&report));
+            self.shared.metrics.record_check(report.result(), took, time_ahead);
+            self.publish(&report);
+        }
+        report
+    }
+
+    /// Makes the report the last one, and logs it if the result or a message changed.
+    fn publish(&self, report: &Report) {
+        let before = self.shared.last.send_replace(Some(Arc::clone(report)));
+        let first = before.is_none();
+        let result_before = before.as_ref().map(|before| before.result()).unwrap_or_default();
+        let has_changed = before.is_none_or(|before| judgement::differs(&before, report));
+        if !has_changed {
+            return;
+        }
+        let (result, why) = (report.result(), problems(report));
+        if result == ConsistencyResult::SplitBrain && result_before != result {
+            self.shared.metrics.count_split_brain();
+        }
+        match result {
+            ConsistencyResult::SplitBrain => {
+                tracing::error!(why, "split brain: members of the store have different histories");
+            }
+            ConsistencyResult::NoQuorum => tracing::warn!(why, "the store has no quorum"),
+            ConsistencyResult::Degraded => tracing::info!(why, "the store is degraded"),
+            _ if first => {}
+            _ => tracing::info!("the store is healthy again"),
+        }
+    }
+
+    /// Requests the status of all members in parallel, and of this node even if it is not in the membership.
+    async fn request_all(&self, member: &Member, membership: &v1::Membership) -> Vec<MemberAnswer> {
+        let own = member.identity().node_id;
+        let mut members = membership.members.clone();
+        if !members.iter().any(|known| known.node_id == own) {
+            members.push(v1::Member { node_id: own, ..v1::Member::default() });
+        }
+        let requests = members.into_iter().map(|other| async move {
+            let mut answer = if other.node_id == own {
+                Ok(self.shared.node.brief_status())
+            } else {
+                self.request_status(&other.peer_address).await
+            };
+            if let Ok(status) = &mut answer
+                && judgement::omits_append_room(status)
+            {
+                status.bytes = self.request_bytes(&other.client_address).await.unwrap_or_default();
+            }
+            MemberAnswer { member: other, answer }
+        });
+        futures::future::join_all(requests).await
+    }
+
+    async fn request_status(&self, address: &str) -> Result<v1::StatusResponse, String> {
+        let connections = &self.shared.connections;
+        let message = |status: tonic::Status| status.message().to_owned();
+        let mut peer = connections.control(address).map_err(|error| error.to_string())?;
+        let limit = limits::CONSISTENCY_ANSWER_TIMEOUT;
+        let answer = match timeout(limit, peer.status(v1::StatusRequest {})).await {
+            Ok(answer) => answer.map(tonic::Response::into_inner).map_err(message),
+            Err(_elapsed) => Err(format!("no answer within {} ms", limit.as_millis())),
+        };
+        if answer.is_err() {
+            connections.drop_control(address);
+        }
+        answer
+    }
+
+    /// Requests the byte counts of a member's status. They are only in the status for clients, not in the one for
+    /// peers.
+    async fn request_bytes(&self, client_address: &str) -> Option<BTreeMap<String, u64>> {
+        let channel = self.shared.connections.open(client_address).ok()?;
+        let mut client = ClusterClient::new(channel);
+        let request = client.status(v1::StatusRequest {});
+        let answer = timeout(limits::CONSISTENCY_ANSWER_TIMEOUT, request).await.ok()?.ok()?;
+        Some(answer.into_inner().bytes)
+    }
+
+    /// The last report of all checks; the receiver is notified of each new one.
+    pub fn reports(&self) -> watch::Receiver<Option<Report>> {
+        self.shared.last.subscribe()
+    }
+}
+
+/// Records how far the logs of the other members reach, to detect stale volumes later. Only members with the same
+/// leader count: a member that follows another leader may have another history.
+fn record_held_indexes(member: &Member, answers: &[MemberAnswer]) {
+    let (own, leader) = (member.identity(), member.metrics().current_leader);
+    for MemberAnswer { member: other, answer } in answers {
+        let Ok(status) = answer else { continue };
+        let same_store = status.cluster_id == own.cluster_id && status.epoch == own.epoch;
+        let is_other_member = status.node_id == other.node_id && status.node_id != own.node_id;
+        if same_store && is_other_member && leader.is_some_and(|leader| leader == status.leader_id)
+        {
+            member.store().raise_high_water(status.node_id, status.held_index);
+        }
+    }
+}
+
+/// The messages of all checks that are not healthy.
+fn problems(report: &v1::ConsistencyReport) -> String {
+    let unhealthy =
+        report.checks.iter().filter(|check| check.status() != ConsistencyResult::Healthy);
+    unhealthy.map(|check| check.message.as_str()).collect::<Vec<_>>().join("; ")
+}

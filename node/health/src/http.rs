@@ -1,0 +1,182 @@
+//! The HTTP port: `/metrics` for Prometheus, `/livez` and `/readyz` for the kubelet.
+
+use std::fmt::Debug;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use prometheus::TEXT_FORMAT;
+use reckon_base::metrics::Metrics;
+use reckon_net::port::Port;
+use tokio_util::sync::CancellationToken;
+
+/// Time for open requests to finish once the port closes. Idle connections that stay open must not delay the stop of
+/// the node.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The state of the node that the port reports. Implementations answer from memory without waiting; an error is a
+/// sentence for the user.
+pub trait Probes: Debug + Send + Sync {
+    /// Whether the process works; if not, the kubelet should restart it.
+    fn live(&self) -> Result<(), String>;
+
+    /// Whether clients should send requests to this node.
+    fn ready(&self) -> Result<(), String>;
+}
+
+/// Serves the port until `stop` is cancelled.
+pub async fn serve(
+    port: Port,
+    metrics: Metrics,
+    probes: Arc<dyn Probes>,
+    stop: CancellationToken,
+) -> io::Result<()> {
+    let router = Router::new()
+        .route("/metrics", get(scrape))
+        .with_state(metrics)
+        .route("/livez", get(live))
+        .route("/readyz", get(ready))
+        .with_state(probes);
+    let serving = axum::serve(port, router)
+        .with_graceful_shutdown(stop.clone().cancelled_owned())
+        .into_future();
+    let overdue = async {
+        stop.cancelled().await;
+        tokio::time::sleep(CLOSE_TIMEOUT).await;
+    };
+    tokio::select! {
+        ended = serving => ended,
+        () = overdue => Ok(()),
+    }
+}
+
+async fn scrape(State(metrics): State<Metrics>) -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, TEXT_FORMAT)], metrics.encode())
+}
+
+async fn live(State(probes): State<Arc<dyn Probes>>) -> Response {
+    answer(probes.live())
+}
+
+async fn ready(State(probes): State<Arc<dyn Probes>>) -> Response {
+    answer(probes.ready())
+}
+
+fn answer(probe: Result<(), String>) -> Response {
+    match probe {
+        Ok(()) => (StatusCode::OK, "ok\n".to_owned()).into_response(),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use parking_lot::Mutex;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::task::JoinHandle;
+
+    use super::*;
+
+    #[derive(Debug)]
+    struct Scripted {
+        live: Result<(), String>,
+        ready: Mutex<Result<(), String>>,
+    }
+
+    impl Probes for Scripted {
+        fn live(&self) -> Result<(), String> {
+            self.live.clone()
+        }
+
+        fn ready(&self) -> Result<(), String> {
+            self.ready.lock().clone()
+        }
+    }
+
+    const CONNECTIONS_MAX: usize = 4;
+
+    struct Served {
+        address: SocketAddr,
+        probes: Arc<Scripted>,
+        stop: CancellationToken,
+        task: JoinHandle<io::Result<()>>,
+    }
+
+    async fn start() -> Served {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let ready = Mutex::new(Err("the node has not joined yet".to_owned()));
+        let probes = Arc::new(Scripted { live: Ok(()), ready });
+        let stop = CancellationToken::new();
+        let port = Port::new(listener, CONNECTIONS_MAX);
+        let serving = serve(port, Metrics::new("orders"), probes.clone(), stop.clone());
+        Served { address, probes, stop, task: tokio::spawn(serving) }
+    }
+
+    /// The whole response to one request.
+    async fn fetch(address: SocketAddr, path: &str) -> String {
+        let mut connection = TcpStream::connect(address).await.unwrap();
+        let request = format!("GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n");
+        connection.write_all(request.as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        connection.read_to_string(&mut answer).await.unwrap();
+        answer
+    }
+
+    #[tokio::test]
+    async fn readiness_reports_why_node_is_not_ready() {
+        let served = start().await;
+        let answer = fetch(served.address, "/readyz").await;
+        assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
+        assert!(answer.contains("the node has not joined yet"), "{answer}");
+
+        *served.probes.ready.lock() = Ok(());
+        let answer = fetch(served.address, "/readyz").await;
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn liveness_does_not_depend_on_readiness() {
+        let served = start().await;
+        let answer = fetch(served.address, "/livez").await;
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn metrics_are_served_in_text_format() {
+        let served = start().await;
+        let answer = fetch(served.address, "/metrics").await;
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        assert!(answer.contains("content-type: text/plain; version=0.0.4\r\n"), "{answer}");
+        assert!(answer.contains("reckon_appends_in_flight{store=\"orders\"} 0"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn probes_are_answered_despite_idle_connections() {
+        let served = start().await;
+        let mut idle = Vec::new();
+        for _ in 0..3 * CONNECTIONS_MAX {
+            idle.push(TcpStream::connect(served.address).await.unwrap());
+        }
+        let answer = fetch(served.address, "/livez").await;
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn open_connection_does_not_delay_port_close() {
+        let served = start().await;
+        let mut idle = TcpStream::connect(served.address).await.unwrap();
+        idle.write_all(b"GET /livez HTTP/1.1\r\n").await.unwrap();
+        served.stop.cancel();
+        served.task.await.unwrap().unwrap();
+        assert!(TcpStream::connect(served.address).await.is_err());
+    }
+}

@@ -1,0 +1,361 @@
+//! Judges from the statuses of all members whether they agree. Pure: [`crate::checker`] requests the statuses.
+//!
+//! The result is split brain if the statuses show a state that Raft rules out: two leaders in one term, two memberships
+//! at one log index, or different contents at one seal. The result is degraded if a state is only temporary, such as a
+//! member that has not received the newest membership yet.
+
+mod capacity;
+mod clock;
+mod digests;
+mod views;
+
+pub use capacity::omits_append_room;
+use reckon_api::v1::check::Data;
+use reckon_api::v1::{self, CheckKind, ConsistencyResult, LeaderReport, LogReport, Role};
+use reckon_base::limits;
+pub use views::{MemberAnswer, Observer};
+use views::{Regressed, Views, join_ids, name_members};
+
+/// All checks, in the order of the report.
+pub const CHECKS: [CheckKind; 4] = [
+    CheckKind::MembershipConsensus,
+    CheckKind::LeaderConsensus,
+    CheckKind::LogConsistency,
+    CheckKind::Quorum,
+];
+
+/// When the statuses were requested, and how long it took.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct CheckTiming {
+    /// Microseconds since 1970 UTC.
+    pub at_us: u64,
+    pub duration_us: u64,
+}
+
+/// Runs the wanted checks on the answers of the members.
+pub fn judge(
+    observer: &Observer,
+    membership: &v1::Membership,
+    answers: &[MemberAnswer],
+    wanted: &[CheckKind],
+    timing: CheckTiming,
+) -> v1::ConsistencyReport {
+    let views = Views::sort(observer, answers);
+    let checks: Vec<v1::Check> = wanted
+        .iter()
+        .map(|kind| {
+            let Verdict { status, message, data } = match kind {
+                CheckKind::MembershipConsensus => membership_consensus(&views, observer),
+                CheckKind::LeaderConsensus => leader_consensus(&views),
+                CheckKind::LogConsistency => log_consistency(&views, timing.at_us),
+                CheckKind::Quorum => quorum(&views, membership),
+                CheckKind::Unspecified => Verdict::default(),
+            };
+            v1::Check {
+                kind: (*kind).into(),
+                status: status.into(),
+                message,
+                at_us: timing.at_us,
+                duration_us: timing.duration_us,
+                data,
+            }
+        })
+        .collect();
+    v1::ConsistencyReport {
+        // The numbers of the results ascend from the best to the worst.
+        result: checks.iter().map(|check| check.status).max().unwrap_or_default(),
+        checks,
+        node_id: observer.node_id,
+        at_us: timing.at_us,
+        duration_us: timing.duration_us,
+    }
+}
+
+/// Whether the result or a message of the reports differs. Numbers in the data of a check do not count: they grow all
+/// the time.
+pub fn differs(before: &v1::ConsistencyReport, now: &v1::ConsistencyReport) -> bool {
+    let summary = |report: &v1::ConsistencyReport| {
+        let checks = report.checks.iter();
+        let checks = checks.map(|check| (check.kind, check.status, check.message.clone()));
+        (report.result, checks.collect::<Vec<_>>())
+    };
+    summary(before) != summary(now)
+}
+
+/// How far the time of the newest event is ahead of the clock of the node that ran the check, in microseconds.
+pub fn time_ahead_us(report: &v1::ConsistencyReport) -> u64 {
+    let log = report.checks.iter().find_map(|check| match &check.data {
+        Some(Data::Log(log)) => Some(log),
+        _ => None,
+    });
+    log.map(|log| log.time_ahead_us).unwrap_or_default()
+}
+
+/// The result of one check.
+#[derive(Debug, Default)]
+struct Verdict {
+    status: ConsistencyResult,
+    message: String,
+    data: Option<Data>,
+}
+
+/// The problems that a check found. Only those with the worst result appear in the message.
+#[derive(Debug, Default)]
+struct Findings(Vec<(ConsistencyResult, String)>);
+
+impl Findings {
+    fn degraded(&mut self, message: String) {
+        self.0.push((ConsistencyResult::Degraded, message));
+    }
+
+    fn split_brain(&mut self, message: String) {
+        self.0.push((ConsistencyResult::SplitBrain, message));
+    }
+
+    /// The worst result and all messages that have it; `healthy` if there is no problem.
+    fn verdict(self, healthy: String, data: Data) -> Verdict {
+        let worst = self.0.iter().map(|(status, _)| *status).max();
+        let Some(status) = worst else {
+            return Verdict {
+                status: ConsistencyResult::Healthy,
+                message: healthy,
+                data: Some(data),
+            };
+        };
+        let worst = self.0.into_iter().filter(|(found, _)| *found == status);
+        let messages: Vec<_> = worst.map(|(_, message)| message).collect();
+        Verdict { status, message: messages.join("; "), data: Some(data) }
+    }
+}
+
+fn membership_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
+    let mut findings = Findings::default();
+    for message in &views.contradictions {
+        findings.split_brain(message.clone());
+    }
+    for failed in &views.failed {
+        findings
+            .degraded(format!("no valid status from member {}: {}", failed.node_id, failed.error));
+    }
+    let members_with = |condition: fn(&v1::StatusResponse) -> bool| -> Vec<u64> {
+        let found = views.answered.iter().filter(|view| condition(view));
+        found.map(|view| view.node_id).collect()
+    };
+    let (unready, closed) =
+        (members_with(|view| !view.ready), members_with(|view| !view.activated));
+    if !unready.is_empty() {
+        findings.degraded(format!("not ready yet: {}", name_members(&unready)));
+    }
+    if !closed.is_empty() {
+        findings.degraded(format!("not open to clients yet: {}", name_members(&closed)));
+    }
+    let known = views.memberships();
+    for (index, one) in known.iter().enumerate() {
+        for other in &known[..index] {
+            // A member that has just joined has no membership yet.
+            let empty = |view: &v1::MembershipView| view.voters.is_empty();
+            if one.log_index == other.log_index && !empty(one) && !empty(other) {
+                findings.split_brain(format!(
+                    "different memberships at log index {}: {} against {}",
+                    one.log_index,
+                    name_members(&other.seen_by),
+                    name_members(&one.seen_by)
+                ));
+            }
+        }
+    }
+    if let [newest, behind @ ..] = known.as_slice() {
+        let behind: Vec<u64> = behind.iter().flat_map(|view| view.seen_by.clone()).collect();
+        if !behind.is_empty() {
+            findings.degraded(format!(
+                "the membership at log index {} has not reached {} yet",
+                newest.log_index,
+                name_members(&behind)
+            ));
+        }
+        let is_member =
+            [&newest.voters, &newest.learners].iter().any(|ids| ids.contains(&observer.node_id));
+        if !is_member {
+            findings.degraded(format!("node {} is not a member of the store", observer.node_id));
+        }
+    }
+    let data = v1::MembershipConsensus {
+        checked: count(views.requested),
+        responded: count(views.answered.len()),
+        failed: views.failed.clone(),
+        views: known,
+    };
+    let healthy = format!("all {} members answer and have the same membership", views.requested);
+    findings.verdict(healthy, Data::Membership(data))
+}
+
+fn leader_consensus(views: &Views<'_>) -> Verdict {
+    let mut findings = Findings::default();
+    let reports: Vec<LeaderReport> = views
+        .answered
+        .iter()
+        .map(|view| LeaderReport {
+            node_id: view.node_id,
+            term: view.term,
+            role: view.role,
+            leader_id: view.leader_id,
+        })
+        .collect();
+    let leaders_of = |term: u64| {
+        let of_term = reports.iter().filter(|report| report.term == term);
+        let mut leaders: Vec<u64> = of_term
+            .flat_map(|report| {
+                let leads = report.role() == Role::Leader;
+                [report.leader_id, if leads { report.node_id } else { 0 }]
+            })
+            .filter(|leader| *leader != 0)
+            .collect();
+        leaders.sort_unstable();
+        leaders.dedup();
+        leaders
+    };
+    let mut terms: Vec<u64> = reports.iter().map(|report| report.term).collect();
+    terms.sort_unstable();
+    terms.dedup();
+    for term in &terms {
+        let leaders = leaders_of(*term);
+        if leaders.len() > 1 {
+            let leaders = join_ids(&leaders);
+            findings.split_brain(format!("term {term} has more than one leader: {leaders}"));
+        }
+    }
+    let term = terms.last().copied().unwrap_or_default();
+    let leader_id = leaders_of(term).first().copied().unwrap_or_default();
+    if leader_id == 0 {
+        findings.degraded(format!("no member reports a leader of term {term}"));
+    } else {
+        let mut not_following = Vec::new();
+        for report in &reports {
+            if report.leader_id != leader_id || report.term != term {
+                not_following.push(report.node_id);
+            }
+        }
+        if !not_following.is_empty() {
+            let members = name_members(&not_following);
+            findings.degraded(format!("not following leader {leader_id} yet: {members}"));
+        }
+        if !reports.iter().any(|report| report.node_id == leader_id) {
+            findings.degraded(format!("the leader, member {leader_id}, does not answer this node"));
+        }
+    }
+    let healthy = format!("all members follow leader {leader_id}");
+    findings.verdict(healthy, Data::Leader(v1::LeaderConsensus { term, leader_id, reports }))
+}
+
+fn log_consistency(views: &Views<'_>, at_us: u64) -> Verdict {
+    let mut findings = Findings::default();
+    let range = |number: fn(&v1::StatusResponse) -> u64| {
+        let numbers = views.answered.iter().map(|view| number(view));
+        (numbers.clone().min().unwrap_or_default(), numbers.max().unwrap_or_default())
+    };
+    let (term_min, term_max) = range(|view| view.term);
+    let (committed_index_min, committed_index_max) = range(|view| view.committed_index);
+    let progress = views.progress();
+    let reports = views.answered.iter().map(|view| {
+        let member = progress.iter().find(|member| member.node_id == view.node_id);
+        LogReport {
+            node_id: view.node_id,
+            term: view.term,
+            last_log_index: view.last_log_index,
+            committed_index: view.committed_index,
+            applied_index: view.applied_index,
+            lag_entries: committed_index_max.saturating_sub(view.applied_index),
+            lag_bytes: member.and_then(|member| member.lag_bytes),
+            seal: view.seal,
+            sealed_position: view.sealed_position,
+        }
+    });
+    let reports = reports.collect();
+
+    let (seal_compared, divergences) = digests::compare(&views.answered);
+    for found in &divergences {
+        findings.split_brain(digests::describe(found));
+    }
+    for Regressed { node_id, acknowledged, last } in &views.regressed {
+        findings.split_brain(format!(
+            "member {node_id} acknowledged log index {acknowledged}, but its log ends at index {last}: it runs on a \
+             stale volume"
+        ));
+    }
+    for member in progress.iter().filter(|member| member.voter) {
+        // The message names the limit: the exact lag changes from check to check.
+        if member.lag_bytes.is_some_and(|lag| lag > limits::CONSISTENCY_LAG_BYTES_MAX) {
+            let most = limits::CONSISTENCY_LAG_BYTES_MAX >> 20;
+            let node_id = member.node_id;
+            findings.degraded(format!(
+                "member {node_id} is more than {most} MiB of the log behind the leader"
+            ));
+        }
+    }
+    for view in views.answered.iter().filter(|view| !view.fenced_files.is_empty()) {
+        let (node_id, files) = (view.node_id, view.fenced_files.len());
+        findings.degraded(format!("member {node_id} is replacing damaged files: {files}"));
+    }
+    for message in capacity::describe_full_members(&views.answered) {
+        findings.degraded(message);
+    }
+    let newest_us = clock::newest_event_us(&views.answered);
+    if let Some(message) = clock::describe_clock_ahead(newest_us, at_us) {
+        findings.degraded(message);
+    }
+    let data = v1::LogConsistency {
+        term_min,
+        term_max,
+        committed_index_min,
+        committed_index_max,
+        reports,
+        seal_compared,
+        divergences,
+        regressed: views.regressed.iter().map(|one| one.node_id).collect(),
+        time_ahead_us: newest_us.saturating_sub(at_us),
+    };
+    findings.verdict("no differences between the members found".to_owned(), Data::Log(data))
+}
+
+fn quorum(views: &Views<'_>, membership: &v1::Membership) -> Verdict {
+    let voters: Vec<u64> =
+        membership.members.iter().filter(|member| member.voter).map(|it| it.node_id).collect();
+    let answers = |voter: &&u64| views.answered.iter().any(|view| view.node_id == **voter);
+    let available = voters.iter().filter(answers).count();
+    let total = voters.len();
+    // A majority of all voters is enough: membership changes leave no joint configuration behind, which would need two
+    // majorities.
+    let required = total / 2 + 1;
+    let can_lose = available.saturating_sub(required);
+    let status = match available {
+        _ if total == 0 => ConsistencyResult::Degraded,
+        available if available < required => ConsistencyResult::NoQuorum,
+        available if available < total => ConsistencyResult::Degraded,
+        _ => ConsistencyResult::Healthy,
+    };
+    let message = match status {
+        _ if total == 0 => "this node has no membership with voters yet".to_owned(),
+        ConsistencyResult::NoQuorum => format!(
+            "{available} of {total} voters answer, {required} are needed: appends and linearizable reads wait"
+        ),
+        _ => format!(
+            "{available} of {total} voters answer; the quorum survives the loss of {can_lose} of them"
+        ),
+    };
+    let signed = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
+    let data = v1::QuorumMargin {
+        total: count(total),
+        available: count(available),
+        required: count(required),
+        margin: signed(available) - signed(required),
+        can_lose: count(can_lose),
+    };
+    Verdict { status, message, data: Some(Data::Quorum(data)) }
+}
+
+fn count(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,296 @@
+//! The log's interface for openraft.
+//!
+//! Each operation changes the state and is queued under one short lock. The writer makes operations durable later, in
+//! the same order.
+
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::{fmt, io};
+
+use futures::channel::oneshot;
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use parking_lot::Mutex;
+use reckon_base::offload::Offload;
+
+use crate::files::Disk;
+use crate::queue::{Done, Op, Queue};
+use crate::reader::LogReader;
+use crate::recovery::recover;
+use crate::state::{Shared, State};
+use crate::types::{Entry, LogId, TypeConfig, Vote};
+use crate::writer::Writer;
+use crate::{FILE_BYTES_MIN, OpenError, Options, queue};
+
+/// A handle to the open log. Cheap to clone. The log closes with [`LogStore::shutdown`] or with the last handle.
+#[derive(Clone)]
+pub struct LogStore {
+    shared: Arc<Shared>,
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    queue: Arc<Queue>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+    offload: Offload,
+}
+
+impl LogStore {
+    /// Opens the log or creates it, and starts the writer. Blocks while it reads every file.
+    pub fn open(disk: Arc<dyn Disk>, options: Options) -> Result<Self, OpenError> {
+        let offload = options.offload.clone();
+        let (store, driver) = Self::open_driven(disk, options)?;
+        if offload.is_in_place() {
+            tokio::spawn(driver.run_as_task(offload));
+            return Ok(store);
+        }
+        let thread = thread::Builder::new().name("log".to_owned()).spawn(move || driver.run());
+        *store.inner.thread.lock() =
+            Some(thread.map_err(OpenError::io("starting the log's thread"))?);
+        Ok(store)
+    }
+
+    /// Opens the log without a thread for the writer: operations reach the disk only when the caller runs the driver.
+    pub fn open_driven(disk: Arc<dyn Disk>, options: Options) -> Result<(Self, Driver), OpenError> {
+        let file_bytes = options.file_bytes.max(FILE_BYTES_MIN);
+        let mut state = State::new(options.cache_bytes);
+        let tail = recover(&*disk, file_bytes, options.must_exist, &mut state)?;
+        let shared = Arc::new(Mutex::new(state));
+        let queue = Arc::new(Queue::default());
+        let writer = Writer::new(disk, Arc::clone(&shared), file_bytes, options.on_fsync, tail);
+        let driver = Driver { writer, queue: Arc::clone(&queue) };
+        let inner = Inner { queue, thread: Mutex::new(None), offload: options.offload };
+        Ok((Self { shared, inner: Arc::new(inner) }, driver))
+    }
+
+    /// The last entry, or the purge mark when there is none.
+    pub fn last_log_id(&self) -> Option<LogId> {
+        self.shared.lock().last_log_id()
+    }
+
+    /// The newest term that this member has voted or followed in; 0: none.
+    pub fn vote_term(&self) -> u64 {
+        self.shared.lock().vote.map_or(0, |vote| vote.leader_id.term)
+    }
+
+    /// The log id of the entry at an index, while the log has it.
+    pub fn log_id_at(&self, index: u64) -> Option<LogId> {
+        self.shared.lock().index.log_id(index)
+    }
+
+    /// The last index up to `index` that is known to be durable; 0: none.
+    pub fn durable_up_to(&self, index: u64) -> u64 {
+        let state = self.shared.lock();
+        let purged = state.purged.map_or(0, |purged| purged.index.min(index));
+        state.index.last_durable(index).unwrap_or_default().max(purged)
+    }
+
+    /// The size of all files in bytes, including preallocated space.
+    pub fn bytes_on_disk(&self) -> u64 {
+        self.shared.lock().files.values().map(|file| file.bytes).sum()
+    }
+
+    /// Encoded bytes of the entries after `index`, or of all entries: the lag of a member that has the entries up to
+    /// `index`.
+    pub fn bytes_behind(&self, index: impl Into<Option<u64>>) -> u64 {
+        self.shared.lock().index.bytes_after(index.into())
+    }
+
+    /// The last index that can be purged if `retain_bytes` of the newest entries must stay.
+    pub fn purgeable(&self, retain_bytes: u64) -> Option<u64> {
+        self.shared.lock().index.last_before(retain_bytes)
+    }
+
+    /// Encoded bytes of the cached entries.
+    pub fn cached_bytes(&self) -> u64 {
+        self.shared.lock().cache.bytes()
+    }
+
+    /// Changes the limit of the cache, in bytes, and evicts entries beyond it.
+    pub fn set_cache_bytes_max(&self, bytes: u64) {
+        self.shared.lock().set_cache_bytes_max(bytes);
+    }
+
+    /// Allows the cache to evict entries up to `index`. From the first call on, later entries stay in it.
+    pub fn set_applied(&self, index: u64) {
+        self.shared.lock().set_applied(index);
+    }
+
+    /// Writes all queued operations and closes the log. Blocks until that is done. A second call does nothing.
+    pub fn shutdown(&self) {
+        self.inner.shutdown();
+    }
+
+    /// Queues the operation that `prepare` returns after changing the state, and waits until it is durable. `None` from
+    /// `prepare`: there is nothing to do.
+    async fn queue_and_wait(
+        &self,
+        prepare: impl FnOnce(&mut State, Done) -> Option<Op> + Send,
+    ) -> io::Result<()> {
+        let (done, durable) = oneshot::channel();
+        {
+            let mut state = self.shared.lock();
+            state.check()?;
+            let Some(op) = prepare(&mut state, done) else { return Ok(()) };
+            self.inner.queue.push(op)?;
+        }
+        durable.await.unwrap_or_else(|_| Err(queue::closed()))
+    }
+}
+
+impl Inner {
+    fn shutdown(&self) {
+        self.queue.close();
+        if let Some(thread) = self.thread.lock().take()
+            && thread.join().is_err()
+        {
+            tracing::error!("the log's thread panicked");
+        }
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.shutdown();
+    }
+}
+
+impl fmt::Debug for LogStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LogStore").field("last_log_id", &self.last_log_id()).finish_non_exhaustive()
+    }
+}
+
+impl RaftLogStorage<TypeConfig> for LogStore {
+    type LogReader = LogReader;
+
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
+        let state = self.shared.lock();
+        state.check()?;
+        Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last_log_id() })
+    }
+
+    async fn get_log_reader(&mut self) -> LogReader {
+        LogReader::new(Arc::clone(&self.shared), self.inner.offload.clone())
+    }
+
+    /// Returns when the vote and every earlier append are durable. openraft regards every earlier append as flushed
+    /// then. This holds because the vote is a frame in the same files.
+    async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        self.queue_and_wait(|_, done| Some(Op::Vote { vote: *vote, done })).await
+    }
+
+    /// Saves the commit mark in memory. The next frame makes it durable.
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        let mut state = self.shared.lock();
+        state.check()?;
+        state.committed = committed;
+        Ok(())
+    }
+
+    /// Returns the commit mark, but at most the last entry. The mark may be durable before its entries, and openraft
+    /// refuses to start with a mark beyond its log.
+    async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
+        let state = self.shared.lock();
+        state.check()?;
+        let last = state.last_log_id();
+        let beyond = state.committed.map(|mark| mark.index) > last.map(|last| last.index);
+        Ok(if beyond { last } else { state.committed })
+    }
+
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: IOFlushed<TypeConfig>,
+    ) -> Result<(), io::Error>
+    where
+        I: IntoIterator<Item = Entry> + Send,
+        I::IntoIter: Send,
+    {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        let mut state = self.shared.lock();
+        state.check()?;
+        state.append(&entries)?;
+        self.inner.queue.push(Op::Append { entries, done: callback })
+    }
+
+    async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
+        self.queue_and_wait(|state, done| {
+            let after = last_log_id.max(state.purged);
+            let last = state.last_log_id()?;
+            if after.is_some_and(|after| after.index >= last.index) {
+                return None;
+            }
+            state.truncate_after(after);
+            Some(Op::Truncate { after, done })
+        })
+        .await
+    }
+
+    async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
+        self.queue_and_wait(|state, done| {
+            if state.purged.is_some_and(|purged| purged.index >= log_id.index) {
+                return None;
+            }
+            state.purge(log_id);
+            Some(Op::Purge { upto: log_id, done })
+        })
+        .await
+    }
+}
+
+/// Runs the writer for queued operations.
+pub struct Driver {
+    writer: Writer,
+    queue: Arc<Queue>,
+}
+
+impl Driver {
+    /// Runs until the log is closed, as a thread.
+    pub fn run(mut self) {
+        while let Some(group) = self.queue.wait() {
+            self.write(group);
+        }
+        self.writer.close();
+    }
+
+    /// Runs until the log is closed, as a task of a simulation, whose disk does not block. Each group is written after
+    /// a pause that `offload` determines.
+    pub async fn run_as_task(mut self, offload: Offload) {
+        while let Some(group) = self.queue.next().await {
+            offload.pause().await;
+            self.write(group);
+        }
+        self.writer.close();
+    }
+
+    /// Writes all queued operations as one group. Returns false if there were none.
+    pub fn step(&mut self) -> bool {
+        let group = self.queue.take();
+        let waiting = !group.is_empty();
+        if waiting {
+            self.write(group);
+        }
+        waiting
+    }
+
+    /// Writes a group. An error is only logged here: the writer has already sent it to the callers of the operations.
+    fn write(&mut self, group: Vec<Op>) {
+        if let Err(error) = self.writer.run(group) {
+            tracing::error!(%error, "the log has failed; the node must stop");
+        }
+    }
+}
+
+impl Drop for Driver {
+    /// Closes the queue, and drops its operations: their callers receive an error.
+    fn drop(&mut self) {
+        self.queue.close();
+        drop(self.queue.take());
+    }
+}
+
+impl fmt::Debug for Driver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Driver").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,130 @@
+//! Updates the key tables beside backups after erasures and rotations. The leader updates object stores. Every member
+//! updates `file://` locations, because each may have its own folder there.
+//!
+//! New keys cause no update: the next backup writes them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use reckon_api::v1;
+use reckon_backup as backup;
+use reckon_backup::{BackupError, Repository};
+use reckon_base::limits;
+use reckon_base::metrics::Metrics;
+use reckon_engine::encryption::MasterKeyId;
+use reckon_engine::engine::keys::Keys;
+use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
+use url::Url;
+
+use super::used_masters;
+use crate::node::Node;
+use crate::raft::Member;
+
+/// The last update of a location.
+#[derive(Debug)]
+pub(super) struct Update {
+    pub result: v1::KeyTableCopy,
+    /// The master keys that the store used then.
+    masters: BTreeSet<MasterKeyId>,
+    repeat_at: Instant,
+}
+
+impl Update {
+    fn is_outdated(&self, keys: &Keys) -> bool {
+        self.result.revision < keys.erasure_revision()
+            || self.masters != used_masters(keys)
+            || self.repeat_at <= Instant::now()
+    }
+}
+
+/// Whether a location is a folder on the machines of the nodes.
+pub(super) fn is_local(url: &str) -> bool {
+    Url::parse(url).is_ok_and(|url| url.scheme() == "file")
+}
+
+/// Never returns.
+pub(super) async fn run(node: Node, metrics: Metrics) {
+    let local = node.keys();
+    // One task for each location, so that one that does not answer delays no other.
+    let mut running = BTreeMap::<String, AbortOnDropHandle<()>>::new();
+    loop {
+        // Without a request, the interval begins the next round.
+        let _ = timeout(limits::KEYS_LOOK_INTERVAL, local.copies_wanted.notified()).await;
+        let Some(member) = node.member().filter(|_| node.ready().is_ok()) else { continue };
+        let keys = local.recent(&member);
+        let mut urls = keys.locations().clone();
+        urls.retain(|url| is_local(url) || member.leads());
+        local.copies.lock().retain(|url, _| urls.contains(url));
+        running.retain(|url, task| urls.contains(url) && !task.is_finished());
+        urls.retain(|url| !running.contains_key(url));
+        for url in urls {
+            if local.copies.lock().get(&url).is_none_or(|last| last.is_outdated(&keys)) {
+                let updating = update_location(
+                    node.clone(),
+                    Arc::clone(&member),
+                    url.clone(),
+                    Arc::clone(&keys),
+                );
+                running.insert(url, AbortOnDropHandle::new(tokio::spawn(updating)));
+            }
+        }
+        let failed = local.copies.lock().values().filter(|it| !it.result.error.is_empty()).count();
+        metrics.keys().set_failed_locations(failed);
+    }
+}
+
+async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc<Keys>) {
+    let masters = used_masters(&keys);
+    let mut result = v1::KeyTableCopy { revision: keys.revision(), ..Default::default() };
+    match write_table(&node, &member, url.clone(), keys).await {
+        Ok(needed) => {
+            result.present = needed.is_some();
+            // A backup may write another table at any time, with any master key of the store.
+            let needed = needed.unwrap_or_default();
+            result.needed_master_keys = needed.union(&masters).map(ToString::to_string).collect();
+        }
+        Err(error) => result.error = error.to_string(),
+    }
+    let mut copies = node.keys().copies.lock();
+    if !result.error.is_empty() && copies.get(&url).is_none_or(|last| last.result.error.is_empty())
+    {
+        tracing::warn!(
+            url = url.as_str(),
+            error = result.error.as_str(),
+            "the key table beside backups was not updated"
+        );
+    }
+    let wait =
+        if result.present { limits::KEY_COPY_CHECK_INTERVAL } else { limits::KEYS_RETRY_DELAY };
+    copies.insert(url, Update { result, masters, repeat_at: Instant::now() + wait });
+}
+
+/// Returns the master keys that the table needs. `None`: the location has no folder of this store.
+async fn write_table(
+    node: &Node,
+    member: &Member,
+    url: String,
+    keys: Arc<Keys>,
+) -> Result<Option<BTreeSet<MasterKeyId>>, BackupError> {
+    let (identity, own_folder) = (member.identity().clone(), PathBuf::from(node.store().folder()));
+    let keyring = node.environment().keyring.clone();
+    let write = move || async move {
+        let folder = Repository::open(&url, &own_folder)?.folder(&identity.cluster_id);
+        if !folder.is_claimed().await? {
+            return Ok(None);
+        }
+        folder.write_keys(identity.epoch, &keys, &keyring).await.map(Some)
+    };
+    // The thread has the timeout, so that it ends before the next attempt begins.
+    let writing = backup::run_on_own_thread(member.offload(), move || async move {
+        timeout(limits::KEY_COPY_TIMEOUT, write()).await.map_err(|elapsed| {
+            BackupError::Repository {
+                what: "the key table cannot be written".to_owned(),
+                why: elapsed.to_string(),
+            }
+        })?
+    });
+    writing.await
+}

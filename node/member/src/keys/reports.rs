@@ -1,0 +1,86 @@
+//! Members report their master keys and the state of their backup locations to the leader.
+
+use futures::future::join_all;
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_engine::engine::keys::Keys;
+use tokio::time::timeout;
+
+use super::copies::is_local;
+use crate::node::Node;
+use crate::raft::{Member, PeerNode, wire};
+
+/// The report of one member.
+#[derive(Debug)]
+pub struct Report {
+    pub name: String,
+    pub is_leader: bool,
+    /// `None`: the member does not answer.
+    pub answer: Option<v1::ReportKeysResponse>,
+}
+
+/// The report of this member. Also begins the updates of backup locations that are due.
+pub fn report_and_update_locations(node: &Node, member: &Member) -> v1::ReportKeysResponse {
+    let local = node.keys();
+    local.copies_wanted.notify_one();
+    let seal = *member.checkpoints().borrow();
+    let copies =
+        local.copies.lock().iter().map(|(url, it)| (url.clone(), it.result.clone())).collect();
+    let files = local.files.lock();
+    let ids = node.environment().keyring.master_keys().ids();
+    // The file that cannot be loaded may be the last one.
+    let newest = ids.last().filter(|_| files.problems.is_empty());
+    let named =
+        ids.iter().map(|id| (id.to_string(), files.names.get(id).cloned().unwrap_or_default()));
+    v1::ReportKeysResponse {
+        master_keys: named.collect(),
+        newest_master_key: newest.map(ToString::to_string).unwrap_or_default(),
+        problems: files.problems.clone(),
+        seal,
+        copies,
+    }
+}
+
+/// The reports of all members, including learners. The leader calls this.
+pub async fn collect(node: &Node, member: &Member) -> Vec<Report> {
+    let membership = member.metrics().membership_config;
+    let mut requests = Vec::new();
+    for (node_id, peer) in membership.nodes() {
+        if *node_id != member.identity().node_id {
+            requests.push(request_report(member, *node_id, peer));
+        }
+    }
+    let mut reports = join_all(requests).await;
+    reports.insert(0, of_leader(node, member));
+    reports
+}
+
+/// The reports of the members that update backup locations.
+pub async fn collect_for_locations(node: &Node, member: &Member, keys: &Keys) -> Vec<Report> {
+    if keys.locations().iter().any(|url| is_local(url)) {
+        return collect(node, member).await;
+    }
+    vec![of_leader(node, member)]
+}
+
+fn of_leader(node: &Node, member: &Member) -> Report {
+    Report {
+        name: node.options().name.clone(),
+        is_leader: true,
+        answer: Some(report_and_update_locations(node, member)),
+    }
+}
+
+async fn request_report(member: &Member, node_id: u64, peer: &PeerNode) -> Report {
+    let request =
+        v1::ReportKeysRequest { envelope: Some(wire::envelope(member.identity(), node_id)) };
+    let calling = async {
+        let mut client = member.connections().control(&peer.peer_address).ok()?;
+        Some(client.report_keys(request).await.ok()?.into_inner())
+    };
+    let answer = timeout(limits::KEY_CALL_TIMEOUT, calling).await.ok().flatten();
+    if answer.is_none() {
+        member.connections().drop_control(&peer.peer_address);
+    }
+    Report { name: peer.name.clone(), is_leader: false, answer }
+}

@@ -1,0 +1,10 @@
+//! A node as a member of a store: its identity, consensus, formation, recovery, master keys and shutdown.
+//!
+//! This crate does not depend on delivery or on gRPC services.
+
+pub mod formation;
+pub mod keys;
+pub mod node;
+pub mod raft;
+pub mod recovery;
+pub mod shutdown;

@@ -1,0 +1,505 @@
+//! A node: a volume with or without an identity, and the member that runs once the volume has one.
+//!
+//! Without an identity the node runs no Raft and answers only `Status`. If an emptied volume took part in Raft under
+//! its old id, the store could split, and Raft would not detect it.
+//!
+//! A fenced member must not take part in Raft. An epoch is a generation of the store's history. A new one begins
+//! when a store continues after a lost quorum, or is restored.
+
+mod error;
+mod status;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+pub use error::NodeError;
+use reckon_api::v1;
+use reckon_base::environment::Environment;
+use reckon_base::limits;
+use reckon_base::opaque::Opaque;
+use reckon_engine::storage::{CatalogueError, Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
+use reckon_log as log;
+use reckon_log::LogStore;
+use reckon_net::discovery::Discovery;
+use reckon_net::security::Security;
+use tokio::runtime::Handle;
+use tokio::sync::{Mutex, watch};
+
+use crate::keys::LocalKeys;
+use crate::raft::member::StartError;
+use crate::raft::network::Connections;
+use crate::raft::{Member, PeerNode, member, read_index, restored};
+use crate::recovery::fenced_member::FencedMember;
+use crate::recovery::holdings::{Holdings, HoldingsError};
+use crate::recovery::new_epoch;
+
+/// The settings of a node.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The node's name; the pod's name in Kubernetes.
+    pub name: String,
+    /// The pod's UID; empty outside Kubernetes.
+    pub pod_uid: String,
+    /// `host:port` under which clients and peers reach this node.
+    pub client_address: String,
+    pub peer_address: String,
+    /// The number of members that form a store without an operator; 0: an operator forms it.
+    pub expect: u32,
+    /// Finds the addresses of other nodes.
+    pub discovery: Arc<dyn Discovery>,
+    pub member: member::Options,
+    pub security: Security,
+    /// When this process started, microseconds since 1970 UTC.
+    pub start_time_us: u64,
+}
+
+/// A cheap handle to the node; every service holds one.
+#[derive(Debug, Clone)]
+pub struct Node {
+    pub(crate) shared: Opaque<Shared>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) options: Options,
+    pub(crate) store: Store,
+    /// Raft and the peer service run on this runtime, apart from the load of clients.
+    pub(crate) consensus: Handle,
+    pub(crate) member: watch::Sender<Option<Arc<Member>>>,
+    /// The fenced member of this volume. `member` is `None` then.
+    pub(crate) fenced_member: parking_lot::RwLock<Option<Arc<FencedMember>>>,
+    /// Whether the volume's member is fenced. Every request reads it, so it is kept in memory beside the catalogue.
+    pub(crate) fenced: AtomicBool,
+    /// Why the process has to restart; `None`: it need not.
+    pub(crate) restart: watch::Sender<Option<String>>,
+    /// Held during each step of founding, joining or fencing: two `Initialise` calls must not race.
+    pub(crate) forming: Mutex<()>,
+    /// Held while a set-aside folder is deleted. That may take long, so it has a lock of its own.
+    pub(crate) deleting: Mutex<()>,
+    /// The last result of [`Node::holdings`] for the running member.
+    pub(crate) last_holdings: Mutex<Option<Holdings>>,
+    pub(crate) recovered: AtomicBool,
+    pub(crate) caught_up: AtomicBool,
+    pub(crate) draining: watch::Sender<bool>,
+    pub(crate) expects: parking_lot::Mutex<Vec<String>>,
+    keys: LocalKeys,
+}
+
+/// The backup that a store is restored from. All its files are received.
+#[derive(Debug)]
+pub struct Restored {
+    /// The checkpoint as it was backed up.
+    pub checkpoint: Checkpoint,
+    /// The epoch of the store that was backed up.
+    pub epoch: u64,
+    pub origin: Origin,
+    /// Whether the new store is open to clients at once.
+    pub activated: bool,
+}
+
+/// Why a node could not start.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    #[error(transparent)]
+    Catalogue(#[from] CatalogueError),
+    #[error(transparent)]
+    Member(#[from] StartError),
+    #[error("the log of the fenced member cannot be read: {0}")]
+    Holdings(#[from] HoldingsError),
+}
+
+impl Node {
+    /// Opens the volume, and starts its member if it has one that is not fenced.
+    pub async fn open(
+        options: Options,
+        store: Store,
+        consensus: Handle,
+    ) -> Result<Self, OpenError> {
+        let known = store.identity();
+        let node = Self {
+            shared: Opaque::new(Shared {
+                options,
+                store,
+                consensus,
+                member: watch::Sender::new(None),
+                fenced_member: parking_lot::RwLock::default(),
+                fenced: AtomicBool::new(false),
+                restart: watch::Sender::new(None),
+                forming: Mutex::new(()),
+                deleting: Mutex::new(()),
+                last_holdings: Mutex::default(),
+                recovered: AtomicBool::new(false),
+                caught_up: AtomicBool::new(false),
+                draining: watch::Sender::new(false),
+                expects: parking_lot::Mutex::default(),
+                keys: LocalKeys::default(),
+            }),
+        };
+        if let Some(identity) = known {
+            let log = node.open_log(true).await?;
+            if let Some(fence) = node.store().member_fence() {
+                tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
+                node.shared.fenced.store(true, Ordering::SeqCst);
+                let holdings = Holdings::replay(node.store(), &log).await?;
+                let fenced_member = FencedMember { identity, fence, log, holdings };
+                *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
+            } else {
+                node.start_member(identity, log).await?;
+            }
+        }
+        Ok(node)
+    }
+
+    pub fn options(&self) -> &Options {
+        &self.shared.options
+    }
+
+    /// The clock, ids and connections that this node uses.
+    pub fn environment(&self) -> &Environment {
+        &self.shared.options.member.environment
+    }
+
+    /// The policy and the certificates of this node.
+    pub fn security(&self) -> &Security {
+        &self.shared.options.security
+    }
+
+    /// This node's own state about encryption keys.
+    pub fn keys(&self) -> &LocalKeys {
+        &self.shared.keys
+    }
+
+    /// The running member, if this node has an identity.
+    pub fn member(&self) -> Option<Arc<Member>> {
+        self.shared.member.borrow().clone()
+    }
+
+    /// Returns the running member, or a refusal with the reason why there is none.
+    pub fn require_member(&self) -> Result<Arc<Member>, NodeError> {
+        self.check_not_fenced()?;
+        self.member().ok_or(NodeError::NotInitialised)
+    }
+
+    /// What a store would contain if it continued with the member of this volume. Computed again only when the log has
+    /// changed.
+    pub async fn holdings(&self) -> Result<Holdings, NodeError> {
+        if let Some(fenced_member) = self.fenced_member() {
+            return Ok(fenced_member.holdings);
+        }
+        let (node, member) = (self.clone(), self.require_member()?);
+        // Continues when the caller gives up, so that the next call finds the result.
+        let counting = tokio::spawn(async move {
+            let mut counted = node.shared.last_holdings.lock().await;
+            let end = new_epoch::last_entry(member.store(), member.log());
+            if let Some(known) = counted.filter(|known| known.end == end) {
+                return Ok(known);
+            }
+            let holdings = Holdings::replay(member.store(), member.log()).await?;
+            *counted = Some(holdings);
+            Ok(holdings)
+        });
+        let counted = counting.await.expect("replaying a log does not panic");
+        counted.map_err(NodeError::failed::<HoldingsError>("replay its log"))
+    }
+
+    /// Waits until the process has to restart, and returns the reason.
+    pub async fn must_restart(&self) -> String {
+        let mut restart = self.shared.restart.subscribe();
+        match restart.wait_for(Option::is_some).await {
+            Ok(why) => why.clone().unwrap_or_default(),
+            Err(_closed) => std::future::pending().await,
+        }
+    }
+
+    /// Notifies when a member starts.
+    pub fn watch_member(&self) -> watch::Receiver<Option<Arc<Member>>> {
+        self.shared.member.subscribe()
+    }
+
+    pub fn volume_id(&self) -> String {
+        self.shared.store.volume_id().to_string()
+    }
+
+    /// Stops accepting new work.
+    pub fn drain(&self) {
+        self.shared.draining.send_replace(true);
+    }
+
+    pub fn draining(&self) -> bool {
+        *self.shared.draining.borrow()
+    }
+
+    /// Returns once the node stops accepting new work. Calls that would otherwise never end must end then.
+    pub async fn wait_for_drain(&self) {
+        let mut draining = self.shared.draining.subscribe();
+        // The sender lives as long as this node, so waiting cannot fail.
+        let _ = draining.wait_for(|draining| *draining).await;
+    }
+
+    /// The storage on this node's volume.
+    pub fn store(&self) -> &Store {
+        &self.shared.store
+    }
+
+    /// Sets the peers that this node has found while a store forms without an operator.
+    pub fn set_expects(&self, peers: Vec<String>) {
+        *self.shared.expects.lock() = peers;
+    }
+
+    /// The answer to a peer's probe while a store forms.
+    pub fn probe(&self) -> v1::ProbeResponse {
+        let (member, fenced_member) = (self.member(), self.fenced_member());
+        let identity = member.as_ref().map(|member| member.identity());
+        // A fenced member reports its identity too: no store may be founded on its volume.
+        let identity =
+            identity.or(fenced_member.as_ref().map(|fenced_member| &fenced_member.identity));
+        v1::ProbeResponse {
+            volume_id: self.volume_id(),
+            cluster_id: identity.map(|identity| identity.cluster_id.clone()).unwrap_or_default(),
+            node_id: identity.map(|identity| identity.node_id).unwrap_or_default(),
+            expects: self.shared.expects.lock().clone(),
+            client_address: self.options().client_address.clone(),
+            expect: self.options().expect,
+        }
+    }
+
+    /// The entry of this node in the membership.
+    pub fn peer_node(&self) -> PeerNode {
+        let options = self.options();
+        PeerNode {
+            name: options.name.clone(),
+            peer_address: options.peer_address.clone(),
+            client_address: options.client_address.clone(),
+            volume_id: self.volume_id(),
+        }
+    }
+
+    /// Makes this node the first member of a new store. The log is created before the identity, and the identity before
+    /// the first entry. So a crash never founds two stores: the next call starts again or continues.
+    pub async fn initialise(
+        &self,
+        cluster_id: &str,
+        volume_id: &str,
+        node: PeerNode,
+    ) -> Result<Arc<Member>, NodeError> {
+        let _one_at_a_time = self.shared.forming.lock().await;
+        self.check_volume(volume_id)?;
+        self.check_not_fenced()?;
+        if cluster_id.is_empty() {
+            return Err(NodeError::EmptyClusterId);
+        }
+        let member = match self.member() {
+            None => {
+                let identity = Identity {
+                    node_id: FIRST_NODE_ID,
+                    cluster_id: cluster_id.to_owned(),
+                    epoch: FIRST_EPOCH,
+                    format_version: FORMAT_VERSION,
+                };
+                self.become_member(identity).await?
+            }
+            Some(member) => {
+                let own = member.identity();
+                if own.cluster_id != cluster_id || own.node_id != FIRST_NODE_ID {
+                    return Err(NodeError::already_initialised(own));
+                }
+                member
+            }
+        };
+        member.initialise(node).await.map_err(|error| NodeError::Raft(error.to_string()))?;
+        Ok(member)
+    }
+
+    /// Saves an identity that the store's leader has allocated, and starts Raft with it.
+    pub async fn start_with_identity(
+        &self,
+        identity: Identity,
+        volume_id: &str,
+    ) -> Result<Arc<Member>, NodeError> {
+        let _one_at_a_time = self.shared.forming.lock().await;
+        self.check_volume(volume_id)?;
+        self.check_not_fenced()?;
+        match self.member() {
+            None => self.become_member(identity).await,
+            Some(member) if *member.identity() == identity => Ok(member),
+            Some(member) => Err(NodeError::already_initialised(member.identity())),
+        }
+    }
+
+    /// Makes this node the first member of a store that is restored from a backup, whose files are all received. Files,
+    /// checkpoint and identity take effect in one transaction, so that a crash leaves either a founder or an empty
+    /// volume.
+    pub async fn found_restored(
+        &self,
+        cluster_id: &str,
+        volume_id: &str,
+        backup: Restored,
+    ) -> Result<Arc<Member>, NodeError> {
+        let _one_at_a_time = self.shared.forming.lock().await;
+        self.check_volume(volume_id)?;
+        self.check_not_fenced()?;
+        if let Some(member) = self.member() {
+            return Err(NodeError::already_initialised(member.identity()));
+        }
+        let identity = Identity {
+            node_id: FIRST_NODE_ID,
+            cluster_id: cluster_id.to_owned(),
+            epoch: new_epoch::next_epoch(backup.epoch),
+            format_version: FORMAT_VERSION,
+        };
+        let Restored { checkpoint, origin, activated, .. } = backup;
+        let node = self.peer_node();
+        let mut checkpoint = restored::checkpoint(&checkpoint, FIRST_NODE_ID, node, activated)
+            .map_err(NodeError::failed(BECOME_MEMBER))?;
+        // The backup lacks later revocations, so the store refuses capability tokens from before this time.
+        let now_us = (self.environment().clock)();
+        checkpoint.state = reckon_engine::engine::with_restore_time(&checkpoint.state, now_us)
+            .map_err(NodeError::failed(BECOME_MEMBER))?;
+        self.assign_and_start(identity, move |store, identity| {
+            store.install_with_identity(&checkpoint, &identity, &origin).map(drop)
+        })
+        .await
+    }
+
+    async fn become_member(&self, identity: Identity) -> Result<Arc<Member>, NodeError> {
+        self.assign_and_start(identity, |store, identity| store.assign(identity)).await
+    }
+
+    /// Runs `assign`, which saves the identity on the volume durably, and starts the member.
+    async fn assign_and_start<E>(
+        &self,
+        identity: Identity,
+        assign: impl FnOnce(Store, Identity) -> Result<(), E> + Send + 'static,
+    ) -> Result<Arc<Member>, NodeError>
+    where
+        E: std::fmt::Display + Send + 'static,
+    {
+        let log = self.open_log(false).await.map_err(NodeError::failed(BECOME_MEMBER))?;
+        let store = self.shared.store.clone();
+        let assigned = identity.clone();
+        let assigning = self.environment().offload.run(move || assign(store, assigned));
+        assigning.await.map_err(NodeError::failed(BECOME_MEMBER))?;
+        self.start_member(identity, log).await.map_err(NodeError::failed(BECOME_MEMBER))
+    }
+
+    async fn open_log(&self, must_exist: bool) -> Result<LogStore, StartError> {
+        let options = &self.options().member;
+        let disk = Arc::clone(&options.disk);
+        let log = log::Options { must_exist, ..options.log.clone() };
+        Ok(self.environment().offload.run(move || LogStore::open(disk, log)).await?)
+    }
+
+    pub(crate) async fn start_member(
+        &self,
+        identity: Identity,
+        log: LogStore,
+    ) -> Result<Arc<Member>, StartError> {
+        let options = self.options().member.clone();
+        let store = self.shared.store.clone();
+        let own = self.peer_node();
+        let started = self
+            .shared
+            .consensus
+            .spawn(async move { Member::start(identity, own, log, store, &options).await });
+        let member = Arc::new(started.await.expect("starting a member does not panic")?);
+        let node = self.clone();
+        let recovering = Arc::clone(&member);
+        self.shared.consensus.spawn(async move {
+            // Until then reads could return an older state than before the restart.
+            match recovering.recovered().await {
+                Ok(()) => node.shared.recovered.store(true, Ordering::SeqCst),
+                Err(error) => tracing::error!(%error, "the state was not recovered"),
+            }
+        });
+        let (node, lagging) = (self.clone(), Arc::clone(&member));
+        self.shared.consensus.spawn(async move {
+            // Reads have connections of their own, on another runtime.
+            let connections = Connections::new(Arc::clone(&node.environment().dial));
+            read_index::wait_until_caught_up(&lagging, &connections).await;
+            node.shared.caught_up.store(true, Ordering::SeqCst);
+        });
+        self.shared.consensus.spawn(self.clone().fence_on_newer_epoch(Arc::clone(&member)));
+        if member.is_sole_voter() {
+            self.shared
+                .consensus
+                .spawn(self.clone().allow_elections_unless_stale(Arc::clone(&member)));
+        } else {
+            member.allow_elections();
+        }
+        self.shared.member.send_replace(Some(Arc::clone(&member)));
+        Ok(member)
+    }
+
+    /// Refuses a request that is for another volume.
+    pub fn check_volume(&self, asked: &str) -> Result<(), NodeError> {
+        let own = self.volume_id();
+        if asked == own {
+            return Ok(());
+        }
+        Err(NodeError::WrongVolume { asked: asked.to_owned(), own })
+    }
+
+    /// Whether the state from before the restart is applied again; otherwise the reason why not. From then on the node
+    /// serves clients, including stale reads while it catches up with the store.
+    pub fn recovered(&self) -> Result<(), String> {
+        if self.shared.recovered.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        Err("the node is replaying its log".to_owned())
+    }
+
+    /// Whether the node has joined, has caught up with the store since it started, and is not stopping; otherwise the
+    /// reason why not.
+    pub fn ready(&self) -> Result<(), String> {
+        if self.draining() {
+            return Err("the node is stopping".to_owned());
+        }
+        if let Some(fence) = self.fence_in_force() {
+            return Err(format!("the member is fenced: {}", fence.reason));
+        }
+        let Some(member) = self.member() else {
+            return Err(
+                "the node has no identity: it must be initialised or join a store".to_owned()
+            );
+        };
+        self.recovered()?;
+        if !self.shared.caught_up.load(Ordering::SeqCst) {
+            return Err("the node is catching up with its store".to_owned());
+        }
+        if member.installer().busy() {
+            return Err("the node is installing a checkpoint".to_owned());
+        }
+        let metrics = member.metrics();
+        let known = metrics.membership_config.get_node(&metrics.id).is_some();
+        if !known {
+            return Err(
+                "the node has an id, but the leader has not added it to the membership".to_owned()
+            );
+        }
+        metrics.running_state.map_err(|fatal| fatal.to_string())
+    }
+
+    /// Whether Raft's core answers. The port alone may answer although Raft has stopped.
+    pub async fn live(&self) -> Result<(), String> {
+        let Some(member) = self.member() else { return Ok(()) };
+        let answer = member.raft().with_raft_state(|_| ());
+        match tokio::time::timeout(limits::RAFT_CORE_ANSWER_TIMEOUT, answer).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(fatal)) => Err(format!("raft has stopped: {fatal}")),
+            Err(_elapsed) => Err("raft's core does not answer".to_owned()),
+        }
+    }
+
+    /// The runtime of Raft and its upkeep, apart from the load of clients.
+    pub fn raft_runtime(&self) -> &Handle {
+        &self.shared.consensus
+    }
+}
+
+/// The node id of a store's founder. Later ids are higher, and no id is allocated twice.
+pub const FIRST_NODE_ID: u64 = 1;
+/// The epoch of a store that was never restored and never lost its quorum.
+pub const FIRST_EPOCH: u64 = 1;
+
+/// The action in the errors of a node that cannot save its identity or start its member.
+const BECOME_MEMBER: &str = "become a member";

@@ -1,0 +1,206 @@
+//! Tests of the compactor with a store in a folder, and with a disk whose free space the test sets.
+
+use reckon_base::memory::{MemoryUsage, Pressure};
+use reckon_engine::engine::{
+    Command, Engine, Expectation, LogPosition, StreamAppend, encode_group,
+};
+use reckon_engine::event::{EventDraft, encode_record};
+use reckon_engine::storage;
+use reckon_engine::storage::SealInput;
+use reckon_log::files::Space;
+use uuid::Uuid;
+
+use super::*;
+use crate::raft::intake;
+
+#[test]
+fn quiet_store_is_reclaimed_once() {
+    let reclaim_after = Duration::from_mins(1);
+    let mut quiet = QuietTime::default();
+    let start = Instant::now();
+    let mut due =
+        |end, seconds| quiet.due(Some(end), start + Duration::from_secs(seconds), reclaim_after);
+    assert_eq!((due(5, 0), due(5, 59)), (None, None));
+    assert_eq!((due(5, 60), due(5, 200)), (Some(Share::Fifth), None));
+    assert_eq!((due(6, 210), due(7, 269), due(7, 300)), (None, None, None));
+    assert_eq!(due(7, 329), Some(Share::Fifth));
+    let weeks = 329 + 512 * 60;
+    assert_eq!((due(7, weeks - 1), due(7, weeks)), (None, Some(Share::Any)));
+    assert_eq!(due(7, 2 * weeks), None);
+}
+
+/// A member without Raft.
+struct Member {
+    compactor: Compactor,
+    compaction: Arc<Mutex<Compaction>>,
+    applied: u64,
+}
+
+impl Member {
+    fn new(folder: &tempfile::TempDir) -> Self {
+        let options = storage::Options::default();
+        let store = Store::open_folder(folder.path(), &options, Uuid::new_v4).unwrap();
+        let engine = SharedEngine::default();
+        let options = intake::Options {
+            unsealed_bytes_max: u64::MAX,
+            log_file_bytes: 1_000,
+            sealed_file_bytes: 1_000,
+            disk_margin_bytes: 1_000,
+        };
+        let reclaim_after = Duration::from_mins(1);
+        Self {
+            compaction: Arc::new(Mutex::new(Compaction::new(&store, reclaim_after))),
+            compactor: Compactor {
+                intake: Intake::new(Arc::clone(&engine), options),
+                store,
+                engine,
+                offload: Offload::inline(),
+                rewriting: Rewriting::default(),
+                checkpoints: watch::channel(0).1,
+                reclaim_after,
+                failed: watch::Sender::new(None),
+            },
+            applied: 0,
+        }
+    }
+
+    /// Applies a command, and writes a seal.
+    fn seal(&mut self, command: &Command) {
+        let Compactor { store, engine, .. } = &self.compactor;
+        self.applied += 1;
+        let group = encode_group(1_000, &[command.encode(), Command::Seal.encode()]);
+        let applied = LogPosition { term: 1, index: self.applied };
+        engine.write().apply_group(&group, applied).unwrap();
+        let sealing = engine.write().take_sealing().unwrap();
+        let input = SealInput {
+            seal: sealing.seal,
+            positions: sealing.positions.clone(),
+            applied,
+            membership: bytes::Bytes::new(),
+            state: sealing.encode_state(),
+            local_state: Engine::removals_mark,
+            records: sealing.records(),
+            index: sealing.index(),
+        };
+        store.seal(input).unwrap();
+        engine.write().replace_files(store.sealed());
+    }
+
+    fn delete(&mut self, stream: &str) {
+        let (stream_id, expectation) = (stream.to_owned(), Expectation::Any);
+        self.seal(&Command::Delete { stream_id, expectation });
+    }
+
+    /// Reclaims all that fits a disk with so much free space besides the reserve for appends. Returns whether nothing
+    /// has to wait.
+    async fn reclaim(&self, free_bytes: u64) -> bool {
+        let intake = &self.compactor.intake;
+        let available_bytes = intake.min_free_for_appends() + free_bytes;
+        intake.set_disk(Space { total_bytes: u64::MAX, available_bytes });
+        self.compactor.compact(&self.compaction, false).await.unwrap()
+    }
+
+    /// The size of the file with the oldest events.
+    fn file_bytes(&self) -> u64 {
+        self.compactor.store.checkpoint().unwrap().records[0].file.bytes
+    }
+}
+
+/// Appends an event with data that cannot be compressed to each stream.
+fn append(streams: &[&str]) -> Command {
+    let mut seed = 1_u64;
+    let appends = streams.iter().map(|stream| {
+        let data: Vec<u8> = std::iter::repeat_with(|| {
+            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            (seed >> 56) as u8
+        })
+        .take(100_000)
+        .collect();
+        let id = Uuid::new_v5(&Uuid::NAMESPACE_OID, stream.as_bytes());
+        let record = encode_record(stream, &[EventDraft::new(id, "large", &data)]).unwrap();
+        StreamAppend { expectation: Expectation::Any, record }
+    });
+    Command::Append { appends: appends.collect(), condition: None }
+}
+
+#[tokio::test]
+async fn reclaim_waits_while_replaced_files_are_pinned() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut member = Member::new(&folder);
+    member.seal(&append(&["a", "b", "c", "d"]));
+    let whole = member.file_bytes();
+    assert!(whole > 400_000, "{whole}");
+    member.delete("a");
+    member.compaction.lock().reclaim_now(Share::Fifth);
+    assert!(!member.reclaim(whole / 2).await, "three quarters of the file do not fit");
+    assert_eq!(member.file_bytes(), whole);
+
+    // A backup keeps the replaced file. The new run fits besides it, but not another record file.
+    let pin = member.compactor.store.pin();
+    let free = whole + whole / 4;
+    assert!(member.reclaim(free).await);
+    let rest = member.file_bytes();
+    assert!(rest < whole);
+    member.delete("b");
+    member.compaction.lock().reclaim_now(Share::Fifth);
+    assert!(!member.reclaim(free).await, "the replaced file counts");
+    drop(pin);
+    member.compactor.store.remove_obsolete();
+    assert!(member.reclaim(free).await);
+    assert!(member.file_bytes() < rest);
+}
+
+#[tokio::test]
+async fn installation_waits_for_one_step_only() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut member = Member::new(&folder);
+    member.seal(&append(&["a"]));
+    member.seal(&append(&["b"]));
+    member.delete("a");
+    member.compaction.lock().reclaim_now(Share::Fifth);
+    let rewriting = Arc::clone(&member.compactor.rewriting);
+    let installation = rewriting.lock().await;
+    let mut reclaim = std::pin::pin!(member.reclaim(u64::MAX / 2));
+    assert!(futures::poll!(&mut reclaim).is_pending(), "the installation has the files");
+    // The next installation is queued behind the first step of the reclaim.
+    let mut next = std::pin::pin!(rewriting.lock());
+    assert!(futures::poll!(&mut next).is_pending());
+    drop(installation);
+    assert!(futures::poll!(&mut reclaim).is_pending(), "it waits after its first step");
+    let next = next.await;
+    assert_eq!(member.compactor.store.checkpoint().unwrap().records.len(), 3);
+    let has_work = || member.compaction.lock().has_work(&member.compactor.store);
+    assert!(has_work(), "the installation does not wait for the whole reclaim");
+    drop(next);
+    assert!(reclaim.await);
+    assert!(!has_work());
+    assert_eq!(member.compactor.store.checkpoint().unwrap().records.len(), 2);
+}
+
+#[tokio::test]
+async fn critical_memory_pauses_before_next_step() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut member = Member::new(&folder);
+    member.seal(&append(&["a"]));
+    member.delete("a");
+    member.compaction.lock().reclaim_now(Share::Fifth);
+    let usage = MemoryUsage { used: 99, total: 100 };
+    let set_pressure = |pressure| member.compactor.intake.memory().set(pressure, usage);
+    let records = || member.compactor.store.checkpoint().unwrap().records.len();
+    {
+        let rewriting = Arc::clone(&member.compactor.rewriting);
+        let installation = rewriting.lock().await;
+        let mut reclaim = std::pin::pin!(member.reclaim(u64::MAX / 2));
+        assert!(futures::poll!(&mut reclaim).is_pending(), "the installation has the files");
+        set_pressure(Pressure::Critical);
+        drop(installation);
+        assert!(!reclaim.await, "it has to wait");
+    }
+    assert_eq!(records(), 2);
+
+    member.compactor.intake.set_disk(Space { total_bytes: u64::MAX, available_bytes: 0 });
+    assert!(!member.compactor.pauses_for_memory(), "a full disk is more urgent");
+    set_pressure(Pressure::Normal);
+    assert!(member.reclaim(u64::MAX / 2).await);
+    assert_eq!(records(), 1);
+}

@@ -1,0 +1,386 @@
+//! Membership changes: one voter at a time, each a compare-and-set on the membership that the caller has read.
+//!
+//! Changes run on the leader; other members forward them. `append_membership` changes one voter in one log entry
+//! (Ongaro's dissertation, §4.1), so a leader that fails in between leaves no joint configuration behind.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::metrics::RaftMetrics;
+use openraft::raft::Precondition;
+use openraft::{EntryPayload, Instant as _, ServerState};
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_log::types::{LogId, Membership, PeerNode, StoredMembership, TypeConfig};
+
+use super::feature_level::LevelError;
+use super::member::Member;
+use super::wire;
+
+/// Why a membership change was refused. The membership is unchanged, except for `Unknown`.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MembershipError {
+    #[error("this node is not the leader")]
+    NotLeader,
+    #[error("the membership has changed since it was read: read it again and decide again")]
+    Changed,
+    #[error(
+        "another membership change is in progress, or the leader was elected just now: retry in a moment"
+    )]
+    Busy,
+    #[error("node {0} is not a member")]
+    UnknownMember(u64),
+    #[error("learner {node_id} lags by {lag_bytes} bytes of log, the maximum is {maximum}")]
+    Lags { node_id: u64, lag_bytes: u64, maximum: u64 },
+    #[error(transparent)]
+    Level(#[from] LevelError),
+    #[error("{0}")]
+    Unsafe(String),
+    #[error("{0}")]
+    TransferFailed(String),
+    #[error("the answer was lost: read the membership to see whether the change took effect")]
+    Unknown,
+}
+
+/// Whether a member is the sole voter.
+pub fn is_sole_voter(metrics: &RaftMetrics<TypeConfig>) -> bool {
+    metrics.membership_config.voter_ids().eq([metrics.id])
+}
+
+impl Member {
+    /// The committed membership, with the progress of each member if this node is the leader.
+    pub fn membership(&self) -> v1::Membership {
+        let metrics = self.metrics();
+        describe(&metrics, |index| self.log().bytes_behind(index))
+    }
+
+    /// Adds a node that has joined as a learner.
+    pub async fn add_learner(
+        &self,
+        node_id: u64,
+        node: PeerNode,
+        seen: Option<LogId>,
+    ) -> Result<v1::Membership, MembershipError> {
+        let current = self.check_current(seen)?;
+        let (configs, mut nodes) = configs_and_nodes(&current);
+        if nodes.get(&node_id) == Some(&node) {
+            return Ok(self.membership());
+        }
+        if let Some(other) = nodes
+            .iter()
+            .filter(|(known_id, _)| **known_id != node_id)
+            .map(|(_, known)| known)
+            .find(|known| known.volume_id == node.volume_id)
+        {
+            return Err(MembershipError::Unsafe(format!(
+                "volume {} already belongs to member {}",
+                node.volume_id, other.name
+            )));
+        }
+        let _level_lock = self.levels().deciding.lock().await;
+        self.levels().check_joining(node_id, &node).await?;
+        nodes.insert(node_id, node);
+        self.append_membership(configs, nodes, &current).await
+    }
+
+    /// Makes a learner a voter, unless it lags.
+    pub async fn promote(
+        &self,
+        node_id: u64,
+        seen: Option<LogId>,
+    ) -> Result<v1::Membership, MembershipError> {
+        let current = self.check_current(seen)?;
+        let (mut configs, nodes) = configs_and_nodes(&current);
+        if !nodes.contains_key(&node_id) {
+            return Err(MembershipError::UnknownMember(node_id));
+        }
+        let voters = single_config(&mut configs)?;
+        if !voters.insert(node_id) {
+            return Ok(self.membership());
+        }
+        let progress = self.progress_of(node_id);
+        let lag_bytes = progress.lag_bytes.unwrap_or(u64::MAX);
+        if lag_bytes > limits::PROMOTION_LAG_BYTES_MAX {
+            return Err(MembershipError::Lags {
+                node_id,
+                lag_bytes,
+                maximum: limits::PROMOTION_LAG_BYTES_MAX,
+            });
+        }
+        self.append_membership(configs, nodes, &current).await
+    }
+
+    /// Removes a learner, or a voter that is not the leader. Refuses if fewer than a quorum of the remaining voters
+    /// answer.
+    pub async fn remove(
+        &self,
+        node_id: u64,
+        seen: Option<LogId>,
+    ) -> Result<v1::Membership, MembershipError> {
+        let current = self.check_current(seen)?;
+        let (mut configs, mut nodes) = configs_and_nodes(&current);
+        if nodes.remove(&node_id).is_none() {
+            return Err(MembershipError::UnknownMember(node_id));
+        }
+        let voters = single_config(&mut configs)?;
+        if voters.remove(&node_id) {
+            if node_id == self.identity().node_id {
+                return Err(MembershipError::Unsafe(
+                    "the leader cannot remove itself: transfer the leadership first".to_owned(),
+                ));
+            }
+            let answering = voters.iter().filter(|voter| self.answered_recently(**voter)).count();
+            let quorum = voters.len() / 2 + 1;
+            if answering < quorum {
+                return Err(MembershipError::Unsafe(format!(
+                    "only {answering} of the {} remaining voters answer, {quorum} are needed",
+                    voters.len()
+                )));
+            }
+        }
+        self.append_membership(configs, nodes, &current).await
+    }
+
+    /// Transfers the leadership to an up-to-date voter that answered recently, and returns when there is a new leader.
+    /// `to` 0 selects the most up-to-date voter.
+    pub async fn transfer_leader(&self, to: u64) -> Result<(u64, u64), MembershipError> {
+        let metrics = self.metrics();
+        if metrics.state != ServerState::Leader {
+            return Err(MembershipError::NotLeader);
+        }
+        let own = self.identity().node_id;
+        if to == own {
+            return Ok((own, metrics.current_term));
+        }
+        let members = self.membership().members;
+        let chosen = choose_next_leader(&members, own, to, self.answer_age_max())?;
+        self.raft()
+            .trigger()
+            .transfer_leader(chosen)
+            .await
+            .map_err(|_fatal| MembershipError::Unknown)?;
+        let seen = self
+            .raft()
+            .wait(Some(limits::TRANSFER_TIMEOUT))
+            .metrics(|metrics| metrics.current_leader.is_some_and(|id| id != own), "a new leader")
+            .await;
+        match seen {
+            Ok(metrics) => Ok((metrics.current_leader.unwrap_or_default(), metrics.current_term)),
+            Err(_) => Err(MembershipError::TransferFailed(format!(
+                "node {chosen} did not become leader within {} s",
+                limits::TRANSFER_TIMEOUT.as_secs()
+            ))),
+        }
+    }
+
+    fn check_current(&self, seen: Option<LogId>) -> Result<StoredMembership, MembershipError> {
+        let metrics = self.metrics();
+        if metrics.state != ServerState::Leader {
+            return Err(MembershipError::NotLeader);
+        }
+        let current = metrics.committed_membership_config.as_ref().clone();
+        if seen.is_some() && *current.log_id() != seen {
+            return Err(MembershipError::Changed);
+        }
+        Ok(current)
+    }
+
+    async fn append_membership(
+        &self,
+        configs: Vec<BTreeSet<u64>>,
+        nodes: BTreeMap<u64, PeerNode>,
+        current: &StoredMembership,
+    ) -> Result<v1::Membership, MembershipError> {
+        let membership = Membership::new(configs, nodes)
+            .map_err(|error| MembershipError::Unsafe(error.to_string()))?;
+        // The new membership was made from `current`: if another change came first, this one would undo it.
+        let unchanged =
+            Precondition::LastMembershipLogId { last_membership_log_id: *current.log_id() };
+        match self.raft().append_membership(membership, EntryPayload::Blank, [unchanged]).await {
+            Ok(_) => Ok(self.membership()),
+            Err(RaftError::APIError(ClientWriteError::PreconditionFailed(_))) => {
+                Err(MembershipError::Changed)
+            }
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
+                Err(MembershipError::NotLeader)
+            }
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::InProgress(_)
+                | ChangeMembershipError::UncommittedLeaderLog(_),
+            ))) => Err(MembershipError::Busy),
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => {
+                Err(MembershipError::Unsafe(error.to_string()))
+            }
+            Err(_) => Err(MembershipError::Unknown),
+        }
+    }
+
+    fn progress_of(&self, node_id: u64) -> v1::Member {
+        self.membership()
+            .members
+            .into_iter()
+            .find(|member| member.node_id == node_id)
+            .unwrap_or_default()
+    }
+
+    /// Whether a member answered within the last two election timeouts. Always true for this node.
+    fn answered_recently(&self, node_id: u64) -> bool {
+        node_id == self.identity().node_id
+            || self
+                .progress_of(node_id)
+                .last_ack_age_ms
+                .is_some_and(|age| Duration::from_millis(age) <= self.answer_age_max())
+    }
+}
+
+/// Chooses the voter that receives the leadership: `to`, or the most up-to-date one if `to` is 0.
+fn choose_next_leader(
+    members: &[v1::Member],
+    own: u64,
+    to: u64,
+    answer_age_max: Duration,
+) -> Result<u64, MembershipError> {
+    let refused = |why: String| {
+        Err(MembershipError::TransferFailed(format!("{why}: the leader stays the same")))
+    };
+    let obstacle = |member: &v1::Member| transfer_obstacle(member, answer_age_max);
+    if to == 0 {
+        let others = members.iter().filter(|member| member.node_id != own);
+        let fit = others.filter(|member| obstacle(member).is_none());
+        return match fit.min_by_key(|member| member.lag_bytes) {
+            Some(chosen) => Ok(chosen.node_id),
+            None => refused("no other voter is up to date and answers".to_owned()),
+        };
+    }
+    let Some(requested) = members.iter().find(|member| member.node_id == to) else {
+        return refused(format!("node {to} is not a member"));
+    };
+    match obstacle(requested) {
+        None => Ok(to),
+        Some(obstacle) => refused(format!("node {to} {obstacle}")),
+    }
+}
+
+/// Returns why a member cannot receive the leadership, for a message that begins with the member. `None`: it can.
+fn transfer_obstacle(member: &v1::Member, answer_age_max: Duration) -> Option<String> {
+    if !member.voter {
+        return Some("is a learner, only a voter can lead".to_owned());
+    }
+    let age = member.last_ack_age_ms.map(Duration::from_millis);
+    if age.is_none_or(|age| age > answer_age_max) {
+        return Some(format!("has not answered within {} ms", answer_age_max.as_millis()));
+    }
+    let lag_bytes = member.lag_bytes.unwrap_or(u64::MAX);
+    let maximum = limits::TRANSFER_LAG_BYTES_MAX;
+    (lag_bytes > maximum)
+        .then(|| format!("lags by {lag_bytes} bytes of log, the maximum is {maximum}"))
+}
+
+fn configs_and_nodes(
+    membership: &StoredMembership,
+) -> (Vec<BTreeSet<u64>>, BTreeMap<u64, PeerNode>) {
+    let nodes = membership.nodes().map(|(id, node)| (*id, node.clone())).collect();
+    (membership.get_joint_config().clone(), nodes)
+}
+
+fn single_config(configs: &mut [BTreeSet<u64>]) -> Result<&mut BTreeSet<u64>, MembershipError> {
+    match configs {
+        [voters] => Ok(voters),
+        _ => Err(MembershipError::Unsafe(
+            "a joint membership change is in progress and must finish first".to_owned(),
+        )),
+    }
+}
+
+/// Converts the membership to its protocol form.
+pub fn describe(
+    metrics: &RaftMetrics<TypeConfig>,
+    bytes_behind: impl Fn(Option<u64>) -> u64,
+) -> v1::Membership {
+    let stored = &metrics.committed_membership_config;
+    let voters: BTreeSet<u64> = stored.voter_ids().collect();
+    let leads = metrics.state == ServerState::Leader;
+    let members = stored
+        .nodes()
+        .map(|(id, node)| {
+            let own = *id == metrics.id;
+            let matched = match &metrics.replication {
+                _ if own => metrics.last_log_index,
+                Some(replication) => {
+                    replication.get(id).and_then(|matched| matched.as_ref().map(LogId::index))
+                }
+                None => None,
+            };
+            let ack_age = match &metrics.heartbeat {
+                _ if own => Some(Duration::ZERO),
+                Some(acks) => {
+                    acks.get(id).and_then(|at| at.as_ref().map(|instant| instant.elapsed()))
+                }
+                None => None,
+            };
+            v1::Member {
+                node_id: *id,
+                voter: voters.contains(id),
+                leader: metrics.current_leader == Some(*id),
+                peer_address: node.peer_address.clone(),
+                client_address: node.client_address.clone(),
+                name: node.name.clone(),
+                volume_id: node.volume_id.clone(),
+                matched_index: leads.then_some(matched).flatten(),
+                lag_bytes: leads.then(|| if own { 0 } else { bytes_behind(matched) }),
+                last_ack_age_ms: leads
+                    .then(|| ack_age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)))
+                    .flatten(),
+            }
+        })
+        .collect();
+    let at = stored.log_id().as_ref().map(wire::log_id_to_wire).unwrap_or_default();
+    v1::Membership {
+        log_term: at.term,
+        log_index: at.index,
+        members,
+        joint: stored.get_joint_config().len() > 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn voter(node_id: u64) -> v1::Member {
+        v1::Member {
+            node_id,
+            voter: true,
+            lag_bytes: Some(0),
+            last_ack_age_ms: Some(0),
+            ..v1::Member::default()
+        }
+    }
+
+    #[test]
+    fn unfit_requested_leader_is_refused_with_reason() {
+        let lag_bytes = Some(limits::TRANSFER_LAG_BYTES_MAX + 1);
+        let members = [
+            voter(1),
+            voter(2),
+            v1::Member { voter: false, ..voter(3) },
+            v1::Member { last_ack_age_ms: Some(501), ..voter(4) },
+            v1::Member { lag_bytes, ..voter(5) },
+        ];
+        let choose = |to| choose_next_leader(&members, 1, to, Duration::from_millis(500));
+        assert_eq!(choose(0), Ok(2));
+        assert_eq!(choose(2), Ok(2));
+        for (to, expected) in [
+            (3, "node 3 is a learner"),
+            (4, "node 4 has not answered within 500 ms"),
+            (5, "node 5 lags by 524289 bytes"),
+            (6, "node 6 is not a member"),
+        ] {
+            let refused = choose(to).unwrap_err().to_string();
+            assert!(refused.starts_with(expected), "{refused}");
+        }
+        let alone = choose_next_leader(&members[..1], 1, 0, Duration::from_millis(500));
+        assert!(alone.unwrap_err().to_string().starts_with("no other voter"));
+    }
+}

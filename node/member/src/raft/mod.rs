@@ -1,0 +1,38 @@
+//! Consensus: the peer network, the proposer, reads and membership.
+//!
+//! Uses the engine only to apply groups. Does not depend on the services.
+
+mod applier;
+mod channels;
+pub mod checkpointer;
+pub mod compactor;
+mod engine_summary;
+pub mod feature_level;
+pub mod fetcher;
+pub mod installer;
+pub mod intake;
+pub mod member;
+pub mod membership;
+pub mod network;
+pub mod offers;
+pub mod prefetcher;
+pub mod proposer;
+pub mod read_index;
+pub mod reads;
+mod recent_misses;
+pub mod repairer;
+pub mod restored;
+pub mod sealer;
+pub mod seals;
+pub mod sends;
+pub mod snapshot;
+pub mod state_machine;
+pub mod wire;
+
+pub use intake::Intake;
+pub use member::Member;
+pub use reckon_log::types::PeerNode;
+use reckon_log::types::TypeConfig;
+
+/// openraft, instantiated for Reckon.
+pub type RaftCore = openraft::Raft<TypeConfig, state_machine::StateMachine>;

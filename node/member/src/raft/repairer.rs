@@ -1,0 +1,235 @@
+//! Repairs damaged sealed files: a damaged file is fenced, so that it is not read any more, and fetched again from
+//! another member.
+//!
+//! Members with the same number of seals have the same contents, even if they merged different files. So a member with
+//! a damaged file replaces its list of files by that of a member with the same number of seals. If apply meets the
+//! damage, the member cannot continue without the file and ends. Before the next start of Raft it repairs the file.
+//! Then it may also install a newer checkpoint, because no engine runs yet that would have to match it.
+//!
+//! A seal writes the overlay, the part of the state in memory, to immutable files.
+
+use std::sync::Arc;
+
+use openraft::RaftLogReader as _;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::entry::RaftEntry;
+use openraft::storage::RaftLogStorage as _;
+use reckon_api::v1;
+use reckon_base::limits;
+use reckon_engine::engine::Engine;
+use reckon_engine::storage::{Checkpoint, Identity};
+use reckon_log::LogStore;
+use reckon_log::types::StoredMembership;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::fetcher::{FetchError, Fetcher, SourceMember};
+use super::network::client;
+use super::snapshot::{decode_membership, log_id};
+use super::state_machine::SharedEngine;
+use super::{RaftCore, engine_summary, snapshot, wire};
+
+/// How another member's checkpoint can be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Use {
+    /// It has the same contents: its files can replace those of this member.
+    Files,
+    /// It is newer: it can replace the whole state, if no engine runs yet.
+    State,
+}
+
+/// Replaces damaged files by those of other members.
+#[derive(Debug, Clone)]
+pub struct Repairer {
+    pub identity: Identity,
+    pub fetcher: Fetcher,
+}
+
+/// Why a member cannot start after its files were replaced. An operator has to intervene.
+#[derive(Debug, thiserror::Error)]
+pub enum RepairError {
+    #[error("the membership of the checkpoint cannot be read: {0}")]
+    Membership(std::io::Error),
+    #[error("the log cannot be aligned with the checkpoint of another member: {0}")]
+    Log(std::io::Error),
+}
+
+impl Repairer {
+    /// Checks for damaged files periodically, and retries until they are repaired. Ends when `closed` has no receiver
+    /// any more, which means that the member has stopped.
+    pub async fn run(
+        self,
+        raft: RaftCore,
+        engine: SharedEngine,
+        closed: watch::Sender<Option<String>>,
+    ) {
+        while !closed.is_closed() {
+            if self.has_damaged_files() {
+                tracing::error!(files = ?self.damaged_files(), "files are damaged; fetching them from another member");
+            }
+            while self.has_damaged_files() && !closed.is_closed() {
+                let sources =
+                    self.other_members(&raft.metrics().borrow_watched().membership_config);
+                for source in sources {
+                    match self.replace_from(&source, Some(&engine)).await {
+                        Ok(true) => {
+                            self.read_removals(&engine).await;
+                            break;
+                        }
+                        Ok(false) => {}
+                        Err(error) => self.log_failed_attempt(&source, &error),
+                    }
+                }
+                if self.has_damaged_files() {
+                    tokio::time::sleep(limits::REPAIR_RETRY_DELAY).await;
+                } else {
+                    tracing::info!("the damaged files are repaired");
+                }
+            }
+            // After a start, after a repair, and when files with removals can be read again.
+            self.read_removals(&engine).await;
+            tokio::time::sleep(limits::REPAIR_LOOK_INTERVAL).await;
+        }
+    }
+
+    /// Repairs damaged files before Raft starts. Stops after [`limits::REPAIR_BEFORE_START_MAX`], because another
+    /// member may need this one to start. The damaged files stay fenced then, and [`Repairer::run`] continues the
+    /// repair.
+    pub async fn before_start(&self, log: &LogStore) -> Result<(), RepairError> {
+        let Some(own) = self.fetcher.store.checkpoint() else { return Ok(()) };
+        let membership = decode_membership(&own.membership).map_err(RepairError::Membership)?;
+        let sources = self.other_members(&membership);
+        let give_up = Instant::now() + limits::REPAIR_BEFORE_START_MAX;
+        while self.has_damaged_files() {
+            if sources.is_empty() || Instant::now() >= give_up {
+                let files = self.damaged_files();
+                tracing::error!(?files, "the member starts with damaged files: reads of them fail");
+                break;
+            }
+            for source in &sources {
+                match self.replace_from(source, None).await {
+                    Ok(true) => return self.align_log(log).await.map_err(RepairError::Log),
+                    Ok(false) => {}
+                    Err(error) => self.log_failed_attempt(source, &error),
+                }
+            }
+            tokio::time::sleep(limits::REPAIR_RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+
+    /// Reads from the files which streams have removed events, if that is still to be done. Until then reads of the
+    /// whole store take longer.
+    async fn read_removals(&self, engine: &SharedEngine) {
+        if let Some(Some(unread)) = engine_summary::read_briefly(engine, Engine::unread_removals) {
+            self.fetcher.offload.run(move || unread.read()).await;
+        }
+    }
+
+    fn has_damaged_files(&self) -> bool {
+        self.fetcher.store.fence_reported();
+        !self.fetcher.store.fenced().is_empty()
+    }
+
+    fn damaged_files(&self) -> Vec<String> {
+        self.fetcher.store.fenced().into_iter().map(|file| file.name).collect()
+    }
+
+    fn log_failed_attempt(&self, source: &SourceMember, error: &FetchError) {
+        let files = self.damaged_files();
+        tracing::warn!(%error, from = source.address, ?files, "damaged files are not repaired yet");
+    }
+
+    /// Takes the files of a member with the same number of seals. Before the start, without an engine that would have
+    /// to match, it also installs a newer checkpoint: that contains only committed entries. Returns false if the member
+    /// has neither.
+    async fn replace_from(
+        &self,
+        source: &SourceMember,
+        engine: Option<&SharedEngine>,
+    ) -> Result<bool, FetchError> {
+        let store = self.fetcher.store.clone();
+        let use_of = |seal: u64, contents: &[u8]| {
+            let own = store.checkpoint()?;
+            if seal == own.seal && contents == own.digest {
+                return Some(Use::Files);
+            }
+            (engine.is_none() && seal > own.seal).then_some(Use::State)
+        };
+        let useful = |seal, contents: &[u8]| use_of(seal, contents).is_some();
+        let Some(offered) = self.fetch_useful_checkpoint(source, useful).await? else {
+            return Ok(false);
+        };
+        let _alone = self.fetcher.rewriting.lock().await;
+        let Some(use_of_it) = use_of(offered.seal, &offered.digest) else { return Ok(false) };
+        self.fetcher.fetch(&offered, source, |_bytes| ()).await?;
+        let engine = engine.cloned();
+        let taking = move || {
+            if use_of_it == Use::State {
+                return store.install(&offered).map(drop);
+            }
+            let Some(engine) = engine else { return store.replace_files(&offered, || ()) };
+            // No read may run between the change of the files and that of the engine's list of removed events.
+            let mut engine = store.replace_files(&offered, || engine.write())?;
+            engine.replace_files_from_member(store.sealed());
+            Ok(())
+        };
+        self.fetcher.offload.run(taking).await?;
+        Ok(true)
+    }
+
+    /// Removes a log entry that differs from the committed one in the checkpoint, and everything behind it. If there is
+    /// none, all entries behind the checkpoint stay, because this member has acknowledged them.
+    async fn align_log(&self, log: &LogStore) -> std::io::Result<()> {
+        let Some(checkpoint) = self.fetcher.store.checkpoint() else { return Ok(()) };
+        let applied = log_id(checkpoint.applied);
+        let mut log = log.clone();
+        let index = applied.index();
+        let mut reader = log.get_log_reader().await;
+        let entries = reader.try_get_log_entries(index.saturating_sub(1)..=index).await?;
+        let own = entries.iter().find(|entry| entry.index() == index).map(RaftEntry::log_id);
+        if own.is_some_and(|own| own != applied) {
+            // Another leader's entry was committed at this index, so no entry of this log from here on was.
+            let before = entries.iter().find(|entry| entry.index() + 1 == index);
+            log.truncate_after(before.map(RaftEntry::log_id)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the checkpoint of a member after reading all of it; `None`: the member has no useful one.
+    async fn fetch_useful_checkpoint(
+        &self,
+        source: &SourceMember,
+        useful: impl Fn(u64, &[u8]) -> bool,
+    ) -> Result<Option<Arc<Checkpoint>>, FetchError> {
+        let mut peer = client(self.fetcher.connections.open(&source.address)?);
+        let request = v1::GetCheckpointRequest { envelope: Some(source.envelope.clone()) };
+        let asked = tokio::time::timeout(limits::FETCH_STALL_MAX, peer.get_checkpoint(request));
+        let answer = asked
+            .await
+            .map_err(|_elapsed| FetchError::Stalled("its checkpoint".to_owned()))?
+            .map_err(Box::new)?
+            .into_inner();
+        let encoded = match answer.checkpoint_file {
+            Some(file) if useful(file.seal, &file.contents) => {
+                self.fetcher.fetch_checkpoint(&file, source, |_bytes| ()).await?
+            }
+            Some(_) => return Ok(None),
+            None if answer.checkpoint.is_empty() => return Ok(None),
+            None => answer.checkpoint,
+        };
+        let decoded = self.fetcher.offload.run(move || snapshot::decode(&encoded)).await?;
+        Ok(useful(decoded.seal, &decoded.digest).then(|| Arc::new(decoded)))
+    }
+
+    fn other_members(&self, membership: &StoredMembership) -> Vec<SourceMember> {
+        membership
+            .nodes()
+            .filter(|(id, _)| **id != self.identity.node_id)
+            .map(|(id, node)| SourceMember {
+                address: node.peer_address.clone(),
+                envelope: wire::envelope(&self.identity, *id),
+            })
+            .collect()
+    }
+}

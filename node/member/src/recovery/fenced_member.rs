@@ -1,0 +1,15 @@
+//! A fenced member: its volume is open, but Raft does not run.
+
+use reckon_engine::storage::{Fence, Identity};
+use reckon_log::LogStore;
+
+use super::holdings::Holdings;
+
+/// A fenced member and its state, which was read once because it does not change.
+#[derive(Debug)]
+pub struct FencedMember {
+    pub identity: Identity,
+    pub fence: Fence,
+    pub log: LogStore,
+    pub holdings: Holdings,
+}

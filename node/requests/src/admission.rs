@@ -1,0 +1,149 @@
+//! The admission of client requests: checks that the store is open and that the limit of concurrent requests permits
+//! the request, and waits until this node has applied the state that a read requires.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckon_api::{Reason, v1};
+use reckon_base::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
+use reckon_engine::engine::{ReadError, StateReader};
+use reckon_engine::filter::Filter;
+use reckon_member::node::Node;
+use reckon_member::raft::Member;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+use tonic::{Request, Status};
+
+use crate::decide::Arrival;
+use crate::in_flight::InFlight;
+use crate::pipeline::Options;
+use crate::refusals::OrStatus as _;
+use crate::{consistency, deadline, forward, wire};
+
+/// Admits client requests. All services of a node share it, and so the limits of concurrent requests.
+#[derive(Debug)]
+pub struct Admission {
+    node: Node,
+    metrics: Metrics,
+    request_timeout: Duration,
+    appends: InFlight,
+    reads: InFlight,
+}
+
+impl Admission {
+    pub fn new(node: Node, metrics: Metrics, options: &Options) -> Self {
+        Self {
+            node,
+            metrics,
+            request_timeout: options.request_timeout,
+            appends: InFlight::new("limits.appends_in_flight_max", options.appends_in_flight_max),
+            reads: InFlight::new("limits.reads_in_flight_max", options.reads_in_flight_max),
+        }
+    }
+
+    pub const fn node(&self) -> &Node {
+        &self.node
+    }
+
+    pub const fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    /// The timeout of a request that has no deadline.
+    pub const fn request_timeout(&self) -> Duration {
+        self.request_timeout
+    }
+
+    /// The slots of appends and other commands.
+    pub const fn appends(&self) -> &InFlight {
+        &self.appends
+    }
+
+    /// The slots of reads.
+    pub const fn reads(&self) -> &InFlight {
+        &self.reads
+    }
+
+    /// Returns the member, or the reason why this node does not serve clients.
+    pub fn open_store(&self) -> Result<Arc<Member>, Status> {
+        let member = self.node.require_member().or_status()?;
+        self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
+        if self.node.draining() {
+            return Err(stopping_status());
+        }
+        Ok(member)
+    }
+
+    /// Admits a read and waits until this node has applied the state that it requires. The caller must keep the slot
+    /// until the read ends.
+    pub async fn admit_read(
+        &self,
+        wanted: Option<v1::Consistency>,
+        deadline: Instant,
+    ) -> Result<(OwnedSemaphorePermit, Arc<Member>), Status> {
+        let slot = self.reads.enter()?;
+        let member = self.open_store()?;
+        consistency::ensure(&member, wanted, deadline).await?;
+        check_activated(&member)?;
+        Ok((slot, member))
+    }
+
+    pub fn observe_read(&self, kind: ReadKind, wanted: Option<&v1::Consistency>) -> ReadObserved {
+        self.metrics.observe_read(kind, ReadConsistency::of(wanted))
+    }
+
+    pub fn deadline<T>(&self, request: &Request<T>) -> Instant {
+        deadline::of(request.metadata(), self.request_timeout)
+    }
+
+    pub fn arrival<T>(&self, request: &Request<T>) -> Arrival {
+        let forwarded = forward::was_forwarded(request.metadata());
+        Arrival { forwarded, deadline: self.deadline(request) }
+    }
+
+    /// Compiles a filter on another thread, because this can take long.
+    pub async fn compile_filter(
+        &self,
+        filter: Option<v1::Filter>,
+    ) -> Result<Option<Arc<Filter>>, Status> {
+        if filter.as_ref().is_none_or(|filter| filter.terms.is_empty()) {
+            return Ok(None);
+        }
+        let offload = &self.node.environment().offload;
+        offload.run(move || wire::filter(filter.as_ref())).await
+    }
+
+    /// Counts a refusal in the metrics.
+    pub fn count_refusal<T>(&self, answer: Result<T, Status>) -> Result<T, Status> {
+        answer.inspect_err(|status| self.metrics.count_refusal(status))
+    }
+}
+
+/// Reads from the store on another thread, because this can block on files. Waits for the result until the deadline.
+pub async fn read_state<T, F>(member: &Member, deadline: Instant, read: F) -> Result<T, Status>
+where
+    F: FnOnce(&StateReader) -> Result<T, ReadError> + Send + 'static,
+    T: Send + 'static,
+{
+    let reader = member.reader();
+    let reading = member.offload().run(move || read(&reader));
+    match tokio::time::timeout_at(deadline, reading).await {
+        Ok(found) => found.map_err(wire::read_failed),
+        Err(_elapsed) => Err(Reason::DeadlineExceeded.plain(
+            "the deadline passed before the read was complete; request less data or set a longer deadline",
+        )),
+    }
+}
+
+pub fn stopping_status() -> Status {
+    Reason::NotReady.plain("the node is stopping; use another node")
+}
+
+/// Refuses clients until the store is activated.
+pub fn check_activated(member: &Member) -> Result<(), Status> {
+    if member.activated() {
+        return Ok(());
+    }
+    Err(Reason::NotActivated
+        .plain("the store is initialised but not open to clients yet; retry later"))
+}

@@ -1,0 +1,96 @@
+//! Waits until this node has applied the state that a read requires.
+
+use reckon_api::{Reason, v1};
+use reckon_member::raft::read_index::RequestError;
+use reckon_member::raft::reads::ReadIndexError;
+use reckon_member::raft::{Member, read_index};
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::refusals::IntoStatus as _;
+use crate::{deadline, wire};
+
+/// Waits until the applied state of this node satisfies `wanted`. Returns an error if that is not possible before
+/// `deadline`.
+pub async fn ensure(
+    member: &Member,
+    wanted: Option<v1::Consistency>,
+    deadline: Instant,
+) -> Result<(), Status> {
+    use v1::consistency::Kind;
+    match wanted.and_then(|consistency| consistency.kind) {
+        None | Some(Kind::Linearizable(true)) => {
+            let index = read_index(member, deadline).await?;
+            wait_for_applied(member, deadline, |applied| applied.next_index > index).await
+        }
+        Some(Kind::Stale(true)) => Ok(()),
+        Some(Kind::Linearizable(false)) => Err(wire::ambiguous("consistency.linearizable")),
+        Some(Kind::Stale(false)) => Err(wire::ambiguous("consistency.stale")),
+        Some(Kind::AtLeastPosition(position)) => {
+            wait_for_applied(member, deadline, |applied| applied.next_position > position).await
+        }
+    }
+}
+
+async fn wait_for_applied(
+    member: &Member,
+    deadline: Instant,
+    enough: impl Fn(&reckon_member::raft::state_machine::Applied) -> bool,
+) -> Result<(), Status> {
+    let mut progress = member.applied();
+    match tokio::time::timeout_at(deadline, progress.wait_for(|now| enough(now))).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(_closed)) => Err(Reason::NotReady.plain("the node is stopping")),
+        Err(_elapsed) => Err(Reason::DeadlineExceeded.plain(
+            "this node did not apply the required state before the deadline; retry, use another node, or request a weaker consistency",
+        )),
+    }
+}
+
+/// Returns the read index: from this node if it is the leader, otherwise from the leader. Waits during an election.
+async fn read_index(member: &Member, deadline: Instant) -> Result<u64, Status> {
+    let give_up = deadline::of_leader_wait(deadline);
+    loop {
+        let refused = match read_index::request(member, member.connections()).await {
+            Ok(index) => return Ok(index),
+            Err(error) => request_status(error),
+        };
+        let passing = Reason::of(&refused).is_none_or(|reason| {
+            matches!(reason, Reason::NotLeader | Reason::NoQuorum | Reason::NotReady)
+        });
+        if !passing {
+            return Err(refused);
+        }
+        deadline::pause_or_give_up(give_up, refused).await?;
+    }
+}
+
+fn request_status(error: RequestError) -> Status {
+    match error {
+        RequestError::Own(error) => read_index_status(error),
+        RequestError::NoLeader => no_leader(),
+        RequestError::Address(error) => error.into_status(),
+        RequestError::Refused(status) => status,
+        RequestError::Unreachable => Reason::NoQuorum.plain(error.to_string()),
+    }
+}
+
+/// Converts the error of a read index to a status.
+pub fn read_index_status(error: ReadIndexError) -> Status {
+    match error {
+        ReadIndexError::NotLeader => Reason::NotLeader.plain("this node is not the leader"),
+        ReadIndexError::NoQuorum => Reason::NoQuorum.plain(
+            "too few voters answer to confirm that this node is the leader; stale reads still work",
+        ),
+        ReadIndexError::TooManyRequests => {
+            Reason::TooManyRequests.plain("too many linearizable reads are waiting on this node")
+        }
+        ReadIndexError::Stopped => Reason::NotReady.plain("the node is stopping"),
+    }
+}
+
+/// The status if no leader is known.
+pub fn no_leader() -> Status {
+    Reason::NoQuorum
+        .plain("no leader is known: an election is in progress, or too few voters are available")
+}

@@ -1,0 +1,93 @@
+//! The deadline of a request: the caller's `grpc-timeout`, or the configured default. During an election a request gives
+//! up earlier.
+
+use std::time::Duration;
+
+use reckon_base::limits;
+use tokio::time::Instant;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+/// Returns the deadline of a request. An invalid `grpc-timeout` is ignored, as in other gRPC servers.
+pub fn of(metadata: &MetadataMap, default: Duration) -> Instant {
+    let asked = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
+    Instant::now() + asked.map_or(default, reserve_answer_time).min(TIMEOUT_MAX)
+}
+
+/// Returns the client's timeout minus the time that an answer needs to reach it. Otherwise the client would not receive
+/// the reason of the failure: both transports have the same timeout, and end the call without a reason.
+fn reserve_answer_time(asked: Duration) -> Duration {
+    asked.saturating_sub((asked / 8).min(ANSWER_TIME_MAX))
+}
+
+/// Returns when a request gives up that no leader has executed: after `LEADER_WAIT`, and not later than its deadline.
+pub fn of_leader_wait(deadline: Instant) -> Instant {
+    deadline.min(Instant::now() + limits::LEADER_WAIT)
+}
+
+/// Waits before the next attempt to find a leader for a request. Returns the refusal of the last attempt if the next one
+/// would begin after `give_up`.
+pub async fn pause_or_give_up(give_up: Instant, refused: Status) -> Result<(), Status> {
+    if Instant::now() + RETRY_PAUSE >= give_up {
+        return Err(refused);
+    }
+    tokio::time::sleep(RETRY_PAUSE).await;
+    Ok(())
+}
+
+/// The time between two attempts. Meanwhile another leader may be elected.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// The maximum time that is reserved for the answer.
+const ANSWER_TIME_MAX: Duration = Duration::from_millis(50);
+
+/// The maximum timeout. It prevents an overflow of the deadline; no request needs longer.
+const TIMEOUT_MAX: Duration = Duration::from_hours(24);
+
+/// Parses `TimeoutValue TimeoutUnit` of the gRPC-over-HTTP/2 specification: at most eight digits and a unit.
+fn parse(text: &str) -> Option<Duration> {
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let value: u64 = digits.parse().ok()?;
+    Some(match unit {
+        "H" => Duration::from_hours(value),
+        "M" => Duration::from_mins(value),
+        "S" => Duration::from_secs(value),
+        "m" => Duration::from_millis(value),
+        "u" => Duration::from_micros(value),
+        "n" => Duration::from_nanos(value),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_for_the_answer_is_reserved() {
+        for (asked, answered) in [(80, 70), (400, 350), (5_000, 4_950), (0, 0)] {
+            assert_eq!(
+                reserve_answer_time(Duration::from_millis(asked)),
+                Duration::from_millis(answered)
+            );
+        }
+    }
+
+    #[test]
+    fn valid_timeouts_are_parsed_and_others_ignored() {
+        let check =
+            |text: &str, expected: Option<Duration>| assert_eq!(parse(text), expected, "{text}");
+        check("5S", Some(Duration::from_secs(5)));
+        check("250m", Some(Duration::from_millis(250)));
+        check("1H", Some(Duration::from_hours(1)));
+        check("99999999n", Some(Duration::from_nanos(99_999_999)));
+        check("", None);
+        check("S", None);
+        check("-1S", None);
+        check("123456789S", None);
+        check("5s", None);
+    }
+}

@@ -1,0 +1,143 @@
+//! Executes the commands of clients: appends, and the deletion or truncation of streams. The leader proposes them;
+//! other nodes forward them to the leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use reckon_api::{Reason, v1};
+use reckon_engine::engine::Outcome;
+use reckon_member::raft::Member;
+use tokio::time::Instant;
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+
+use crate::admission::Admission;
+use crate::forward::{Route, deadline_exceeded};
+use crate::leading::Router;
+use crate::prepare::Preparer;
+use crate::{outcome_or_status, wire};
+
+/// The origin and the deadline of a request.
+#[derive(Debug, Clone, Copy)]
+pub struct Arrival {
+    /// Another member has forwarded the request. It must not be forwarded again.
+    pub forwarded: bool,
+    pub deadline: Instant,
+}
+
+/// A request and its encoded command.
+#[derive(Debug)]
+pub struct Decision<M> {
+    /// Forwarded if another node is the leader.
+    pub request: M,
+    /// Proposed if this node is the leader. It is encoded in both cases, because this also checks the request before it
+    /// is forwarded.
+    pub command: Bytes,
+    pub effect: Effect,
+}
+
+/// The effect of a command on the free space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effect {
+    /// The command is refused while there is too little free memory or disk space.
+    UsesSpace,
+    /// The command is also executed in this case.
+    FreesSpace,
+}
+
+/// Executes commands on the leader.
+#[derive(Debug)]
+pub struct Executor {
+    admission: Arc<Admission>,
+    router: Arc<Router>,
+    preparer: Arc<Preparer>,
+}
+
+impl Executor {
+    pub const fn new(
+        admission: Arc<Admission>,
+        router: Arc<Router>,
+        preparer: Arc<Preparer>,
+    ) -> Self {
+        Self { admission, router, preparer }
+    }
+
+    /// Checks an append and encodes it.
+    pub fn append_command(&self, request: &v1::AppendRequest) -> Result<Bytes, Status> {
+        let has_canonical_ids = || {
+            let member = self.admission.node().member();
+            member.is_some_and(|member| member.engine_summary().level.has_canonical_ids())
+        };
+        wire::append_command(
+            request,
+            &*self.admission.node().environment().new_id,
+            has_canonical_ids,
+        )
+    }
+
+    /// Proposes a command if this node is the leader, otherwise forwards the request. Retries until the deadline if the
+    /// command was certainly not executed.
+    pub async fn execute<M, T, F>(
+        &self,
+        decision: Decision<M>,
+        arrival: Arrival,
+        forward: impl Fn(Channel, Request<M>) -> F,
+        answer: impl FnOnce(M, Outcome) -> Option<T>,
+    ) -> Result<T, Status>
+    where
+        M: Clone,
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let Decision { request, command, effect } = decision;
+        let deadline = arrival.deadline;
+        let member = self.admission.open_store()?;
+        let _slot = self.admission.appends().enter()?;
+        let route = Route::new(self.router.forwarder(), &member, arrival);
+        loop {
+            if let Some(response) =
+                route.forward(&request, Reason::OutcomeUnknown, &forward).await?
+            {
+                return Ok(response.into_inner());
+            }
+            crate::admission::check_activated(&member)?;
+            let decided = self.propose_command(&member, &command, effect, deadline).await;
+            if decided.as_ref().is_err_and(is_not_leader) && Instant::now() < deadline {
+                // The command was certainly not executed, so it can be sent to the new leader.
+                tokio::time::sleep(LEADER_POLL).await;
+                continue;
+            }
+            return answer(request, decided?).ok_or_else(wire::outcome_mismatch);
+        }
+    }
+
+    async fn propose_command(
+        &self,
+        member: &Member,
+        command: &Bytes,
+        effect: Effect,
+        deadline: Instant,
+    ) -> Result<Outcome, Status> {
+        match effect {
+            Effect::UsesSpace => {
+                let plain = std::slice::from_ref(command);
+                let mut results =
+                    self.preparer.prepare_and_propose(member, plain, None, deadline).await?;
+                results.pop().expect("each command has a result")
+            }
+            Effect::FreesSpace => {
+                let proposing = member.proposer().propose_removal(command.clone());
+                let decided = tokio::time::timeout_at(deadline, proposing).await;
+                outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)
+            }
+        }
+    }
+}
+
+/// Whether a command was not executed because this node has lost the leadership.
+pub fn is_not_leader(status: &Status) -> bool {
+    Reason::of(status) == Some(Reason::NotLeader)
+}
+
+/// The interval at which a request looks for the new leader after a leader change.
+const LEADER_POLL: Duration = Duration::from_millis(5);

@@ -1,0 +1,97 @@
+//! Executes a call of each kind: admits it, runs its handler, and audits it or ends it as the kind requires.
+//!
+//! `method` is the path of the call. On a node without a security folder there is no permit, and only the handler runs.
+
+use std::sync::Arc;
+
+use tonic::{Request, Response, Status};
+
+use super::audited::Audited;
+use super::job::limit_job;
+use super::permit::{finish_act, limit_answer};
+use super::{Demand, Guard};
+use crate::answer::Pages;
+
+impl Guard {
+    /// One request and one answer.
+    pub async fn unary<M: Demand, T, F: Future<Output = Result<T, Status>>>(
+        self: &Arc<Self>,
+        method: &'static str,
+        mut request: Request<M>,
+        handler: impl FnOnce(Request<M>) -> F,
+    ) -> Result<Response<T>, Status> {
+        self.admit(method, &mut request).await?;
+        handler(request).await.map(Response::new)
+    }
+
+    /// Like [`Self::unary`], with lines in the audit log before and after.
+    pub async fn audited<M: Audited, T, F: Future<Output = Result<T, Status>>>(
+        self: &Arc<Self>,
+        method: &'static str,
+        mut request: Request<M>,
+        handler: impl FnOnce(Request<M>) -> F,
+    ) -> Result<Response<T>, Status> {
+        let permit = self.admit(method, &mut request).await?;
+        let act = permit.and_then(|permit| permit.begin_act(request.get_ref()));
+        let answer = handler(request).await;
+        finish_act(act, answer.as_ref().err());
+        answer.map(Response::new)
+    }
+
+    /// A streamed answer, which ends when the permit lapses.
+    pub async fn streamed<M, T, F>(
+        self: &Arc<Self>,
+        method: &'static str,
+        mut request: Request<M>,
+        handler: impl FnOnce(Request<M>) -> F,
+    ) -> Result<Response<Pages<T>>, Status>
+    where
+        M: Demand + Clone + Send + 'static,
+        T: Send + 'static,
+        F: Future<Output = Result<Pages<T>, Status>>,
+    {
+        let permit = self.admit(method, &mut request).await?;
+        let lapse = permit.map(|permit| permit.lapse(request.get_ref().clone()));
+        let answer = Response::new(handler(request).await?);
+        Ok(match lapse {
+            Some(lapse) => limit_answer(answer, lapse),
+            None => answer,
+        })
+    }
+
+    /// The progress of audited work, which continues after its token has expired.
+    pub async fn job<M, T, F>(
+        self: &Arc<Self>,
+        method: &'static str,
+        mut request: Request<M>,
+        handler: impl FnOnce(Request<M>) -> F,
+    ) -> Result<Response<Pages<T>>, Status>
+    where
+        M: Audited + Clone + Send + 'static,
+        T: Send + 'static,
+        F: Future<Output = Result<Pages<T>, Status>>,
+    {
+        let permitted = self.admit(method, &mut request).await?.map(|permit| {
+            let act = permit.begin_act(request.get_ref());
+            (permit.lapse_of_job(request.get_ref().clone()), act)
+        });
+        let answer = handler(request).await.map(Response::new);
+        match permitted {
+            Some((lapse, act)) => limit_job(answer, lapse, act),
+            None => answer,
+        }
+    }
+
+    /// A stream of requests. The handler checks them with the permit, and ends the call when it lapses.
+    pub async fn duplex<M: Demand, T, F: Future<Output = Result<T, Status>>>(
+        self: &Arc<Self>,
+        method: &'static str,
+        mut request: Request<M>,
+        handler: impl FnOnce(Request<M>) -> F,
+    ) -> Result<Response<T>, Status> {
+        if let Some(permit) = self.admit(method, &mut request).await? {
+            request.extensions_mut().insert(permit);
+        }
+        handler(request).await.map(Response::new)
+    }
+}

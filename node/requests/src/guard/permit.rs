@@ -1,0 +1,164 @@
+//! The permission for one call. A streaming call loses it when its token expires or is revoked, or the policy changes.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, stream};
+use reckon_api::Reason;
+use reckon_security::right::Rights;
+use tonic::{Response, Status};
+
+use super::audited::Audited;
+use super::demand::Demand;
+use super::holder::{Holder, Missing};
+use super::{Call, Guard};
+use crate::answer::Pages;
+use crate::audit::{Act, Entry};
+use crate::callers::{Caller, Lease, Refusal};
+
+/// An admitted call. A call with a stream of requests has it in its extensions, and must check each message.
+#[derive(Debug, Clone)]
+pub struct Permit {
+    guard: Arc<Guard>,
+    call: Call<'static>,
+    caller: Arc<Caller>,
+}
+
+impl Permit {
+    pub(super) const fn new(guard: Arc<Guard>, call: Call<'static>, caller: Arc<Caller>) -> Self {
+        Self { guard, call, caller }
+    }
+
+    /// Checks that the caller has the rights for a message. Audits a refusal.
+    pub fn check(&self, message: &impl Demand) -> Result<(), Status> {
+        // Members are anonymous until they dial with TLS. A store that accepts anonymous callers permits everything.
+        let is_member = self.caller.is_member() || self.caller.is_anonymous();
+        message.check(Holder { rights: self.caller.rights(), is_member }).map_err(|missing| {
+            let status = missing.to_status(self.caller.name());
+            self.guard.audit.record_refusal(self.entry(Some(&missing)), &status);
+            status
+        })
+    }
+
+    /// Checks the credentials again, for a message that may have arrived long after the headers.
+    pub async fn refresh(&mut self) -> Result<(), Status> {
+        let identified = self.guard.callers.identify_again(&self.caller).await;
+        self.renew(identified)
+    }
+
+    /// Returns the permit with its current rights after each change of the policy. The call must end at the first error.
+    pub fn renewals(self, demand: impl Demand + Send + 'static) -> Pages<Self> {
+        let lease = self.lease();
+        Box::pin(stream::unfold(
+            (self, lease, demand),
+            |(mut permit, mut lease, demand)| async move {
+                let renewed = permit.renew(lease.changed().await);
+                let renewed = renewed.and_then(|()| permit.check(&demand)).map(|()| permit.clone());
+                Some((renewed, (permit, lease, demand)))
+            },
+        ))
+    }
+
+    /// Waits until the call is no longer permitted, and returns why.
+    pub fn lapse(self, demand: impl Demand + Send + 'static) -> BoxFuture<'static, Status> {
+        let lease = self.lease();
+        self.watch(lease, demand)
+    }
+
+    /// Like [`Self::lapse`], but ignores the expiry of the token.
+    pub(super) fn lapse_of_job(
+        self,
+        demand: impl Demand + Send + 'static,
+    ) -> BoxFuture<'static, Status> {
+        let lease = self.guard.callers.lease_for_job(Arc::clone(&self.caller));
+        self.watch(lease, demand)
+    }
+
+    fn watch(
+        mut self,
+        mut lease: Lease,
+        demand: impl Demand + Send + 'static,
+    ) -> BoxFuture<'static, Status> {
+        Box::pin(async move {
+            loop {
+                let renewed = self.renew(lease.changed().await);
+                if let Err(status) = renewed.and_then(|()| self.check(&demand)) {
+                    return status;
+                }
+            }
+        })
+    }
+
+    /// Writes the start of the call to the audit log, unless the member that forwarded it has done so.
+    pub(super) fn begin_act(&self, request: &impl Audited) -> Option<Act> {
+        if self.call.is_forwarded {
+            return None;
+        }
+        // A holder of no rights lacks the first right that the request needs.
+        let right = request.check(Holder { rights: &Rights::default(), is_member: false }).err();
+        Some(self.guard.audit.begin_act(self.entry(right.as_ref()), request.describe()))
+    }
+
+    fn lease(&self) -> Lease {
+        self.guard.callers.lease(Arc::clone(&self.caller))
+    }
+
+    fn renew(&mut self, identified: Result<Arc<Caller>, Refusal>) -> Result<(), Status> {
+        self.caller = identified.map_err(|refusal| {
+            // Every long call reaches the expiry of its token, so that is not audited.
+            if refusal.reason == Reason::Expired {
+                return Reason::Expired.plain(refusal.message);
+            }
+            self.guard.refuse(self.call, Some(&*self.caller), refusal)
+        })?;
+        self.guard.check_transport(self.call)?;
+        self.guard.check_any_grant(self.call, &self.caller)
+    }
+
+    fn entry<'a>(&'a self, right: Option<&'a Missing>) -> Entry<'a> {
+        Entry {
+            method: self.call.method,
+            remote: self.call.remote,
+            caller: Some(&*self.caller),
+            right: right.map(|right| (right.action, right.resource.as_str())),
+        }
+    }
+}
+
+/// Whether a permit has lapsed only because its token has expired.
+pub fn is_expiry(status: &Status) -> bool {
+    Reason::of(status) == Some(Reason::Expired)
+}
+
+/// Writes the end of a call to the audit log.
+pub(super) fn finish_act(act: Option<Act>, failure: Option<&Status>) {
+    if let Some(act) = act {
+        act.finish(failure);
+    }
+}
+
+/// Ends a streamed answer when its permit lapses.
+pub(super) fn limit_answer<T: Send + 'static>(
+    answer: Response<Pages<T>>,
+    lapse: BoxFuture<'static, Status>,
+) -> Response<Pages<T>> {
+    answer.map(|pages| stream::unfold(Some(LimitedAnswer { pages, lapse }), next_page).boxed())
+}
+
+struct LimitedAnswer<T> {
+    pages: Pages<T>,
+    lapse: BoxFuture<'static, Status>,
+}
+
+async fn next_page<T>(
+    answer: Option<LimitedAnswer<T>>,
+) -> Option<(Result<T, Status>, Option<LimitedAnswer<T>>)> {
+    let mut answer = answer?;
+    let page = tokio::select! {
+        biased;
+        status = &mut answer.lapse => Err(status),
+        page = answer.pages.next() => page?,
+    };
+    let rest = page.is_ok().then_some(answer);
+    Some((page, rest))
+}

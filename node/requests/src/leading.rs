@@ -1,0 +1,132 @@
+//! Executes calls on the leader: here if this node is the leader, otherwise it forwards them.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use reckon_api::Reason;
+use reckon_engine::engine::FeatureLevel;
+use reckon_member::keys::KeyError;
+use reckon_member::raft::Member;
+use tokio::time::{Instant, timeout_at};
+use tonic::transport::Channel;
+use tonic::{Code, Request, Response, Status};
+
+use crate::admission::{Admission, check_activated};
+use crate::forward::{Forwarder, Route, deadline_exceeded};
+use crate::refusals::OrStatus as _;
+use crate::{consistency, level};
+
+/// This node after it has confirmed its leadership.
+#[derive(Debug, Clone)]
+pub struct Leading {
+    pub member: Arc<Member>,
+    /// The term of the confirmed leadership.
+    pub term: u64,
+    pub deadline: Instant,
+}
+
+impl Leading {
+    /// Confirms the leadership of this node, and waits until it has applied all commands that were committed before.
+    pub async fn confirm(member: &Arc<Member>, deadline: Instant) -> Result<Self, Status> {
+        let moved = || Reason::NotLeader.plain("the leader has changed; retry");
+        let term = member.leading_term().ok_or_else(moved)?;
+        consistency::ensure(member, None, deadline).await?;
+        check_activated(member)?;
+        Ok(Self { member: Arc::clone(member), term, deadline })
+    }
+
+    /// Refuses the call if the store has a lower feature level.
+    pub fn require_level(&self, needed: FeatureLevel) -> Result<(), Status> {
+        level::require(&self.member, needed)
+    }
+}
+
+/// Sends calls to the leader.
+#[derive(Debug)]
+pub struct Router {
+    admission: Arc<Admission>,
+    forwarder: Forwarder,
+}
+
+impl Router {
+    pub const fn new(admission: Arc<Admission>, forwarder: Forwarder) -> Self {
+        Self { admission, forwarder }
+    }
+
+    pub const fn forwarder(&self) -> &Forwarder {
+        &self.forwarder
+    }
+
+    /// Executes a call with `here` if this node is the leader, otherwise forwards it with `there`. Waits during an
+    /// election.
+    pub async fn on_leader<M, T, H, F>(
+        &self,
+        request: Request<M>,
+        here: impl Fn(Leading, M) -> H,
+        there: impl Fn(Channel, Request<M>) -> F,
+    ) -> Result<T, Status>
+    where
+        M: Clone,
+        H: Future<Output = Result<T, Status>>,
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let arrival = self.admission.arrival(&request);
+        let message = request.into_inner();
+        let member = self.admission.open_store()?;
+        let _slot = self.admission.reads().enter()?;
+        let route = Route::new(&self.forwarder, &member, arrival);
+        loop {
+            if let Some(response) = route.forward(&message, Reason::OutcomeUnknown, &there).await? {
+                return Ok(response.into_inner());
+            }
+            let answering = async {
+                let leading = Leading::confirm(&member, arrival.deadline).await?;
+                here(leading, message.clone()).await
+            };
+            let refused = match answering.await {
+                Ok(answer) => return Ok(answer),
+                Err(status) => status,
+            };
+            route.pause_if_leader_changed(refused).await?;
+        }
+    }
+
+    /// Like [`Self::on_leader`], for a service that exists since the feature level `needed`. Counts a refusal.
+    pub async fn on_leader_since<M, T, H, F>(
+        &self,
+        needed: FeatureLevel,
+        request: Request<M>,
+        here: impl Fn(Leading, M) -> H,
+        there: impl Fn(Channel, Request<M>) -> F,
+    ) -> Result<T, Status>
+    where
+        M: Clone,
+        H: Future<Output = Result<T, Status>>,
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let answer = self.on_leader(request, here, there).await;
+        self.admission.count_refusal(answer.map_err(|status| self.of_older_leader(status, needed)))
+    }
+
+    /// Converts the answer of a leader whose version does not have the called service: it returns no reason. `needed`
+    /// is the feature level of the service.
+    pub fn of_older_leader(&self, status: Status, needed: FeatureLevel) -> Status {
+        if status.code() != Code::Unimplemented || Reason::of(&status).is_some() {
+            return status;
+        }
+        let member = self.admission.node().member();
+        level::too_low(
+            needed,
+            member.map_or(FeatureLevel::FIRST, |member| member.levels().current()),
+        )
+    }
+}
+
+/// Waits for a change of the keys until the deadline. The work is boxed, so that it does not enlarge every append.
+pub fn until<T>(
+    deadline: Instant,
+    work: impl Future<Output = Result<T, KeyError>>,
+) -> impl Future<Output = Result<T, Status>> {
+    let work = Box::pin(timeout_at(deadline, work));
+    async move { work.await.map_err(|_elapsed| deadline_exceeded())?.or_status() }
+}

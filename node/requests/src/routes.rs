@@ -1,0 +1,142 @@
+//! Adds services to the client port, behind the guard.
+//!
+//! `serve!(Streams for StreamsService, data)` implements a service of the protocol. For each method it calls a handler
+//! with the same name, `async fn(&self, Request<M>) -> Result<T, Status>`, and it creates the function `add_to`. The last
+//! word is the class of the service:
+//!
+//! - `data`: messages may contain events, and calls are refused above the limit of connections.
+//! - `control`: messages are small, and calls are also answered above that limit.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use http::{Request, Response};
+use reckon_base::metrics::Metrics;
+use tonic::body::Body;
+use tonic::server::NamedService;
+use tonic::service::{Routes, RoutesBuilder};
+use tower::Service;
+
+use crate::connection_limit::ConnectionLimit;
+use crate::guard::Guard;
+
+/// The services of Reckon on the client port.
+pub const SERVICES: &[&str] = include!(concat!(env!("OUT_DIR"), "/services.rs"));
+
+/// The largest message of a service of the class `data`.
+pub const DATA_MESSAGE_BYTES_MAX: usize = reckon_base::limits::CLIENT_MESSAGE_BYTES_MAX;
+
+/// The services that were added so far.
+#[derive(Debug)]
+pub struct ClientRoutes {
+    guard: Arc<Guard>,
+    metrics: Metrics,
+    routes: RoutesBuilder,
+}
+
+/// A server that tonic has generated.
+pub trait GrpcServer:
+    Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send + 'static>
+    + NamedService
+    + Clone
+    + Send
+    + Sync
+    + 'static
+{
+}
+
+impl<S> GrpcServer for S where
+    S: Service<
+            Request<Body>,
+            Response = Response<Body>,
+            Error = Infallible,
+            Future: Send + 'static,
+        > + NamedService
+        + Clone
+        + Send
+        + Sync
+        + 'static
+{
+}
+
+impl ClientRoutes {
+    pub fn new(guard: Arc<Guard>, metrics: Metrics) -> Self {
+        Self { guard, metrics, routes: RoutesBuilder::default() }
+    }
+
+    pub fn guard(&self) -> Arc<Guard> {
+        Arc::clone(&self.guard)
+    }
+
+    /// Adds a service of the class `control`.
+    pub fn add_control(&mut self, server: impl GrpcServer) {
+        self.routes.add_service(self.guard.authenticate(server));
+    }
+
+    /// Adds a service of the class `data`.
+    pub fn add_data(&mut self, server: impl GrpcServer) {
+        self.add_control(ConnectionLimit::new(server, &self.metrics));
+    }
+
+    pub fn finish(self) -> Routes {
+        self.routes.routes()
+    }
+}
+
+/// The expansion of `serve!`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! implement_service {
+    (@add control, $routes:ident, $server:expr) => {
+        $routes.add_control($server)
+    };
+    (@add data, $routes:ident, $server:expr) => {
+        $routes.add_data(
+            $server
+                .max_decoding_message_size($crate::routes::DATA_MESSAGE_BYTES_MAX)
+                .max_encoding_message_size($crate::routes::DATA_MESSAGE_BYTES_MAX),
+        )
+    };
+    (
+        $service:ty, $class:ident, $module:ident, $name:ident, $server:ident;
+        $($kind:ident $path:literal $method:ident($request:ty) -> $response:ty $(as $stream:ident)?;)+
+    ) => {
+        const _: () = {
+            use ::tonic::{Request, Response, Status};
+
+            type Answer<'a, T> = ::futures::future::BoxFuture<'a, Result<Response<T>, Status>>;
+
+            // Only this type implements the trait, so no call reaches a handler without the guard.
+            struct Guarded {
+                guard: ::std::sync::Arc<$crate::guard::Guard>,
+                service: $service,
+            }
+
+            impl $service {
+                /// Serves this service on the client port.
+                pub fn add_to(self, routes: &mut $crate::routes::ClientRoutes) {
+                    let guarded = Guarded { guard: routes.guard(), service: self };
+                    let server = ::reckon_api::v1::$module::$server::new(guarded);
+                    $crate::implement_service!(@add $class, routes, server);
+                }
+            }
+
+            impl ::reckon_api::v1::$module::$name for Guarded {$(
+                $(type $stream = $response;)?
+
+                // The signature that `async_trait` gives the trait. Under its bounds, the compiler cannot reuse its proofs
+                // of `Send` (rust-lang/rust#87012), so a function without bounds creates the future.
+                fn $method<'own, 'call>(&'own self, request: Request<$request>) -> Answer<'call, $response>
+                where
+                    'own: 'call,
+                    Self: 'call,
+                {
+                    fn execute(own: &Guarded, request: Request<$request>) -> Answer<'_, $response> {
+                        Box::pin(own.guard.$kind($path, request, |request| own.service.$method(request)))
+                    }
+                    execute(self, request)
+                }
+            )+}
+        };
+    };
+}

@@ -1,0 +1,65 @@
+//! The field `upcast` of reads, follower streams, consumers and aggregations.
+
+use std::sync::Arc;
+
+use reckon_base::metrics::UpcastMetrics;
+use reckon_data::schemas::Registry;
+use reckon_data::schemas::upcast::Upcaster;
+use reckon_engine::engine::{FeatureLevel, RecordedEvent};
+use reckon_member::raft::Member;
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::level;
+
+/// The access of one call to the upcasts of the store.
+#[derive(Debug, Clone)]
+pub struct Upcasting {
+    member: Arc<Member>,
+    registry: Registry,
+    metrics: UpcastMetrics,
+}
+
+/// The upcasts of one node.
+#[derive(Debug, Clone)]
+pub struct Upcasts {
+    registry: Registry,
+    metrics: UpcastMetrics,
+}
+
+impl Upcasts {
+    pub const fn new(registry: Registry, metrics: UpcastMetrics) -> Self {
+        Self { registry, metrics }
+    }
+
+    /// Admits the field `upcast` of a request. `None`: it is not set.
+    pub async fn admit(
+        &self,
+        is_requested: bool,
+        member: &Arc<Member>,
+        deadline: Instant,
+    ) -> Result<Option<Upcasting>, Status> {
+        if !is_requested {
+            return Ok(None);
+        }
+        level::require_confirmed(member, FeatureLevel::DATA, deadline).await?;
+        Ok(Some(Upcasting {
+            member: Arc::clone(member),
+            registry: self.registry.clone(),
+            metrics: self.metrics.clone(),
+        }))
+    }
+}
+
+impl Upcasting {
+    /// Returns an upcaster that keeps the schemas of this moment.
+    pub fn current(&self) -> Upcaster {
+        Upcaster::new(self.member.reader().schemas(), self.registry.clone(), self.metrics.clone())
+    }
+
+    /// Upcasts as many events as fit into a message, at least one, by the current schemas and on another thread.
+    pub async fn convert_first(&self, events: Vec<RecordedEvent>) -> Vec<RecordedEvent> {
+        let call = self.clone();
+        self.member.offload().run(move || call.current().upcast_first(&events)).await
+    }
+}

@@ -1,0 +1,151 @@
+//! Converts the answers and refusals of aggregations.
+
+use reckon_api::{Reason, v1};
+use reckon_base::limits::AGGREGATE_STATE_BYTES_MAX;
+use reckon_data::aggregate::Problem;
+use reckon_engine::engine::RecordedEvent;
+use tonic::Status;
+
+use super::refusal::{empty_field, invalid_field, shortened};
+use super::snapshot::snapshot_schema_version;
+
+/// Names an event in an answer.
+pub fn event_reference(recorded: &RecordedEvent) -> v1::EventReference {
+    let event = recorded.event();
+    v1::EventReference {
+        event_id: event.event_id.to_string(),
+        stream_id: recorded.stream_id().to_owned(),
+        version: recorded.version,
+        position: recorded.position,
+        event_type: event.event_type.to_owned(),
+        epoch_us: recorded.epoch_us,
+    }
+}
+
+/// The refusal of a request that selects an event that cannot be aggregated.
+pub fn not_aggregatable(problem: &Problem, recorded: &RecordedEvent) -> Status {
+    let event_id = recorded.event().event_id.to_string();
+    let stream_id = recorded.stream_id();
+    let message = format!(
+        "event {} of stream {:?} cannot be aggregated: {}",
+        recorded.version,
+        shortened(stream_id),
+        described(problem)
+    );
+    let mut values = vec![
+        ("event_id", event_id),
+        ("stream", stream_id.to_owned()),
+        ("version", recorded.version.to_string()),
+        ("position", recorded.position.to_string()),
+    ];
+    match problem {
+        Problem::StateTooLarge { bytes } => {
+            values.extend(state_limit(*bytes));
+            return Reason::LimitExceeded.status(message, values);
+        }
+        Problem::Field { name, .. } => values.push(("field", shortened(name))),
+        Problem::ContentType(_) | Problem::InvalidJson(_) | Problem::NotAnObject => {}
+    }
+    Reason::NotAggregatable.status(message, values)
+}
+
+/// The refusal of an invalid initial state.
+pub fn invalid_initial_state(problem: &Problem, state: &[u8]) -> Status {
+    if let Problem::StateTooLarge { bytes } = problem {
+        let message =
+            format!("initial_state has {bytes} bytes, the maximum is {AGGREGATE_STATE_BYTES_MAX}");
+        let field = [("field", "initial_state".to_owned())];
+        return Reason::LimitExceeded.status(message, field.into_iter().chain(state_limit(*bytes)));
+    }
+    // Only the beginning is shown.
+    let beginning = &state[..state.len().min(SHOWN_BYTES_MAX)];
+    let what = format!("is not a valid state: {}", described(problem));
+    invalid_field("initial_state", &String::from_utf8_lossy(beginning), &what)
+}
+
+/// Checks that a fold can begin with a snapshot, if it requests one.
+pub fn check_fold_from_snapshot(request: &v1::AggregateRequest) -> Result<(), Status> {
+    let schema_version = snapshot_schema_version(request.snapshot_schema_version)?;
+    if !request.from_snapshot && schema_version.is_some() {
+        return Err(invalid_field("from_snapshot", "false", "excludes snapshot_schema_version"));
+    }
+    let is_upcast = request.events.as_ref().is_some_and(|events| events.upcast);
+    if request.from_snapshot && is_upcast && schema_version.is_none() {
+        let what = "needs snapshot_schema_version with upcast, because snapshots are not upcast";
+        return Err(invalid_field("from_snapshot", "true", what));
+    }
+    let events = request.events.as_ref().filter(|events| events.since_us.is_none());
+    let begins_with_stream = matches!(
+        events.and_then(|events| events.source.as_ref()),
+        Some(v1::event_selection::Source::Stream(v1::StreamSelection { from_version: None, .. }))
+    );
+    let is_possible = begins_with_stream && request.direction() != v1::Direction::Backward;
+    if request.from_snapshot && !is_possible {
+        let what = "needs a left fold of one stream, without from_version and since_us";
+        return Err(invalid_field("from_snapshot", "true", what));
+    }
+    Ok(())
+}
+
+/// The refusal of a fold that needs the removed events below `first_version`.
+pub fn removed_without_snapshot(stream_id: &str, first_version: u64) -> Status {
+    Reason::SnapshotNotFound.status(
+        format!(
+            "the events of stream {:?} below version {first_version} are removed, and no matching snapshot includes \
+             them; choose a later bound or another schema version, or fold only the remaining events",
+            shortened(stream_id)
+        ),
+        [("stream", stream_id.to_owned()), ("first_version", first_version.to_string())],
+    )
+}
+
+/// The refusal of a fold whose snapshot is not a valid state.
+pub fn snapshot_not_aggregatable(problem: &Problem, version: u64) -> Status {
+    let message =
+        format!("the snapshot at version {version} cannot be aggregated: {}", described(problem));
+    let values = [("snapshot_version", version.to_string())];
+    if let Problem::StateTooLarge { bytes } = problem {
+        return Reason::LimitExceeded
+            .status(message, values.into_iter().chain(state_limit(*bytes)));
+    }
+    Reason::NotAggregatable.status(message, values)
+}
+
+/// More bytes than a refusal shows.
+const SHOWN_BYTES_MAX: usize = 1_024;
+
+fn described(problem: &Problem) -> String {
+    match problem {
+        Problem::Field { name, .. } => format!("its field {:?} {problem}", shortened(name)),
+        _ => problem.to_string(),
+    }
+}
+
+fn state_limit(bytes: usize) -> [(&'static str, String); 3] {
+    [
+        ("limit", "aggregate_state_bytes_max".to_owned()),
+        ("value", bytes.to_string()),
+        ("maximum", AGGREGATE_STATE_BYTES_MAX.to_string()),
+    ]
+}
+
+/// The refusal of an aggregation whose events were removed during each attempt.
+pub fn events_removed(attempts: usize) -> Status {
+    Reason::EventsRemoved.status(
+        format!(
+            "selected events were deleted or truncated during each of {attempts} attempts to aggregate them; retry, or \
+             select events that remain"
+        ),
+        [("attempts", attempts.to_string())],
+    )
+}
+
+/// The refusal of an aggregation without a selection of events.
+pub fn no_source() -> Status {
+    empty_field("events", "select the events of a stream or of all streams")
+}
+
+/// The refusal of a sum without the name of a field.
+pub fn empty_sum_field() -> Status {
+    empty_field("field", "it must name the field to add up")
+}

@@ -1,0 +1,140 @@
+//! Deletes archives from the index, and objects without an archive from the object store.
+
+use reckon_base::limits::{ARCHIVE_CALL_TIMEOUT, ARCHIVES_PAGE_MAX};
+use reckon_engine::engine::archives::{
+    Archive, ArchiveCommand, ArchiveObject, Indexed, JOURNAL_STREAM, JournalEntry, index_stream,
+};
+use reckon_engine::engine::{Command, CutOutcome, Outcome, Scavenge, StateReader, StreamCut};
+use reckon_member::raft::Member;
+use tokio::time::Instant;
+
+use super::archiver::journal;
+use super::format::decode_directory;
+use super::{ArchiveError, Archiver, Damage};
+
+impl Archiver {
+    /// Deletes the first page of a stream's archives below a version from the index, and returns it.
+    pub async fn delete(
+        &self,
+        member: &Member,
+        stream_id: &str,
+        before_version: u64,
+        deadline: Instant,
+    ) -> Result<Vec<Indexed<Archive>>, ArchiveError> {
+        let _lock = self.lock(deadline).await?;
+        let (reader, stream) = (member.reader(), stream_id.to_owned());
+        let mut oldest =
+            member.offload().run(move || reader.archives(&stream, 0, ARCHIVES_PAGE_MAX)).await?;
+        oldest.retain(|archive| archive.entry.last_version < before_version);
+        let Some(scavenge) = removal_of(index_stream(stream_id), &oldest) else {
+            return Ok(oldest);
+        };
+        let objects = oldest.iter().map(|archive| archive.entry.object.clone()).collect();
+        let command = Command::Archive(ArchiveCommand::Delete { scavenge, objects });
+        self.within(deadline, remove_entries(member, command)).await?;
+        Ok(oldest)
+    }
+
+    /// Deletes the unused objects of the journal's first page, and removes that page. Returns whether it was full.
+    pub async fn sweep(&self, member: &Member) -> Result<bool, ArchiveError> {
+        let soon = || Instant::now() + ARCHIVE_CALL_TIMEOUT;
+        let reader = member.reader();
+        let entries =
+            member.offload().run(move || reader.archive_journal(ARCHIVES_PAGE_MAX)).await?;
+        let Some(scavenge) = removal_of(JOURNAL_STREAM.to_owned(), &entries) else {
+            return Ok(false);
+        };
+        if entries.last().is_some_and(|last| matches!(last.entry, JournalEntry::Upload(_))) {
+            // After a further entry, apply refuses to commit this upload.
+            let _lock = self.lock(soon()).await?;
+            self.within(soon(), journal(member, JournalEntry::Sweep)).await?;
+        }
+        let (identity, restored_us) = (member.identity(), member.reader().restored_us());
+        for entry in &entries {
+            let Some(object) = own_object(entry, &identity.cluster_id, identity.epoch, restored_us)
+            else {
+                continue;
+            };
+            match self.within(soon(), self.delete_if_unused(member, object)).await {
+                // Without its directory the object may be in use. It must not block the entries after it.
+                Err(error @ ArchiveError::Damaged { .. }) => {
+                    tracing::warn!(%error, "a sweep skips a damaged archive object");
+                }
+                result => result?,
+            }
+        }
+        self.within(soon(), remove_entries(member, Command::Scavenge(scavenge))).await?;
+        Ok(entries.len() == ARCHIVES_PAGE_MAX)
+    }
+
+    async fn delete_if_unused(
+        &self,
+        member: &Member,
+        object: &ArchiveObject,
+    ) -> Result<(), ArchiveError> {
+        let directory = match self.read_frame(object, &object.directory).await {
+            Err(ArchiveError::Damaged { damage: Damage::Missing, .. }) => return Ok(()),
+            result => result?,
+        };
+        let (reader, checked) = (member.reader(), object.clone());
+        if !member.offload().run(move || is_used(&reader, &checked, &directory)).await? {
+            let (folder, path) = self.locate(object)?;
+            folder.delete(&path).await?;
+            self.metrics().count_swept_object();
+        }
+        Ok(())
+    }
+}
+
+/// The object of an entry, if this store may delete it. An upload of an earlier epoch, or of the origin of a restored
+/// store, may be committed in a part of the log that this store does not have.
+pub(super) fn own_object<'a>(
+    indexed: &'a Indexed<JournalEntry>,
+    cluster_id: &str,
+    epoch: u64,
+    restored_us: u64,
+) -> Option<&'a ArchiveObject> {
+    let (object, is_decided) = match &indexed.entry {
+        JournalEntry::Upload(object) => {
+            (object, object.epoch == epoch && indexed.epoch_us > restored_us)
+        }
+        JournalEntry::Deletion(object) => (object, true),
+        JournalEntry::Sweep => return None,
+    };
+    (is_decided && object.cluster_id == cluster_id).then_some(object)
+}
+
+fn is_used(
+    reader: &StateReader,
+    object: &ArchiveObject,
+    directory: &[u8],
+) -> Result<bool, ArchiveError> {
+    let archives = decode_directory(&object.directory, directory);
+    for listed in archives.map_err(|damage| ArchiveError::damaged(object, damage))? {
+        let found = reader.archives(&listed.stream_id, listed.first_version, 1)?.pop();
+        if found.is_some_and(|archive| archive.entry.object == *object) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The removal of the oldest entries of a system stream; `None`: there are none.
+fn removal_of<T>(stream_id: String, entries: &[Indexed<T>]) -> Option<Scavenge> {
+    let cut = StreamCut {
+        stream_id,
+        first_version: entries.first()?.version,
+        before_version: entries.last()?.version + 1,
+        first_epoch_us: None,
+        needs_snapshot: false,
+    };
+    Some(Scavenge { subscription_changes: None, cuts: vec![cut] })
+}
+
+async fn remove_entries(member: &Member, command: Command) -> Result<(), ArchiveError> {
+    match member.proposer().propose_removal(command.encode()).await? {
+        Outcome::Scavenged(cuts) if cuts == [CutOutcome::Removed] => Ok(()),
+        Outcome::Scavenged(_) => Err(ArchiveError::Superseded),
+        _ => Err(ArchiveError::Outcome),
+    }
+}

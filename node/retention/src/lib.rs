@@ -1,0 +1,4 @@
+//! Removes old events, on request or by retention rules, and moves them to archives.
+
+pub mod archive;
+pub mod scavenge;

@@ -1,0 +1,181 @@
+//! What a scavenge removes from which streams, and the choice for one stream.
+
+use bytes::Bytes;
+use reckon_engine::engine::{ReadError, StateReader, StreamCut, StreamRead, StreamSummary};
+use reckon_engine::filter::StreamNameFilter;
+use uuid::Uuid;
+
+use super::cut::{Cut, Kept, Removal, Versions};
+use super::needs::Needs;
+
+/// A scavenge.
+#[derive(Debug)]
+pub struct Job {
+    pub streams: Streams,
+    /// The first rule that matches a stream's name applies to the stream.
+    pub rules: Vec<Rule>,
+    /// Whether the events remain that subscriptions have still to deliver.
+    pub holding: Holding,
+    /// Events stored since this time remain, because clients may still retry their appends. In microseconds since 1970
+    /// UTC. `None`: they are removed.
+    pub retried_since_us: Option<u64>,
+    /// Chooses the events but removes none.
+    pub dry_run: bool,
+    /// The encoded retention rules that the job applies. `None`: it does not depend on them.
+    pub retention: Option<Bytes>,
+}
+
+/// The streams of a job.
+#[derive(Debug)]
+pub enum Streams {
+    /// Only this stream, which may be a system stream.
+    One(String),
+    /// The stream of a link, unless the link was deleted or created again.
+    Link { name: String, creation: Uuid },
+    /// All streams that a rule matches, without system streams.
+    Matching,
+}
+
+/// What is removed from the streams with these names.
+#[derive(Debug)]
+pub struct Rule {
+    pub names: StreamNameFilter,
+    pub removal: Removal,
+    /// Whether events remain that no snapshot of their stream includes.
+    pub needs_snapshot: bool,
+    /// Whether the events are archived before they are removed.
+    pub archive: bool,
+}
+
+/// Whether the events remain that subscriptions have still to deliver.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Holding {
+    /// They are removed.
+    Ignored,
+    /// They remain, except those stored before this time, in microseconds since 1970 UTC. 0: all remain.
+    Since(u64),
+}
+
+/// The choice for one stream.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Choice {
+    pub stream_id: String,
+    pub versions: Versions,
+    pub cut: Cut,
+    needs_snapshot: bool,
+    archive: bool,
+    /// Time of the first event that remains, in microseconds since 1970 UTC; `None`: there is none yet.
+    pub first_epoch_us: Option<u64>,
+}
+
+impl Job {
+    /// Whether the job applies retention rules that are not in force any more.
+    pub(super) fn is_outdated(&self, reader: &StateReader) -> bool {
+        if let Streams::Link { name, creation } = &self.streams
+            && reader.link(name).is_none_or(|link| link.run.creation != *creation)
+        {
+            return true;
+        }
+        self.retention.as_ref().is_some_and(|applied| *applied != reader.retention())
+    }
+
+    /// The text with which the names of all streams of the job begin.
+    pub(super) fn literal_prefix(&self) -> &str {
+        match self.rules.as_slice() {
+            [rule] => rule.names.literal_prefix(),
+            _ => "",
+        }
+    }
+
+    pub(super) fn rule_of(&self, stream_id: &str) -> Option<&Rule> {
+        self.rules.iter().find(|rule| rule.names.matches(stream_id))
+    }
+
+    /// Chooses the events to remove from a stream. `None`: no event is to be removed. May read files.
+    pub(super) fn choose(
+        &self,
+        reader: &StateReader,
+        needs: Option<&Needs>,
+        stream: StreamSummary,
+    ) -> Result<Option<Choice>, ReadError> {
+        let Some(rule) = self.rule_of(&stream.stream_id) else { return Ok(None) };
+        let next = stream.last_version.map_or(0, |last| last + 1);
+        let versions = Versions { first: stream.first_version, next };
+        let at_time = rule.removal.time_us().map(|time_us| first_since(reader, &stream, time_us));
+        let mut cut = rule.removal.cut(versions, at_time.transpose()?);
+        if let Some(time_us) = self.retried_since_us
+            && cut.before > versions.first
+        {
+            let recent = first_since(reader, &stream, time_us)?;
+            cut.before = cut.before.min(recent.max(versions.first));
+        }
+        let is_requested = cut.before > versions.first;
+        if rule.needs_snapshot && is_requested {
+            let latest = reader.snapshots(&stream.stream_id)?.entries().last().map(|it| it.version);
+            cut.keep_without_snapshot(versions, latest);
+        }
+        if let (Some(needs), Holding::Since(time_us)) = (needs, self.holding) {
+            let released = first_since(reader, &stream, time_us)?.max(versions.first);
+            if released < cut.before
+                && let Some(needed) =
+                    needs.first_in(reader, &stream.stream_id, released..cut.before)?
+            {
+                cut.keep_from(versions, needed.version, Kept::Subscription(needed.subscription));
+            }
+        }
+        if !is_requested && matches!(self.streams, Streams::Matching) {
+            return Ok(None);
+        }
+        let first_epoch_us = time_of_version(reader, &stream.stream_id, cut.before)?;
+        let (stream_id, needs_snapshot) = (stream.stream_id, rule.needs_snapshot);
+        Ok(Some(Choice {
+            stream_id,
+            versions,
+            cut,
+            needs_snapshot,
+            archive: rule.archive,
+            first_epoch_us,
+        }))
+    }
+}
+
+impl Choice {
+    pub const fn events_to_archive(&self) -> u64 {
+        if self.archive { self.cut.events(self.versions) } else { 0 }
+    }
+
+    /// The part of the command for this stream; `None` if nothing is removed from it.
+    pub fn to_cut(&self) -> Option<StreamCut> {
+        (self.cut.before > self.versions.first).then(|| StreamCut {
+            stream_id: self.stream_id.clone(),
+            first_version: self.versions.first,
+            before_version: self.cut.before,
+            first_epoch_us: self.first_epoch_us,
+            needs_snapshot: self.needs_snapshot,
+        })
+    }
+}
+
+/// The first version of a stream that is not older than a time. Reads no file if the times of the first and the last
+/// event suffice.
+fn first_since(
+    reader: &StateReader,
+    stream: &StreamSummary,
+    time_us: u64,
+) -> Result<u64, ReadError> {
+    if time_us <= stream.first_epoch_us {
+        return Ok(stream.first_version);
+    }
+    reader.first_version_at(&stream.stream_id, time_us)
+}
+
+fn time_of_version(
+    reader: &StateReader,
+    stream_id: &str,
+    version: u64,
+) -> Result<Option<u64>, ReadError> {
+    let read = StreamRead { from: version, events_max: 1, ..StreamRead::of(stream_id) };
+    let page = reader.without_decryption().read_stream(&read)?;
+    let first = page.events.first().filter(|event| event.version == version);
+    Ok(first.map(|event| event.epoch_us))
+}

@@ -1,0 +1,313 @@
+//! The keeper applies the retention rules in the background while this node is the leader. It also removes old notices
+//! about streams, and old events of link streams.
+//!
+//! Each pass looks at the heads of all streams. So it needs no memory of earlier passes: a new leader, changed rules
+//! and events that a subscription no longer holds back are covered by the next pass.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use reckon_base::environment::Clock;
+use reckon_base::limits;
+use reckon_base::metrics::{ScavengeCause, ScavengeMetrics, Tally};
+use reckon_engine::engine::links::LINK_STREAM_PREFIX;
+use reckon_engine::engine::{FeatureLevel, NOTICES_STREAM};
+use reckon_member::raft::Member;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+use super::cut::Kept;
+use super::job::{Holding, Job};
+use super::page::{Page, ScavengeError, Scavenger};
+use super::retention::{Retention, RetentionError, link_job_at, notices_job_at};
+use crate::archive::Archiver;
+
+/// Applies the retention rules. Clones share their report.
+#[derive(Clone)]
+pub struct Keeper {
+    pub member: Arc<Member>,
+    pub archiver: Archiver,
+    pub clock: Clock,
+    pub metrics: ScavengeMetrics,
+    /// The time between two passes.
+    pub interval: Duration,
+    pub shared: Arc<Shared>,
+}
+
+/// The state that a keeper shares with the service.
+#[derive(Debug, Default)]
+pub struct Shared {
+    report: Mutex<Report>,
+    changed: Notify,
+}
+
+/// What the last complete pass has removed. Empty until the current leader has completed one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Report {
+    /// In microseconds since 1970 UTC.
+    pub finished_at_us: u64,
+    pub tally: Tally,
+    /// The oldest event that remains only because a subscription has still to deliver it.
+    pub held: Option<Held>,
+    /// Why the last pass failed; the other values are those of the pass before, unless only archiving failed.
+    pub error: Option<String>,
+}
+
+/// An event that a subscription holds back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Held {
+    /// When the event was stored, in microseconds since 1970 UTC.
+    pub since_us: u64,
+    pub subscription: Arc<str>,
+    /// When the subscription last made progress, in microseconds since 1970 UTC.
+    pub progress_at_us: u64,
+}
+
+/// How far a pass has come. If each window began with the first stream, a long pass would never reach the last one.
+#[derive(Debug, Default)]
+struct Progress {
+    /// The encoded rules of the pass.
+    definition: Bytes,
+    /// The pass continues after this stream; `None`: with the first one.
+    after: Option<String>,
+    report: Report,
+}
+
+impl Progress {
+    /// Begins again with the first stream if the pass had other rules.
+    fn use_rules(&mut self, definition: &Bytes) {
+        if self.definition != *definition {
+            *self = Self { definition: definition.clone(), ..Self::default() };
+        }
+    }
+}
+
+/// How a pass ended without an error.
+#[derive(Debug)]
+enum PassEnd {
+    Complete(Report),
+    /// The pass continues later. Outside of a window, this is the time until the next one.
+    Postponed(Option<Duration>),
+}
+
+/// Why a pass failed.
+#[derive(Debug, thiserror::Error)]
+enum PassError {
+    #[error(transparent)]
+    Retention(#[from] RetentionError),
+    #[error(transparent)]
+    Scavenge(#[from] ScavengeError),
+    #[error("a batch of streams took longer than {} s", limits::RETENTION_PAGE_TIMEOUT.as_secs())]
+    Timeout,
+}
+
+impl Shared {
+    /// What the last complete pass has removed.
+    pub fn report(&self) -> Report {
+        self.report.lock().clone()
+    }
+
+    /// Begins the next pass now, because the rules have changed.
+    pub fn begin_now(&self) {
+        self.changed.notify_one();
+    }
+}
+
+impl Keeper {
+    /// Applies the rules at each interval. Never returns.
+    pub async fn run(self) {
+        let mut progress = Progress::default();
+        let mut wait = self.interval;
+        loop {
+            tokio::select! {
+                () = tokio::time::sleep(wait) => {}
+                () = self.shared.changed.notified() => {}
+            }
+            wait = self.interval;
+            if !self.member.leads() || self.member.levels().current() < FeatureLevel::SCAVENGES {
+                *self.shared.report.lock() = Report::default();
+                self.metrics.set_held_back(Duration::ZERO);
+                progress = Progress::default();
+                continue;
+            }
+            if self.pauses_for_memory() {
+                continue;
+            }
+            match self.pass(&mut progress).await {
+                Ok(PassEnd::Complete(report)) => self.publish(report),
+                // A window may be shorter than the interval.
+                Ok(PassEnd::Postponed(Some(until_open))) => wait = wait.min(until_open),
+                Ok(PassEnd::Postponed(None))
+                | Err(PassError::Scavenge(ScavengeError::RulesChanged)) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "the retention rules are not applied");
+                    self.metrics.count_failed_pass();
+                    // A page that always fails must not block the streams before it.
+                    progress = Progress::default();
+                    self.shared.report.lock().error = Some(error.to_string());
+                }
+            }
+        }
+    }
+
+    /// Applies all rules once, or continues an interrupted pass.
+    async fn pass(&self, progress: &mut Progress) -> Result<PassEnd, PassError> {
+        let now_us = (self.clock)();
+        let definition = self.member.reader().retention();
+        progress.use_rules(&definition);
+        let retention = Retention::decode(definition)?;
+        let retries = self.interval.min(limits::RETENTION_RETRIES);
+        let job = Arc::new(retention.job_at(now_us, retries));
+        self.remove_old_notices(now_us, job.holding).await?;
+        let mut scavenger = self.scavenger();
+        if progress.after.is_none() {
+            for link_job in self.link_jobs(now_us, &job) {
+                if let Some(postponed) = self.postponed(&retention) {
+                    return Ok(postponed);
+                }
+                let page = self.next_page(&mut scavenger, &Arc::new(link_job), None).await?;
+                self.add(&mut progress.report, &page);
+            }
+        }
+        let mut has_more = !retention.is_empty();
+        while has_more {
+            let begun = Instant::now();
+            if let Some(postponed) = self.postponed(&retention) {
+                return Ok(postponed);
+            }
+            let page = match self.next_page(&mut scavenger, &job, progress.after.as_deref()).await {
+                // A failed object store must not stop the rules without archives.
+                Err(PassError::Scavenge(ScavengeError::Archive(error))) => {
+                    tracing::warn!(%error, "the retention rules with archives are not applied");
+                    self.metrics.count_failed_pass();
+                    progress.report.error = Some(error.to_string());
+                    scavenger.skip_archives();
+                    continue;
+                }
+                page => page?,
+            };
+            self.add(&mut progress.report, &page);
+            progress.after = page.next_after;
+            has_more = progress.after.is_some();
+            if has_more {
+                tokio::time::sleep(begun.elapsed() * limits::RETENTION_PAUSE_PARTS).await;
+            }
+        }
+        let report = std::mem::take(progress).report;
+        Ok(PassEnd::Complete(Report { finished_at_us: (self.clock)(), ..report }))
+    }
+
+    /// The end of a pass that must not continue now.
+    fn postponed(&self, retention: &Retention) -> Option<PassEnd> {
+        let now_us = (self.clock)();
+        (!self.member.leads() || self.pauses_for_memory() || !retention.is_open_at(now_us))
+            .then(|| PassEnd::Postponed(retention.time_until_open(now_us)))
+    }
+
+    fn link_jobs(&self, now_us: u64, of_rules: &Job) -> Vec<Job> {
+        let links = self.member.reader().links();
+        links.iter().filter_map(|(name, link)| link_job_at(now_us, name, link, of_rules)).collect()
+    }
+
+    /// When a subscription or a link last made progress; `None`: it does not exist.
+    fn progress_at_us(&self, holder: &str) -> Option<u64> {
+        let reader = self.member.reader();
+        let Some(state) = reader.subscription(holder) else {
+            return Some(reader.link(holder.strip_prefix(LINK_STREAM_PREFIX)?)?.progress_at_us);
+        };
+        Some(state.progress.as_ref().map_or(0, |progress| progress.at_us).max(state.created_at_us))
+    }
+
+    fn pauses_for_memory(&self) -> bool {
+        self.member.intake().memory().pauses_background()
+    }
+
+    /// Removes old notices about streams, if there are many. Reads what subscriptions need only then.
+    async fn remove_old_notices(&self, now_us: u64, holding: Holding) -> Result<(), PassError> {
+        let reader = self.member.reader();
+        let reading = self.member.offload().run(move || reader.stream(NOTICES_STREAM));
+        let notices = reading.await.map_err(ScavengeError::from)?;
+        if let Some(job) = notices.summary().and_then(|it| notices_job_at(now_us, it, holding)) {
+            self.next_page(&mut self.scavenger(), &Arc::new(job), None).await?;
+        }
+        Ok(())
+    }
+
+    fn scavenger(&self) -> Scavenger {
+        Scavenger::new(Arc::clone(&self.member), self.archiver.clone(), None)
+    }
+
+    async fn next_page(
+        &self,
+        scavenger: &mut Scavenger,
+        job: &Arc<Job>,
+        after: Option<&str>,
+    ) -> Result<Page, PassError> {
+        let longest = limits::RETENTION_PAGE_TIMEOUT;
+        let page = scavenger.next_page(job, after, Instant::now() + longest);
+        let page = timeout(longest, page).await.map_err(|_elapsed| PassError::Timeout)??;
+        let mut tally = Tally::default();
+        page.add_to(&mut tally);
+        self.metrics.count(ScavengeCause::Retention, &tally);
+        Ok(page)
+    }
+
+    /// Adds a page to the report.
+    fn add(&self, report: &mut Report, page: &Page) {
+        page.add_to(&mut report.tally);
+        for stream in &page.streams {
+            let Some(Kept::Subscription(subscription)) = &stream.cut.kept else { continue };
+            let since_us = stream.remains_since_us.unwrap_or_default();
+            if report.held.as_ref().is_some_and(|held| held.since_us <= since_us) {
+                continue;
+            }
+            // A subscription that was deleted meanwhile holds nothing back.
+            let Some(progress_at_us) = self.progress_at_us(subscription) else { continue };
+            let subscription = Arc::clone(subscription);
+            report.held = Some(Held { since_us, subscription, progress_at_us });
+        }
+    }
+
+    fn publish(&self, report: Report) {
+        let idle = |held: &Held| report.finished_at_us.saturating_sub(held.progress_at_us);
+        let idle = Duration::from_micros(report.held.as_ref().map_or(0, idle));
+        self.metrics.set_held_back(idle);
+        if let Some(held) = report.held.as_ref().filter(|_| idle >= limits::RETENTION_IDLE_MAX) {
+            tracing::warn!(
+                subscription = &*held.subscription,
+                idle_seconds = idle.as_secs(),
+                held_since_us = held.since_us,
+                "a subscription without progress holds back events that the retention rules would remove"
+            );
+        }
+        let Tally { events, streams, .. } = report.tally;
+        if events > 0 {
+            tracing::info!(events, streams, "the retention rules have removed events");
+        }
+        *self.shared.report.lock() = report;
+    }
+}
+
+impl std::fmt::Debug for Keeper {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Keeper").field("interval", &self.interval).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interrupted_pass_continues_only_with_same_rules() {
+        let mut progress = Progress::default();
+        progress.use_rules(&Bytes::from_static(b"old"));
+        progress.after = Some("orders-7".to_owned());
+        progress.use_rules(&Bytes::from_static(b"old"));
+        assert_eq!(progress.after.as_deref(), Some("orders-7"));
+        progress.use_rules(&Bytes::from_static(b"new"));
+        assert_eq!(progress.after, None);
+    }
+}

@@ -1,0 +1,131 @@
+//! Choices on a store in memory: which events remain although they are to be removed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use prost::Message as _;
+use reckon_api::v1;
+use reckon_engine::engine::{
+    Command, Expectation, FeatureLevel, LogPosition, SharedEngine, StateReader, StreamAppend,
+    SubscriptionCommand, encode_group,
+};
+use reckon_engine::event::{EventDraft, encode_record};
+use reckon_engine::filter::StreamNameFilter;
+use uuid::Uuid;
+
+use super::cut::Removal;
+use super::job::{Holding, Job, Rule, Streams};
+use super::needs::{Needed, Needs};
+use super::retention::Retention;
+
+#[derive(Debug, Default)]
+struct Tested {
+    engine: SharedEngine,
+    applied: u64,
+}
+
+impl Tested {
+    fn apply(&mut self, epoch_us: u64, command: &Command) {
+        self.applied += 1;
+        let applied = LogPosition { term: 1, index: self.applied };
+        let group = encode_group(epoch_us, &[command.encode()]);
+        self.engine.write().apply_group(&group, applied).unwrap();
+    }
+
+    /// Appends an event to the stream `a`.
+    fn append(&mut self, epoch_us: u64) {
+        let draft = EventDraft::new(Uuid::now_v7(), "happened", b"");
+        let record = encode_record("a", &[draft]).unwrap();
+        let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
+        self.apply(epoch_us, &Command::Append { appends, condition: None });
+    }
+
+    /// Creates the subscription `mail` of all events.
+    fn subscribe(&mut self) {
+        let definition = v1::SubscriptionDefinition::default().encode_to_vec().into();
+        let create = SubscriptionCommand::Create { name: "mail".to_owned(), definition };
+        self.apply(1, &Command::Subscription(create));
+    }
+
+    fn reader(&self) -> StateReader {
+        StateReader::new(Arc::clone(&self.engine))
+    }
+}
+
+/// Removes all events of the stream `a` except the newest one.
+fn all_but_newest() -> Job {
+    let removal = Removal::Expired { time_us: None, events_max: Some(1) };
+    Job {
+        streams: Streams::One("a".to_owned()),
+        rules: vec![Rule {
+            names: StreamNameFilter::default(),
+            removal,
+            needs_snapshot: false,
+            archive: false,
+        }],
+        holding: Holding::Ignored,
+        retried_since_us: None,
+        dry_run: true,
+        retention: None,
+    }
+}
+
+/// The needs are read once for many streams, while appends continue.
+#[test]
+fn subscription_needs_events_appended_later() {
+    let mut tested = Tested::default();
+    tested.subscribe();
+    let needs = Needs::read(&tested.reader()).unwrap();
+    tested.append(2);
+    let needed = needs.first_in(&tested.reader(), "a", 0..1).unwrap();
+    assert_eq!(needed, Some(Needed { version: 0, subscription: "mail".into() }));
+}
+
+#[test]
+fn events_of_possible_retries_remain() {
+    let mut tested = Tested::default();
+    for epoch_us in [10, 20, 30] {
+        tested.append(epoch_us);
+    }
+    let reader = tested.reader();
+    for (retried_since_us, before) in [(None, 2), (Some(31), 2), (Some(20), 1), (Some(0), 0)] {
+        let job = Job { retried_since_us, ..all_but_newest() };
+        let stream = reader.stream("a").unwrap().summary().cloned().unwrap();
+        let choice = job.choose(&reader, None, stream).unwrap().unwrap();
+        assert_eq!(choice.cut.before, before, "{retried_since_us:?}");
+    }
+}
+
+#[test]
+fn forgotten_subscription_holds_only_recent_events() {
+    let mut tested = Tested::default();
+    tested.subscribe();
+    for epoch_us in [10, 20, 30, 40] {
+        tested.append(epoch_us);
+    }
+    let reader = tested.reader();
+    let needs = Needs::read(&reader).unwrap();
+    for (held_since_us, before) in [(0, 0), (10, 0), (11, 1), (30, 2), (31, 3), (50, 3)] {
+        let job = Job { holding: Holding::Since(held_since_us), ..all_but_newest() };
+        let stream = reader.stream("a").unwrap().summary().cloned().unwrap();
+        let choice = job.choose(&reader, Some(&needs), stream).unwrap().unwrap();
+        assert_eq!(choice.cut.before, before, "{held_since_us}");
+    }
+}
+
+#[test]
+fn job_of_replaced_rules_is_outdated() {
+    let set = |hold_ms_max: u64| {
+        let rules = v1::Retention { hold_ms_max, ..v1::Retention::default() };
+        Command::SetRetention { definition: rules.encode_to_vec().into() }
+    };
+    let mut tested = Tested::default();
+    let reader = tested.reader();
+    tested.apply(1, &Command::RaiseLevel(FeatureLevel::SCAVENGES));
+    tested.apply(2, &set(60_000));
+    let job = Retention::decode(reader.retention()).unwrap().job_at(3, Duration::ZERO);
+    assert!(!job.is_outdated(&reader));
+    tested.apply(4, &set(0));
+    assert!(job.is_outdated(&reader));
+    assert!(!all_but_newest().is_outdated(&reader), "a request does not depend on the rules");
+}
