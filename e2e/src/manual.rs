@@ -7,7 +7,7 @@ use crate::images::workspace;
 /// A page whose commands run on a cluster.
 #[derive(Debug)]
 pub struct Page {
-    /// The path in the repository.
+    /// The path in the repository. A path that ends with `#Title` selects the section `## Title`.
     pub path: &'static str,
     /// A script that creates what the page assumes.
     before: &'static str,
@@ -30,14 +30,15 @@ const IMAGES: [(&str, &str); 2] =
     [("registry.example.com/reckon", "reckon.dev"), ("docker buildx", ": docker buildx")];
 
 /// The pages that install Reckon, in the order in which the test runs them.
-pub const INSTALLATION: [Page; 3] = [
+pub const INSTALLATION: [Page; 4] = [
     Page { path: "operator/docs/install.md", before: START_OVER, changes: &IMAGES },
+    // The page ends with the removal of the operator, which the next pages need.
     Page {
-        path: "README.md",
+        path: "operator/docs/install.md#2. Install the charts",
         before: START_OVER,
-        // These start a store without Kubernetes. `node/tests/it/manual` runs them.
-        changes: &[IMAGES[0], IMAGES[1], ("cargo run", ": cargo run")],
+        changes: &[("$REGISTRY", "reckon.dev")],
     },
+    Page { path: "README.md#On Kubernetes", before: "", changes: &[] },
     Page {
         path: "operator/docs/upgrade.md",
         before: "",
@@ -57,7 +58,7 @@ pub const STORE: [Page; 10] = [
             ("--namespace shop", "--namespace $NAMESPACE"),
             ("reckon://shop/", "reckon://$NAMESPACE/"),
             ("--context production", "--context reckon-e2e"),
-            // There is no plan yet. `lost-quorum.md` has the same command.
+            // There is no plan yet. `recovery.md` has the same command.
             ("kubectl reckon orders approve", ": kubectl reckon orders approve"),
             // Both do not end. `e2e/tests/kubernetes/plugin.rs` forwards a port.
             ("logs --follow", "logs"),
@@ -65,13 +66,13 @@ pub const STORE: [Page; 10] = [
         ],
     },
     Page {
-        path: "node/docs/fenced-members.md",
+        path: "node/docs/recovery.md#Fenced members",
         before: "",
         // No member has data that is set aside. `node/tests/it/manual` runs the command without kubectl.
         changes: &[("kubectl reckon aside delete", ": kubectl reckon aside delete")],
     },
     Page {
-        path: "operator/docs/subscriptions.md",
+        path: "node/docs/subscriptions.md#On Kubernetes",
         // The page consumes ten events.
         before: "for event in 1 2 3 4 5 6 7 8 9 10; do kubectl reckon orders append carts-1 --type ItemAdded; done\n",
         changes: &[],
@@ -87,13 +88,13 @@ pub const STORE: [Page; 10] = [
         ],
     },
     Page {
-        path: "operator/docs/volumes.md",
+        path: "node/docs/capacity.md#On Kubernetes",
         before: "",
         // The first command of the page has increased the size to 20 GiB, and volumes never shrink.
         changes: &[("size: 10Gi", "size: 20Gi")],
     },
-    Page { path: "operator/docs/retention.md", before: "", changes: &[] },
-    Page { path: "operator/docs/lost-members.md", before: "", changes: &[] },
+    Page { path: "node/docs/retention.md#On Kubernetes", before: "", changes: &[] },
+    Page { path: "node/docs/recovery.md#Replace a lost member", before: "", changes: &[] },
     Page {
         path: LOST_QUORUM,
         before: "NONCE=$(kubectl get evs orders -o jsonpath='{.status.remediation.nonce}')\n",
@@ -116,9 +117,9 @@ pub const STORE: [Page; 10] = [
         ],
     },
     Page {
-        path: "operator/docs/backups.md",
+        path: "node/docs/backups.md#On Kubernetes",
         before: "",
-        // As in `volumes.md`.
+        // As in `capacity.md`.
         changes: &[("size: 10Gi", "size: 20Gi")],
     },
 ];
@@ -131,7 +132,7 @@ pub const DATA: Page = Page {
 };
 
 /// The page that assumes a lost quorum, which the test has to cause.
-pub const LOST_QUORUM: &str = "operator/docs/lost-quorum.md";
+pub const LOST_QUORUM: &str = "node/docs/recovery.md#Lost quorum on Kubernetes";
 
 impl Page {
     /// The script with all commands of the page, in their order. It also applies the manifests.
@@ -144,7 +145,11 @@ impl Page {
     }
 
     fn documented_script(&self) -> io::Result<String> {
-        let text = fs::read_to_string(workspace().join(self.path))?;
+        let (file, title) = self.path.split_once('#').unwrap_or((self.path, ""));
+        let text = fs::read_to_string(workspace().join(file))?;
+        let is_selected =
+            |section: &&str| title.is_empty() || section.lines().next() == Some(title);
+        let text: String = text.split("\n## ").filter(is_selected).collect();
         let mut script = String::new();
         let blocks = text.split("\n```").skip(1).step_by(2);
         for (language, code) in blocks.filter_map(|block| block.split_once('\n')) {

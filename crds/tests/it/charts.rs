@@ -132,7 +132,7 @@ fn alerts_and_dashboard_use_existing_metrics() {
 fn every_alert_has_a_runbook() {
     let alerts = read(&charts().join("reckon/files/alerts.yaml"));
     let rules = alerts["groups"][0]["rules"].as_array().unwrap();
-    let page = std::fs::read_to_string(charts().join("README.md")).unwrap();
+    let page = std::fs::read_to_string(charts().join("../operator/docs/conditions.md")).unwrap();
     for rule in rules {
         let name = rule["alert"].as_str().unwrap();
         for annotation in ["summary", "runbook"] {
@@ -141,10 +141,7 @@ fn every_alert_has_a_runbook() {
         }
         let severity = rule["labels"]["severity"].as_str().unwrap_or_default();
         assert!(["critical", "warning", "info"].contains(&severity), "{name}: {severity}");
-        assert!(
-            page.contains(&format!("| `{name}` |")),
-            "charts/README.md does not describe {name}"
-        );
+        assert!(page.contains(&format!("| `{name}` |")), "conditions.md does not describe {name}");
     }
 }
 
@@ -152,7 +149,7 @@ fn every_alert_has_a_runbook() {
 fn every_condition_reason_is_documented() {
     let verdicts = charts().join("../operator/src/store/plan/verdict.rs");
     let verdicts = std::fs::read_to_string(verdicts).unwrap();
-    let page = std::fs::read_to_string(charts().join("README.md")).unwrap();
+    let page = std::fs::read_to_string(charts().join("../operator/docs/conditions.md")).unwrap();
     let reasons = verdicts.lines().filter_map(|line| {
         let (_, reason) = line.trim().strip_prefix("pub const ")?.split_once(": &str = \"")?;
         reason.strip_suffix("\";")
@@ -160,6 +157,6 @@ fn every_condition_reason_is_documented() {
     let reasons: Vec<&str> = reasons.collect();
     assert!(reasons.len() > 15, "{reasons:?}");
     for reason in reasons {
-        assert!(page.contains(&format!("\n| `{reason}` |")), "charts/README.md lacks {reason}");
+        assert!(page.contains(&format!("\n| `{reason}` |")), "conditions.md lacks {reason}");
     }
 }

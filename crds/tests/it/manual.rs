@@ -11,9 +11,6 @@ use crate::resources;
 /// The starts of the commands that no test runs, each with the reason.
 const NOT_RUN: &str = "node/tests/it/manual/not_run.txt";
 
-/// The only command of `node/docs/discovery.md`. `node/tests/it/discovery.rs` runs it.
-const CREATE_SECRET: &str = "head -c 32 /dev/urandom ";
-
 /// The files whose first lines show how to use them with docker.
 const DOCKER_FILES: [&str; 4] =
     ["e2e/docker-bake.hcl", "node/Dockerfile", "node/compose.yaml", "operator/Dockerfile"];
@@ -152,9 +149,8 @@ fn documented_manifests_are_valid_resources() {
 #[test]
 fn install_commands_have_the_workspace_version() {
     let version = concat!("VERSION=", env!("CARGO_PKG_VERSION"), "\n");
-    for page in ["README.md", "operator/docs/install.md"] {
-        assert!(read(Path::new(page)).contains(version), "{page} does not contain {version}");
-    }
+    let page = "operator/docs/install.md";
+    assert!(read(Path::new(page)).contains(version), "{page} does not contain {version}");
 }
 
 #[test]
@@ -169,15 +165,16 @@ fn every_page_with_commands_is_run() {
     let exceptions = exceptions();
     for page in pages() {
         let name = page.display().to_string();
-        if tests.contains(&format!("\"{name}\"")) {
-            continue;
-        }
-        for command in commands(&read(&page)) {
-            let listed = exceptions.iter().any(|start| command.starts_with(start));
-            assert!(
-                listed || command.starts_with(CREATE_SECRET),
-                "{name}: no test runs `{command}`"
-            );
+        let is_page_run = tests.contains(&format!("\"{name}\""));
+        for section in read(&page).split("\n## ") {
+            let title = section.lines().next().unwrap_or_default();
+            // The tests without a cluster omit the section "On Kubernetes" of a page.
+            let is_run = (is_page_run && title != "On Kubernetes")
+                || tests.contains(&format!("\"{name}#{title}\""));
+            for command in commands(section) {
+                let listed = exceptions.iter().any(|start| command.starts_with(start));
+                assert!(is_run || listed, "{name}: no test runs `{command}`");
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A checkpoint is a list of immutable files with their digests. A backup consists of this list, its
 //! manifest, and the files that the repository does not have yet. The manifest is written last: the backup
-//! exists once its manifest does. `docs/backup-reference.md` describes backups for users.
+//! exists once its manifest does. `docs/backups.md` describes backups for users.
 //!
 //! This module does not depend on Raft or requests. Its callers pass a pinned checkpoint to back up, or an
 //! empty volume to restore to.

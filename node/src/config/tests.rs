@@ -345,8 +345,9 @@ fn schema_describes_every_value() {
 
 #[test]
 fn documented_files_are_valid() {
-    for page in [include_str!("../../docs/install.md"), include_str!("../../docs/discovery.md")] {
-        let (_, block) = page.split_once("```yaml\n").expect("the page shows a file");
+    let page = include_str!("../../docs/install.md");
+    assert!(page.contains("```yaml\n"), "the page shows no file");
+    for block in page.split("```yaml\n").skip(1) {
         let (text, _) = block.split_once("```").expect("a block has an end");
         file(text).unwrap();
     }

@@ -38,10 +38,11 @@ fn write_secret(folder: &TempDir, name: &str, secret: &str) -> PathBuf {
     file
 }
 
-/// Creates the file `secret` with the command that `docs/discovery.md` shows.
+/// Creates the file `secret` with the command that `docs/install.md` shows.
 fn create_documented_secret(folder: &TempDir) -> PathBuf {
-    let page = include_str!("../../docs/discovery.md");
-    let (_, block) = page.split_once("```sh\n").expect("the page shows a command");
+    let page = include_str!("../../docs/install.md");
+    let (_, section) = page.split_once("\n## Discovery\n").expect("the page has the section");
+    let (_, block) = section.split_once("```sh\n").expect("the page shows a command");
     let (command, _) = block.split_once("```").expect("a block has an end");
     let status = Command::new("sh").args(["-e", "-c", command]).current_dir(folder.path()).status();
     assert!(status.expect("a shell starts").success(), "{command}");

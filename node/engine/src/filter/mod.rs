@@ -4,7 +4,7 @@
 //! determines the type of a CEL expression without evaluating it. A filter is a pure function of an event. It does
 //! not depend on a clock, randomness, the network or gRPC statuses. For every request, the limits of
 //! [`crate::limits`] bound the time and memory of compiling and evaluating. `node/docs/filters.md` describes the
-//! filters. Links and schemas use [`Rule`] and [`Transform`], which `node/docs/transforms.md` describes.
+//! filters. Links and schemas use [`Rule`] and [`Transform`], which the same page describes.
 
 #![deny(clippy::disallowed_methods)]
 

@@ -13,7 +13,7 @@ use super::page::{assert_contains, open_with_store};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn aggregation_commands_print_the_documented_output() {
-    let (_store, mut page) = open_with_store("node/docs/aggregation.md").await;
+    let (_store, mut page) = open_with_store("node/docs/state.md#Aggregation").await;
     let printed = page.run_rest().await;
     assert_contains(&printed, &page.blocks("text"));
 }
@@ -41,7 +41,7 @@ async fn link_commands_derive_a_stream() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_commands_succeed() {
-    let (_store, mut page) = open_with_store("node/docs/snapshots.md").await;
+    let (_store, mut page) = open_with_store("node/docs/state.md#Snapshots").await;
     let expected = ["{\"total\": 42}", "is saved", "yes\n", "1 deleted\n"];
     assert_contains(&page.run_rest().await, &expected);
 }
@@ -57,7 +57,7 @@ async fn schema_commands_print_the_documented_output() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scavenge_commands_succeed() {
-    let (_store, mut page) = open_with_store("node/docs/scavenging.md").await;
+    let (_store, mut page) = open_with_store("node/docs/retention.md").await;
     fs::write(page.folder().join("rules.yaml"), page.blocks("yaml").concat()).expect("a file");
     let expected = [
         "cart-1: 2 events, versions 0 to 1\n2 events of 1 stream would be removed\n",

@@ -15,7 +15,6 @@ async fn first_commands_of_readme_succeed() {
     wait_until_ready(node).await;
     assert_contains(&page.run_until("reckon read-all --follow").await, &["ItemAdded"]);
     page.start_next("ItemAdded").await;
-    assert_eq!(page.take_until("REGISTRY="), "", "the remaining commands run on a cluster");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,7 +38,7 @@ async fn installation_commands_form_stores() {
     wait_until_ready(&single.nodes[0]).await;
 
     let names = ["store-1", "store-2", "store-3"];
-    let mut file = page.blocks("yaml").concat();
+    let mut file = page.blocks("yaml")[0].to_owned();
     for (name, node) in names.iter().zip(&three.nodes) {
         let documented = format!("{name}:7431");
         assert_contains(&file, &[documented.as_str()]);

@@ -1,4 +1,4 @@
-//! Recovers a store after a lost quorum with the commands that `docs/lost-quorum.md` documents. Uses real processes.
+//! Recovers a store after a lost quorum with the commands that `docs/recovery.md` documents. Uses real processes.
 //!
 //! A *fenced* member must not take part in Raft.
 
@@ -23,7 +23,7 @@ fn run<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Value, String> {
 /// Runs the documented lines of a command on this node, in their order. `NONCE` is replaced with the nonce in the
 /// output of the previous line. Returns the output of the last line.
 fn run_documented(command: &str, node: &NodeProcess) -> Result<Value, String> {
-    let page = page::read("node/docs/lost-quorum.md");
+    let page = page::read("node/docs/recovery.md#Lost quorum without Kubernetes");
     let lines = page.lines().filter_map(|line| line.strip_prefix("reckon "));
     let endpoint = endpoint(node);
     let mut printed = Value::Null;
@@ -109,7 +109,7 @@ async fn lost_quorum_is_recovered_as_documented() {
         .await;
 
     eventually("the node answers", || async { node.status().await.ok() }).await;
-    let mut page = Page::open("node/docs/fenced-members.md", node);
+    let mut page = Page::open("node/docs/recovery.md#Fenced members", node);
     page.change("kubectl reckon", "reckon");
     page.change("NAME", set_aside["name"].as_str().expect("a name"));
     page.run_rest().await;

@@ -23,7 +23,7 @@ async fn health_commands_succeed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_commands_succeed() {
-    let (_store, mut page) = open_with_store("node/docs/memory.md").await;
+    let (_store, mut page) = open_with_store("node/docs/capacity.md").await;
     assert_contains(&page.run_rest().await, &["normal", "elevated from 60 %"]);
 }
 

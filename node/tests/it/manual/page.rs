@@ -24,7 +24,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// Reads the page at this path of the repository. Commands without an address connect to `node`.
+    /// Opens a page or one of its sections, as [`read`] selects them. Commands without an address connect to `node`.
     pub fn open(path: &str, node: &NodeProcess) -> Self {
         let text = read(path);
         let commands = code_blocks(&text)
@@ -159,10 +159,19 @@ impl Drop for Page {
     }
 }
 
-/// The text of the page at this path of the repository.
+/// The text of the page at this path of the repository, without its section "On Kubernetes", which `e2e/src/manual.rs`
+/// runs. A path that ends with `#Title` selects the section `## Title`.
 pub fn read(path: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    fs::read_to_string(root.join(path)).expect("the page")
+    let (file, title) = path.split_once('#').unwrap_or((path, ""));
+    let text = fs::read_to_string(root.join(file)).expect("the page");
+    let is_selected = |section: &&str| match title {
+        "" => section.lines().next() != Some("On Kubernetes"),
+        _ => section.lines().next() == Some(title),
+    };
+    let sections: Vec<&str> = text.split("\n## ").filter(is_selected).collect();
+    assert!(!sections.is_empty(), "{file} has no section `{title}`");
+    sections.join("\n## ")
 }
 
 /// The address of a node for clients.

@@ -1,4 +1,4 @@
-//! Tests of rules and transforms, and of their page `node/docs/transforms.md`.
+//! Tests of rules and transforms, and of their page `node/docs/filters.md`.
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -8,7 +8,7 @@ use super::Given;
 use crate::filter::expression::{Expression, extended_names};
 use crate::filter::{Input, Rule, TRANSFORM_STEPS_MAX, Transform, TransformError, Transformed};
 
-const PAGE: &str = include_str!("../../../../docs/transforms.md");
+const PAGE: &str = include_str!("../../../../docs/filters.md");
 const PAGE_DATA: &str = r#"{"name": "Ada Lovelace", "total": 12.50}"#;
 
 fn apply(transform: &str, data: &str) -> Result<Transformed, TransformError> {

@@ -55,7 +55,7 @@ fn settings_table() -> String {
 /// With `UPDATE=1` in the environment, the test writes the table.
 #[test]
 fn reference_page_has_all_settings() {
-    let file = "docs/subscription-reference.md";
+    let file = "docs/subscriptions.md";
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     let page = std::fs::read_to_string(page).expect("the page");
     let (before, rest) = page.split_once("\n| field |").expect("a table of fields");
