@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use rand::RngExt as _;
-use reckon_api::client::{Consumed, Consumption, Error, Expect, Options};
+use reckon_api::client::{Consumed, Consumption, Error, Expect};
 use reckon_api::v1::{self, demand, selector};
 use reckon_api::{Client, Reason};
-use reckon_testkit::{DEADLINE, NodeProcess, Store};
+use reckon_testkit::DEADLINE;
 
 /// How long a test waits before it concludes that no event is delivered.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);

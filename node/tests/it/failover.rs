@@ -203,7 +203,7 @@ async fn forwarded_batch_keeps_order_during_leader_change() {
 async fn appender_survives_leader_failure_without_duplicates() {
     let mut store = Store::start(3);
     let leader = store.ready().await;
-    let endpoints = store.nodes.iter().map(|node| node.endpoint());
+    let endpoints = store.nodes.iter().map(NodeProcess::endpoint);
     let options = Options { deadline: Duration::from_mins(1), ..Options::new(endpoints) };
     let appender = Client::new(options).expect("endpoints").appender();
     let event = || v1::NewEvent { event_type: "Tested".to_owned(), ..v1::NewEvent::default() };

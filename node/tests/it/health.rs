@@ -20,7 +20,7 @@ const SHORT_INTERVALS: [&str; 4] = [
 ];
 
 async fn start_store() -> (Store, usize) {
-    let mut store = Store::start_with(3, &SHORT_INTERVALS);
+    let store = Store::start_with(3, &SHORT_INTERVALS);
     let leader = store.ready().await;
     (store, leader)
 }
@@ -61,7 +61,7 @@ async fn notice(
             }
         }
     };
-    tokio::time::timeout(processes::DEADLINE, until).await.expect("a notice")
+    tokio::time::timeout(reckon_testkit::DEADLINE, until).await.expect("a notice")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -151,7 +151,7 @@ async fn last_remaining_member_reports_no_quorum() {
                 }
             }
         };
-        tokio::time::timeout(processes::DEADLINE, reports).await.expect("a report");
+        tokio::time::timeout(reckon_testkit::DEADLINE, reports).await.expect("a report");
     };
     until(ConsistencyResult::Healthy).await;
 
@@ -308,7 +308,7 @@ async fn replicas_are_compared_at_common_seals() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uninitialised_node_accepts_health_settings() {
-    let mut store = Store::start_with(1, &["formation.mode=operator", "formation.expect=0"]);
+    let store = Store::start_with(1, &["formation.mode=operator", "formation.expect=0"]);
     let node = &store.nodes[0];
     eventually("the node answers", || async { node.status().await.ok() }).await;
     let refused = check(node, &[]).await.expect_err("no store");

@@ -2,11 +2,8 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use reckon_testkit::{
-    NodeProcess, Store, command_line, count_subscriptions, one_node, read_all, reckon,
-};
+use reckon_testkit::{NodeProcess, count_subscriptions, one_node, read_all, reckon};
 use tempfile::TempDir;
 use uuid::Uuid;
 

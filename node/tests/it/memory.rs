@@ -15,7 +15,7 @@ use uuid::Uuid;
 const SHORT_INTERVAL: [&str; 1] = ["health.memory_interval_ms=100"];
 
 async fn start_store(size: usize) -> (Store, usize) {
-    let mut store = Store::start_with(size, &SHORT_INTERVAL);
+    let store = Store::start_with(size, &SHORT_INTERVAL);
     let leader = store.ready().await;
     (store, leader)
 }

@@ -2,8 +2,6 @@
 //!
 //! A *fenced* member must not take part in Raft. A *stale volume* was restored from, or rolled back to, an older state.
 
-use std::path::Path;
-
 use reckon_api::{Reason, v1};
 use reckon_testkit::{NodeProcess, Store, append, copy_folder, envelope, eventually, read_all};
 use tempfile::TempDir;

@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 
 use reckon_api::{Reason, v1};
-use reckon_node::engine::FeatureLevel;
 use reckon_testkit::{NodeProcess, Store, append, envelope, eventually, read_all};
 use tonic::{Code, Status};
 use uuid::Uuid;

@@ -167,7 +167,7 @@ async fn members_reclaim_to_equal_files() {
         "storage.checkpoint_interval_ms=1000",
         "storage.reclaim_after_ms=2000",
     ];
-    let mut store = Store::start_with(3, &settings);
+    let store = Store::start_with(3, &settings);
     let leader = store.ready().await;
     let node = &store.nodes[leader];
     for stream in ["removed", "kept", "removed"] {

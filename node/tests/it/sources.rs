@@ -230,7 +230,7 @@ proptest! {
         plans in prop::collection::vec((source_plan(), 0_usize..4), 1..12),
     ) {
         let mut history = History::new();
-        let mut node = Node::new();
+        let mut node = Node::default();
         let mut sources: Vec<RunningSource> = Vec::new();
         for (number, steps) in parts.iter().enumerate() {
             apply_steps(&mut node, &mut history, steps)?;
@@ -246,7 +246,7 @@ proptest! {
 #[tokio::test(start_paused = true)]
 async fn all_interests_are_notified_when_dispatcher_lags() {
     let mut history = History::new();
-    let mut node = Node::new();
+    let mut node = Node::default();
     let applied = watch::Sender::<Applied>::default();
     let interests = Interests::default();
     tokio::spawn(dispatch(interests.clone(), node.reader.clone(), applied.subscribe()));

@@ -8,11 +8,9 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use reckon_api::{Reason, v1};
-use reckon_node::engine::FeatureLevel;
-use reckon_testkit::{NodeProcess, Store, command_line, eventually, reckon};
+use reckon_testkit::{NodeProcess, Store, eventually, reckon};
 use serde_json::Value;
 use tempfile::TempDir;
 use uuid::Uuid;
@@ -86,7 +84,7 @@ fn is_kept(then: &Value, now: &Value) -> bool {
 }
 
 async fn append(node: &NodeProcess) {
-    let request = processes::append(OWN_STREAM, &Uuid::now_v7().to_string(), "{}");
+    let request = reckon_testkit::append(OWN_STREAM, &Uuid::now_v7().to_string(), "{}");
     node.streams().append(request).await.expect("an append");
 }
 
@@ -123,7 +121,7 @@ async fn retry_of_stored_encrypted_append_is_recognised() {
         assert_eq!(stored["encryption_key"], "user-1");
         let send = async |data: &str| {
             let event_id = stored["event_id"].as_str().expect("an id");
-            let mut request = processes::append("profile-1", event_id, data);
+            let mut request = reckon_testkit::append("profile-1", event_id, data);
             "Noted".clone_into(&mut request.appends[0].events[0].event_type);
             store.nodes[0].streams().append(request).await
         };

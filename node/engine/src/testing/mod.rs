@@ -184,6 +184,7 @@ impl FaultyVolume {
     }
 
     /// The volume after a crash at this moment. The original does not change.
+    #[must_use]
     pub fn crash(&self, survival: Survival) -> Self {
         self.image().crash(survival)
     }

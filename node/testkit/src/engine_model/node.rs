@@ -60,8 +60,8 @@ fn open(volume: &FaultyVolume) -> Store {
     Store::open(Arc::new(volume.clone()), &options, || Uuid::from_u128(1)).unwrap()
 }
 
-impl Node {
-    pub fn new() -> Self {
+impl Default for Node {
+    fn default() -> Self {
         let volume = FaultyVolume::default();
         let (engine, store) = (SharedEngine::default(), open(&volume));
         Self {
@@ -76,7 +76,9 @@ impl Node {
             reclaimed: false,
         }
     }
+}
 
+impl Node {
     /// Appends a group to the log and applies it.
     pub fn apply(&mut self, group: Group) -> Vec<Outcome> {
         self.log.push(group);
@@ -221,9 +223,9 @@ impl Node {
     }
 
     /// A restarted node with copies of the files, where 64 bytes of one file are damaged.
+    #[must_use]
     pub fn with_damage(&self, path: &str, at: usize) -> Self {
-        let mut other = Self::new();
-        other.volume = self.volume.crash(Survival::Everything);
+        let mut other = Self { volume: self.volume.crash(Survival::Everything), ..Self::default() };
         let damage: Vec<u8> =
             other.volume.contents(path)[at..at + 64].iter().map(|byte| !byte).collect();
         other.volume.overwrite(path, at, &damage);

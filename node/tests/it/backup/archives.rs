@@ -1,10 +1,9 @@
 //! Archives on an S3 server, at the same URL as the backups.
 
 use futures::TryStreamExt as _;
-use reckon_api::client::{Client, Options};
+use reckon_api::client::Client;
 use reckon_api::v1;
 use reckon_api::v1::scavenge_client::ScavengeClient;
-use reckon_node::engine::FeatureLevel;
 use reckon_testkit::{S3Server, Store, eventually};
 use uuid::Uuid;
 

@@ -192,7 +192,7 @@ async fn restored_store_has_all_events_and_continues() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_larger_than_one_message_is_restored() {
     let target = BackupFolder::new();
-    let mut store = Store::start_with(1, &FREQUENT_SEALS);
+    let store = Store::start_with(1, &FREQUENT_SEALS);
     store.ready().await;
     let subscriptions = create_subscriptions_beyond_one_message(&store.nodes[0]).await;
     append(&store.nodes[0], "stream").await;
@@ -231,7 +231,7 @@ async fn follower_backup_includes_acknowledged_events() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pruning_keeps_files_of_remaining_backups() {
     let target = BackupFolder::new();
-    let mut store = Store::start_with(1, &FREQUENT_SEALS);
+    let store = Store::start_with(1, &FREQUENT_SEALS);
     store.ready().await;
     let node = &store.nodes[0];
     let mut backups = Vec::new();

@@ -17,7 +17,7 @@ use super::support::{
 };
 
 async fn store_with_event() -> Store {
-    let mut store = Store::start_with(1, &FREQUENT_SEALS);
+    let store = Store::start_with(1, &FREQUENT_SEALS);
     store.ready().await;
     append(&store.nodes[0], "s").await;
     store

@@ -3,8 +3,7 @@
 use reckon_api::v1;
 use reckon_api::v1::scavenge_client::ScavengeClient;
 use reckon_api::v1::scavenge_request::Streams;
-use reckon_node::engine::FeatureLevel;
-use reckon_testkit::{NodeProcess, Store, eventually};
+use reckon_testkit::{NodeProcess, Store};
 use uuid::Uuid;
 
 use super::support::{
@@ -34,7 +33,7 @@ async fn scavenge(node: &NodeProcess, stream_id: &str) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_made_during_a_scavenge_is_complete() {
-    let mut store = Store::start_with(1, &FREQUENT_SEALS);
+    let store = Store::start_with(1, &FREQUENT_SEALS);
     store.ready().await;
     let node = &store.nodes[0];
     node.at_newest_level().await;

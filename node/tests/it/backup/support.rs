@@ -1,11 +1,11 @@
 //! Sends requests to nodes, and prepares folders for backups and nodes for restores.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use reckon_api::v1::{
     self, create_backup_response, restore_request, restore_response, verify_backup_response,
 };
-use reckon_testkit::{NodeProcess, Store, eventually};
+use reckon_testkit::{NodeProcess, Store, eventually, only_folder, sorted_entries};
 use tempfile::TempDir;
 use tonic::Status;
 use uuid::Uuid;

@@ -1,9 +1,8 @@
 //! Effects, causes, chains and correlations. Also the requests that the other tests use.
 
 use futures::TryStreamExt as _;
-use reckon_api::client::Options;
+use reckon_api::v1;
 use reckon_api::v1::causation_client::CausationClient;
-use reckon_api::{Client, v1};
 use reckon_testkit::{NodeProcess, Store, eventually};
 use tonic::transport::Channel;
 use uuid::Uuid;

@@ -108,7 +108,7 @@ async fn invalid_requests_are_refused_with_field() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_a_store_refuses_reads() {
-    let mut store = Store::start_with(1, &["formation.mode=operator"]);
+    let store = Store::start_with(1, &["formation.mode=operator"]);
     let node = &store.nodes[0];
     eventually("the node answers", || async { node.status().await.ok() }).await;
     let answers = [

@@ -1,8 +1,7 @@
 //! UUIDs of causes and correlations in other spellings than the canonical one.
 
 use futures::TryStreamExt as _;
-use reckon_api::client::Options;
-use reckon_api::{Client, v1};
+use reckon_api::v1;
 use reckon_testkit::Store;
 use v1::filter_term::Kind;
 

@@ -188,7 +188,7 @@ async fn subscriptions_are_listed_in_pages_by_type() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn description_is_refused_while_level_is_held() {
-    let mut store = Store::start_with(1, &["updates.hold_feature_level=true"]);
+    let store = Store::start_with(1, &["updates.hold_feature_level=true"]);
     store.ready().await;
     let client = store.connect();
     let described = |name: &str| v1::SubscriptionDefinition {

@@ -19,7 +19,7 @@ async fn consumers_can_connect_to_any_node() {
     let definition = v1::SubscriptionDefinition { pool_size: 3, ..all_events("mail") };
     create(&all, definition).await.unwrap();
     for (index, node) in store.nodes.iter().enumerate() {
-        let own = client(std::slice::from_ref(node));
+        let own = node.connect();
         let mut consumer = TestConsumer::connect(&own, "mail").await;
         let stream = format!("stream-{index}");
         append(&own, &[&stream]).await;

@@ -142,7 +142,7 @@ async fn invalid_or_other_definition_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn links_are_refused_below_their_level() {
-    let mut store = Store::start_with(1, &["updates.hold_feature_level=true"]);
+    let store = Store::start_with(1, &["updates.hold_feature_level=true"]);
     store.ready().await;
     let refused = store.connect().create_link(request(|_| {})).await;
     assert_eq!(refused.unwrap_err().reason(), Some(Reason::FeatureLevel));

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use rand::RngExt as _;
 use reckon_api::v1;
-use reckon_testkit::{NodeProcess, Store, eventually, one_node};
+use reckon_testkit::{Store, eventually, one_node};
 
 use super::{below, matching, removed, scavenge, versions};
 use crate::client_calls::{append_events, random};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_forwards_scavenges_to_the_leader() {
-    let mut store = Store::start(3);
+    let store = Store::start(3);
     let leader = store.at_newest_level().await;
     let follower = store.nodes[(leader + 1) % 3].connect();
     for stream in ["a", "b"] {

@@ -8,11 +8,9 @@ mod retention;
 mod subscriptions;
 
 use futures::TryStreamExt as _;
-use reckon_api::client::{Client, Error, Expect};
+use reckon_api::client::{Client, Error};
 use reckon_api::v1;
 use reckon_api::v1::scavenge_request::Streams;
-use reckon_node::engine::FeatureLevel;
-use reckon_testkit::{NodeProcess, Store, eventually};
 
 use crate::client_calls;
 

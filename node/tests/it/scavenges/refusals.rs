@@ -92,7 +92,7 @@ async fn invalid_retention_is_refused_with_field() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_calls_need_the_feature_level() {
-    let mut store = Store::start_with(1, &["updates.hold_feature_level=true"]);
+    let store = Store::start_with(1, &["updates.hold_feature_level=true"]);
     store.ready().await;
     let client = store.connect();
     append_events(&client, "s", 2).await;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use reckon_api::client::Client;
 use reckon_api::v1;
-use reckon_testkit::{NodeProcess, Store, eventually, one_node};
+use reckon_testkit::{Store, eventually, one_node};
 
 use super::{save_snapshot, versions};
 use crate::client_calls::{all_events, append_events, create, get};

@@ -1,8 +1,5 @@
 //! Snapshots on several members, after restarts, and on the disk.
 
-use std::fs;
-
-use rand::RngExt as _;
 use reckon_api::v1::snapshots_client::SnapshotsClient;
 use reckon_api::{Reason, v1};
 use reckon_node::limits;

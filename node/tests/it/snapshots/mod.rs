@@ -4,10 +4,7 @@ mod calls;
 mod members;
 mod refusals;
 
-use reckon_api::client::{Client, Expect, Options};
 use reckon_api::v1;
-use reckon_node::engine::FeatureLevel;
-use reckon_testkit::{NodeProcess, Store, eventually};
 
 /// A snapshot to save, with these data.
 fn save(stream: &str, version: u64, data: impl Into<Vec<u8>>) -> v1::SaveSnapshotRequest {

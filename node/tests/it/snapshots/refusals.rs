@@ -112,7 +112,7 @@ async fn missing_streams_and_snapshots_are_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_calls_need_the_feature_level() {
-    let mut store = Store::start_with(1, &["updates.hold_feature_level=true"]);
+    let store = Store::start_with(1, &["updates.hold_feature_level=true"]);
     store.ready().await;
     let client = store.nodes[0].connect();
     append_events(&client, "s", 1).await;

@@ -18,7 +18,7 @@ pub async fn only_streams_with_a_rule_are_erased() {
     let keys = TempDir::new().unwrap();
     fs::write(keys.path().join("1"), "5a".repeat(32)).unwrap();
     let setting = format!("encryption.master_keys_dir={}", keys.path().display());
-    let mut store = Store::start_with(1, &[&setting]);
+    let store = Store::start_with(1, &[&setting]);
     store.ready().await;
     let (node, calls) = (&store.nodes[0], Calls::from(&store.nodes[0]));
     eventually("the store accepts the rule", || async {

@@ -147,7 +147,7 @@ async fn expect_timeouts(ask: impl AsyncFn() -> Answers) {
 
 /// Starts a node that waits for `Initialise`, and returns its status.
 async fn start_uninitialised_node() -> (Store, v1::StatusResponse) {
-    let mut store = Store::start_with(1, &["formation.mode=operator"]);
+    let store = Store::start_with(1, &["formation.mode=operator"]);
     let status = eventually("the node answers", || async { store.nodes[0].status().await.ok() });
     let status = status.await;
     (store, status)
@@ -271,7 +271,7 @@ pub async fn uncommitted_change_ends_with_deadline_exceeded() {
 }
 
 pub async fn too_many_appends_at_once_are_refused() {
-    let mut store = Store::start_with(3, &["limits.appends_in_flight_max=1"]);
+    let store = Store::start_with(3, &["limits.appends_in_flight_max=1"]);
     let leader = store.ready().await;
     for other in [(leader + 1) % 3, (leader + 2) % 3] {
         store.nodes[other].pause();
@@ -292,7 +292,7 @@ pub async fn too_many_appends_at_once_are_refused() {
 }
 
 pub async fn request_without_deadline_uses_the_configured_timeout() {
-    let mut store = Store::start_with(1, &["limits.request_timeout_ms=300"]);
+    let store = Store::start_with(1, &["limits.request_timeout_ms=300"]);
     store.ready().await;
     let consistency = at_least(u64::MAX - 1);
     let request = v1::GetStreamRequest { stream_id: "s".to_owned(), consistency };
@@ -302,7 +302,7 @@ pub async fn request_without_deadline_uses_the_configured_timeout() {
 }
 
 pub async fn too_many_reads_at_once_are_refused() {
-    let mut store = Store::start_with(1, &["limits.reads_in_flight_max=1"]);
+    let store = Store::start_with(1, &["limits.reads_in_flight_max=1"]);
     store.ready().await;
     let calls = Calls::from(&store.nodes[0]).with_timeout(LONG_TIMEOUT);
     let held = {
@@ -358,7 +358,7 @@ pub async fn too_many_watches_at_once_are_refused() {
 }
 
 pub async fn appends_are_refused_under_memory_pressure() {
-    let mut store = Store::start_with(3, &["limits.unsealed_bytes_max=16777216"]);
+    let store = Store::start_with(3, &["limits.unsealed_bytes_max=16777216"]);
     let leader = store.ready().await;
     let calls = Calls::from(&store.nodes[leader]);
     // Without followers no append is committed, and waiting appends occupy memory.
@@ -413,7 +413,7 @@ fn damage_all(folder: &Path) {
 
 /// Starts a store in which the condition of [`expensive_append`] exceeds `limits.condition_work_max`.
 async fn start_with_many_tagged_events() -> (Store, Calls) {
-    let mut store = Store::start_with(1, &["limits.condition_work_max=1000"]);
+    let store = Store::start_with(1, &["limits.condition_work_max=1000"]);
     store.ready().await;
     let calls = Calls::from(&store.nodes[0]).with_timeout(LONG_TIMEOUT);
     // The check reads index entries for each record, and an append makes one record for each stream.

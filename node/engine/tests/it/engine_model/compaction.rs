@@ -22,7 +22,7 @@ proptest! {
         ),
     ) {
         let mut history = History::new();
-        let (mut prompt, mut late) = (Node::new(), Node::new());
+        let (mut prompt, mut late) = (Node::default(), Node::default());
         for (mut steps, writes, steps_done) in rounds {
             steps.push(plan::Step::Seal);
             apply_steps(&mut prompt, &mut history, &steps)?;
@@ -70,7 +70,7 @@ fn seal(node: &mut Node, epoch_us: u64, commands: &[Command]) {
 
 #[test]
 fn merge_of_new_files_overtakes_a_pass() {
-    let mut node = Node::new();
+    let mut node = Node::default();
     let old: Vec<_> = (0..8).map(|number| format!("old-{number}")).collect();
     for (number, stream) in (0..).zip(&old) {
         seal(&mut node, 1_000, &[append(stream, number * EVENTS)]);
@@ -94,7 +94,7 @@ fn merge_of_new_files_overtakes_a_pass() {
 
 /// Six streams of equal size in one file, and the deletion of one of them.
 fn node_with_deleted_stream() -> Node {
-    let mut node = Node::new();
+    let mut node = Node::default();
     let streams = (0..).zip(["a", "b", "c", "d", "e", "f"]);
     let appends: Vec<_> = streams.map(|(number, stream)| append(stream, number * EVENTS)).collect();
     seal(&mut node, 1_000, &appends);
@@ -127,7 +127,7 @@ fn any_removed_event_leaves_after_long_interval() {
 /// A node with eight streams in one file, of which one is deleted. The time has entered another long interval, and a
 /// full pass has reached the file.
 fn node_in_full_pass() -> Node {
-    let mut node = Node::new();
+    let mut node = Node::default();
     for number in 0..8 {
         seal(&mut node, 1_000, &[append(&format!("old-{number}"), number * EVENTS)]);
     }

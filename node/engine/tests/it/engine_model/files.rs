@@ -35,7 +35,7 @@ fn group(commands: &[Command]) -> Group {
 
 /// A node with this number of seals in files, each with this number of events.
 fn node_with_seals(seals: u64, events: u64) -> Node {
-    let mut node = Node::new();
+    let mut node = Node::default();
     for seal in 0..seals {
         let mut commands: Vec<_> = (0..events).map(|n| append(seal * events + n)).collect();
         commands.push(Command::Seal);
@@ -113,7 +113,7 @@ fn read_error_names_the_damaged_file() {
 
 #[test]
 fn reads_stay_complete_during_seals_and_merges() {
-    let mut node = Node::new();
+    let mut node = Node::default();
     let reader = node.reader.clone();
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {

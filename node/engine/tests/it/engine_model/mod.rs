@@ -10,6 +10,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use reckon_engine::engine::{Command, Engine, LogPosition};
+use reckon_testkit::engine_model::apply_steps;
 use reckon_testkit::engine_model::checks::{ReadCheck, check_notices};
 use reckon_testkit::engine_model::history::{History, items_of};
 use reckon_testkit::engine_model::node::Node;
@@ -49,7 +50,7 @@ proptest! {
         read_check in read_check(),
     ) {
         let mut history = History::new();
-        let mut node = Node::new();
+        let mut node = Node::default();
         apply_steps(&mut node, &mut history, &steps)?;
         check(&node, &history, &read_check)?;
     }
@@ -60,7 +61,7 @@ proptest! {
         read_checks in prop::array::uniform3(read_check()),
     ) {
         let mut history = History::new();
-        let mut node = Node::new();
+        let mut node = Node::default();
         let part = steps.len().div_ceil(read_checks.len());
         for (steps, read_check) in steps.chunks(part).zip(&read_checks) {
             apply_steps(&mut node, &mut history, steps)?;
@@ -72,9 +73,9 @@ proptest! {
     #[test]
     fn same_groups_produce_the_same_seals(steps in prop::collection::vec(step(), 1..120)) {
         let mut history = History::new();
-        let mut first = Node::new();
+        let mut first = Node::default();
         apply_steps(&mut first, &mut history, &steps)?;
-        let mut second = Node::new();
+        let mut second = Node::default();
         for group in first.log.clone() {
             let expected = group.expected.clone();
             prop_assert_eq!(second.apply(group), expected);
@@ -122,7 +123,7 @@ fn merged_and_reclaimed_files_match_the_model() {
 
     let mut runner = TestRunner::deterministic();
     let mut history = History::new();
-    let mut node = Node::new();
+    let mut node = Node::default();
     let (mut merged, mut reclaimed) = (false, false);
     let parts = prop::collection::vec(command(), 6);
     for round in 0..70 {

@@ -4,7 +4,7 @@ use futures::TryStreamExt as _;
 use reckon_api::v1::keys_client::KeysClient;
 use reckon_api::v1::snapshots_client::SnapshotsClient;
 use reckon_api::{Reason, v1};
-use reckon_testkit::{self, Store, one_node};
+use reckon_testkit::{Store, one_node};
 use uuid::Uuid;
 
 use super::{
@@ -22,9 +22,10 @@ async fn erasure_through_follower_reaches_every_member() {
     assert_eq!(answer.readable_events, Some(false));
     assert!(!client.erase_key("user-1").await.unwrap().changed);
     for node in &store.nodes {
-        let events =
-            processes::eventually("a read", || async { processes::read_all(node).await.ok() })
-                .await;
+        let events = reckon_testkit::eventually("a read", || async {
+            reckon_testkit::read_all(node).await.ok()
+        })
+        .await;
         assert!(events[0].erased);
         assert_eq!((events[0].data.len(), &events[1].data[..]), (0, SECRET.as_bytes()));
     }
@@ -36,7 +37,7 @@ async fn erasure_through_follower_reaches_every_member() {
 async fn retry_is_recognised_after_erasure_and_renewal() {
     let (store, client) = start_with_users(1, &[]).await;
     let mut streams = store.nodes[0].streams();
-    let request = |id| processes::append("user-1", &Uuid::from_u128(id).to_string(), SECRET);
+    let request = |id| reckon_testkit::append("user-1", &Uuid::from_u128(id).to_string(), SECRET);
     streams.append(request(1)).await.unwrap();
     streams.append(request(1)).await.unwrap();
     client.erase_stream("user-1").await.unwrap();

@@ -12,7 +12,7 @@ use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::{Reason, v1};
 use reckon_security::capability::{self, Draft, Key};
 use reckon_security::right::{Actions, Scope};
-use reckon_testkit::{self, eventually};
+use reckon_testkit::eventually;
 use serde_json::json;
 use tonic::Status;
 use uuid::Uuid;
@@ -39,7 +39,7 @@ fn outcome<T>(answer: Result<T, Status>) -> Result<(), Reason> {
 }
 
 async fn append(store: &SecureStore, stream: &str, token: &str) -> Result<(), Reason> {
-    let request = processes::append(stream, &Uuid::now_v7().to_string(), "{}");
+    let request = reckon_testkit::append(stream, &Uuid::now_v7().to_string(), "{}");
     outcome(StreamsClient::new(store.channel(0)).append(with_token(request, token)).await)
 }
 
