@@ -216,7 +216,7 @@ impl Decision {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::Format;
+    use crate::format::Format;
 
     fn status() -> v1::StatusResponse {
         v1::StatusResponse {

@@ -7,7 +7,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::time::check_microseconds;
+use crate::arguments::time::check_microseconds;
 
 /// The content type that the store assumes by default.
 pub const JSON: &str = "application/json";

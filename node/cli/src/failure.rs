@@ -9,8 +9,7 @@ use reckon_api::Reason;
 use reckon_api::client::{self, Error, OptionsError, Outcome};
 use serde::Serialize;
 
-use crate::args::Format;
-use crate::output;
+use crate::format::{FAILURE, FAINT, Format, paint, wants_colour};
 
 const EXIT_REFUSED: u8 = 1;
 const EXIT_USAGE: u8 = 2;
@@ -104,7 +103,7 @@ impl Failure {
         let text = match format {
             Format::Json => self.as_json(),
             Format::Text | Format::Dot | Format::Mermaid => {
-                self.as_text(output::wants_colour(stderr.is_terminal()))
+                self.as_text(wants_colour(stderr.is_terminal()))
             }
         };
         // If standard error is closed too, the exit code is all that can be reported.
@@ -146,12 +145,10 @@ impl Failure {
     }
 
     fn as_text(&self, colour: bool) -> String {
-        let label = output::paint("error", output::FAILURE, colour);
+        let label = paint("error", FAILURE, colour);
         let reason =
             self.reason().map(|reason| format!(" [{}]", reason.as_str())).unwrap_or_default();
-        let hint = self
-            .hint()
-            .map(|hint| format!("\n{}: {hint}", output::paint("hint", output::FAINT, colour)));
+        let hint = self.hint().map(|hint| format!("\n{}: {hint}", paint("hint", FAINT, colour)));
         format!("{label}: {self}{reason}{}", hint.unwrap_or_default())
     }
 

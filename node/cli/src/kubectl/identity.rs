@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::remediation::stores;
 use super::target::Store;
-use crate::credentials::CredentialArgs;
+use crate::arguments::credentials::CredentialArgs;
 use crate::failure::Failure;
 
 /// The shortest lifetime that the API server accepts.

@@ -12,8 +12,9 @@ use serde::Serialize;
 
 use super::pods;
 use super::target::Store;
-use crate::args::duration;
+use crate::arguments::time::duration;
 use crate::failure::Failure;
+use crate::format::FAINT;
 use crate::output::{self, Output};
 
 /// Print the logs of all pods of the store. Each line starts with the name of its pod.
@@ -126,7 +127,7 @@ fn print((pod, line): &Line, output: &mut Output) -> Result<(), Failure> {
         let (line, error) = (line.as_deref().ok(), line.as_ref().err().map(String::as_str));
         return output.json(&PrintedLine { pod, line, error });
     }
-    let name = output.paint(pod, output::FAINT);
+    let name = output.paint(pod, FAINT);
     match line {
         // Escape control characters, because log lines can contain data of clients.
         Ok(line) => output.line(&format!("{name}  {}", output::escape_control(line))),

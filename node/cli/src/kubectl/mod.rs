@@ -15,18 +15,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use reckon_api::Client;
-use reckon_api::client::{Credentials, Options};
-
-use crate::args::{self, Command, Format, duration};
-use crate::failure::Failure;
-use crate::output::Output;
 use identity::Identity;
 use logs::Logs;
 use pods::PodTunnel;
 use port_forward::PortForward;
+use reckon_api::Client;
+use reckon_api::client::{Credentials, Options};
 use remediation::{Approve, Plan};
 use target::{Store, Target};
+
+use crate::arguments::time::duration;
+use crate::command_line;
+use crate::commands::Command;
+use crate::failure::Failure;
+use crate::format::Format;
+use crate::output::Output;
+use crate::process::runtime;
 
 /// The timeout for opening a connection to a pod. The API server has to ask the kubelet first.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -89,27 +93,22 @@ impl Plugin {
     /// `--version` and invalid arguments.
     pub fn from_invocation() -> Option<Self> {
         let program = std::env::args_os().next()?;
-        args::is_plugin(Path::new(&program)).then(|| {
+        command_line::is_plugin(Path::new(&program)).then(|| {
             let matches = Self::command().get_matches();
             Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
         })
     }
 
-    /// Whether the command is a benchmark, which needs a runtime with several threads.
-    pub fn is_bench(&self) -> bool {
-        matches!(self.command, PluginCommand::StoreCommand(Command::Bench(_)))
-    }
-
-    /// The shell, if the command is `completions`.
-    pub fn completions(&self) -> Option<clap_complete::Shell> {
-        match self.command {
-            PluginCommand::StoreCommand(Command::Completions { shell }) => Some(shell),
-            _ => None,
+    /// Runs the command.
+    pub fn run(self, output: &mut Output) -> Result<(), Failure> {
+        if let PluginCommand::StoreCommand(Command::Completions { shell }) = self.command {
+            return completions(shell, output);
         }
+        let is_bench = matches!(self.command, PluginCommand::StoreCommand(Command::Bench(_)));
+        runtime(is_bench)?.block_on(self.run_in_runtime(output))
     }
 
-    /// Runs the command. Must be called in a tokio runtime.
-    pub async fn run(self, output: &mut Output) -> Result<(), Failure> {
+    async fn run_in_runtime(self, output: &mut Output) -> Result<(), Failure> {
         let command = match self.command {
             PluginCommand::StoreCommand(command) if !command.needs_store() => {
                 let connect = || Err(Failure::usage("this command does not connect to a store"));
@@ -150,10 +149,8 @@ impl Plugin {
 }
 
 /// Writes the completion script of the plugin for a shell.
-pub fn completions(shell: clap_complete::Shell, output: &mut Output) -> Result<(), Failure> {
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Plugin::command(), "kubectl-reckon", &mut script);
-    output.bytes(&script)
+fn completions(shell: clap_complete::Shell, output: &mut Output) -> Result<(), Failure> {
+    command_line::print_completions(shell, Plugin::command(), "kubectl-reckon", output)
 }
 
 fn connect_through(

@@ -13,9 +13,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
 use crate::failure::Failure;
-use crate::logging;
-use crate::output::Output;
-use crate::signal;
+use crate::output::{Output, logging};
+use crate::process::termination_signal;
 
 /// The most connections at the same time. Each needs its own connection to the API server.
 const CONNECTIONS_MAX: usize = 256;
@@ -70,7 +69,7 @@ impl PortForward {
             }
         }
         output.flush()?;
-        let termination_signal = signal::termination_signal()?;
+        let termination_signal = termination_signal()?;
         tokio::select! {
             never = accept_connections(listener, client, tunnel) => match never {},
             () = termination_signal => Ok(()),

@@ -1,0 +1,11 @@
+//! Options and values that several commands accept.
+
+pub mod consistency;
+pub mod credentials;
+pub mod expectation;
+pub mod filter;
+pub mod header;
+pub mod query;
+pub mod read_from;
+pub mod selector;
+pub mod time;

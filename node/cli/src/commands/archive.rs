@@ -1,0 +1,186 @@
+//! `reckon archive`: lists, reads, verifies, restores and deletes the archives of a stream.
+
+use clap::Subcommand;
+use futures::TryStreamExt as _;
+use reckon_api::{Client, v1};
+use serde_json::json;
+
+use crate::failure::Failure;
+use crate::output::events::{self, Shown};
+use crate::output::words::count;
+use crate::output::{self, Output};
+
+/// Work with the events that `reckon scavenge --archive` or a retention rule has archived.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon archive list orders-1
+  reckon archive read orders-1
+  reckon archive restore orders-1 --into orders-1-old")]
+pub struct Archive {
+    #[command(subcommand)]
+    command: ArchiveCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ArchiveCommand {
+    /// List the archives of a stream, oldest first.
+    #[command(after_help = "Examples:\n  reckon archive list orders-1")]
+    List {
+        /// The name of the archived stream.
+        stream: String,
+    },
+    /// Show whether a stream has an archive.
+    #[command(after_help = "Examples:\n  reckon archive exists orders-1")]
+    Exists(Selection),
+    /// Print archived events.
+    #[command(after_help = "Examples:\n  reckon archive read orders-1 --from 100 --output json")]
+    Read {
+        #[command(flatten)]
+        selection: Selection,
+        /// The first version to print.
+        #[arg(long, value_name = "VERSION", default_value_t = 0)]
+        from: u64,
+    },
+    /// Download archives, and check their digests and events.
+    #[command(after_help = "Examples:\n  reckon archive verify orders-1")]
+    Verify(Selection),
+    /// Append archived events to another stream, with their ids. Can be repeated.
+    #[command(after_help = "Examples:\n  reckon archive restore orders-1 --into orders-1-old")]
+    Restore {
+        #[command(flatten)]
+        selection: Selection,
+        /// The stream that gets the events.
+        #[arg(long, value_name = "STREAM")]
+        into: String,
+    },
+    /// Delete the oldest archives of a stream permanently, also for stores that are restored from its backups.
+    #[command(after_help = "\
+Examples:
+  reckon archive delete orders-1 --before 100
+  reckon archive delete orders-1 --all")]
+    Delete {
+        /// The name of the archived stream.
+        stream: String,
+        /// Delete the archives whose events are all below this version.
+        #[arg(long, value_name = "VERSION", required_unless_present = "all")]
+        before: Option<u64>,
+        /// Delete all archives of the stream.
+        #[arg(long, conflicts_with = "before")]
+        all: bool,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct Selection {
+    /// The name of the archived stream.
+    stream: String,
+    /// Only the archive with this key, as `reckon archive list` shows it.
+    #[arg(value_name = "KEY", default_value = "", hide_default_value = true)]
+    archive: String,
+}
+
+impl Archive {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        match self.command {
+            ArchiveCommand::List { stream } => {
+                let request =
+                    v1::ListArchivesRequest { stream_id: stream, page_token: String::new() };
+                let archives: Vec<_> = client.list_archives(request).try_collect().await?;
+                print_list(&archives, output)
+            }
+            ArchiveCommand::Exists(Selection { stream, archive }) => {
+                let request = v1::ExistsArchiveRequest { stream_id: stream, key: archive };
+                let exists = client.archive_exists(request).await?.exists;
+                if output.is_json() {
+                    return output.json(&json!({ "exists": exists }));
+                }
+                output.line(if exists { "yes" } else { "no" })
+            }
+            ArchiveCommand::Read { selection: Selection { stream, archive }, from } => {
+                let request =
+                    v1::ReadArchiveRequest { stream_id: stream, key: archive, from_version: from };
+                events::print_all(client.read_archive(request), output, Shown::Version).await
+            }
+            ArchiveCommand::Verify(Selection { stream, archive }) => {
+                let request = v1::VerifyArchivesRequest {
+                    stream_id: stream,
+                    key: archive,
+                    page_token: String::new(),
+                };
+                let intact: Vec<_> = client.verify_archives(request).try_collect().await?;
+                print_total(&intact, "verified", output)
+            }
+            ArchiveCommand::Restore { selection: Selection { stream, archive }, into } => {
+                let request = v1::RestoreArchiveRequest {
+                    stream_id: stream,
+                    key: archive,
+                    target_stream_id: into,
+                    page_token: String::new(),
+                };
+                let v1::RestoreArchiveResponse { restored, skipped, .. } =
+                    client.restore_archive(request).await?;
+                if output.is_json() {
+                    return output.json(&json!({ "restored": restored, "skipped": skipped }));
+                }
+                output.line(&format!(
+                    "{} restored, {skipped} already there",
+                    count(restored, "event")
+                ))
+            }
+            ArchiveCommand::Delete { stream, before, all } => {
+                let before_version = if all { u64::MAX } else { before.unwrap_or_default() };
+                let request = v1::DeleteArchivesRequest { stream_id: stream, before_version };
+                let mut deleted = Vec::new();
+                loop {
+                    let page = client.delete_archives(request.clone()).await?;
+                    deleted.extend(page.archives);
+                    if !page.has_more {
+                        return print_total(&deleted, "deleted", output);
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn print_total(archives: &[v1::Archive], done: &str, output: &mut Output) -> Result<(), Failure> {
+    if output.is_json() {
+        return print_list(archives, output);
+    }
+    let events = archives.iter().map(|it| it.last_version + 1 - it.first_version).sum();
+    output.line(&format!(
+        "{} with {} {done}",
+        count(archives.len() as u64, "archive"),
+        count(events, "event")
+    ))
+}
+
+fn print_list(archives: &[v1::Archive], output: &mut Output) -> Result<(), Failure> {
+    if output.is_json() {
+        return archives.iter().try_for_each(|archive| {
+            output.json(&json!({
+                "stream": archive.stream_id,
+                "key": archive.key,
+                "first_version": archive.first_version,
+                "last_version": archive.last_version,
+                "original_bytes": archive.original_bytes,
+                "compressed_bytes": archive.compressed_bytes,
+                "archived_at_us": archive.archived_at_us,
+                "object": archive.object,
+            }))
+        });
+    }
+    let rows = archives.iter().map(|archive| {
+        vec![
+            archive.key.clone(),
+            archive.first_version.to_string(),
+            archive.last_version.to_string(),
+            archive.original_bytes.to_string(),
+            archive.compressed_bytes.to_string(),
+            output::time(archive.archived_at_us),
+        ]
+    });
+    let header = ["KEY", "FIRST", "LAST", "BYTES", "COMPRESSED", "ARCHIVED"];
+    output.table(&header, &header[1..5], rows)
+}

@@ -1,0 +1,307 @@
+//! `reckon backup` and `reckon restore`: backups of a store, and new stores created from them.
+
+mod show;
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use futures::StreamExt as _;
+use reckon_api::client::{Step, Steps};
+use reckon_api::v1::restore_request;
+use reckon_api::{Client, v1};
+
+use self::show::{Printed, print_created, print_list, print_removed, print_restored};
+use crate::arguments::time::{Moment, duration};
+use crate::failure::Failure;
+use crate::output::{Output, print_status_line};
+
+/// Create, list, verify and delete backups of the store.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon backup create --to s3://backups/orders
+  reckon backup list --to s3://backups/orders
+  reckon backup prune --to s3://backups/orders --keep-last 7 --keep-within 720h")]
+pub struct Backup {
+    #[command(subcommand)]
+    command: Command,
+}
+
+const URL_HELP: &str = "The location of the backups: file:///folder, s3://bucket/prefix, \
+    gs://bucket/prefix or az://container/prefix. Credentials come from the environment of the node";
+
+/// The location of backups, as the node that answers accesses it.
+#[derive(Debug, clap::Args)]
+struct Location {
+    /// The location of the backups. Credentials come from the environment of the node.
+    #[arg(long = "to", visible_alias = "from", value_name = "URL", help = URL_HELP)]
+    url: String,
+}
+
+/// The store whose backups are meant.
+#[derive(Debug, clap::Args)]
+struct StoreArgs {
+    /// The cluster id of the store that was backed up. Default: that of the node's own store, or of the only store that
+    /// has backups there.
+    #[arg(long, value_name = "ID")]
+    cluster_id: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Create a backup: seal the store, and copy the files that the location does not have yet.
+    #[command(after_help = "\
+Examples:
+  reckon backup create --to s3://backups/orders
+  reckon backup create --to file:///backups --verify-sizes --output json | jq .id")]
+    Create {
+        #[command(flatten)]
+        location: Location,
+        /// Verify only the sizes of the copied files, instead of reading all of them back.
+        #[arg(long)]
+        verify_sizes: bool,
+    },
+    /// List the backups of a store, the oldest first.
+    #[command(after_help = "\
+Examples:
+  reckon backup list --to s3://backups/orders
+  reckon backup list --to file:///backups --output json | jq -r .id")]
+    List {
+        #[command(flatten)]
+        location: Location,
+        #[command(flatten)]
+        store: StoreArgs,
+    },
+    /// Verify a backup: read it back, and compare the digest of every file.
+    #[command(after_help = "\
+Examples:
+  reckon backup verify --to s3://backups/orders
+  reckon backup verify 000001-0000000042-1790000000000000-0123456789abcdef --to file:///backups")]
+    Verify {
+        /// The id of the backup. Default: the newest one.
+        id: Option<String>,
+        #[command(flatten)]
+        location: Location,
+        #[command(flatten)]
+        store: StoreArgs,
+        /// Verify only the sizes of the files.
+        #[arg(long)]
+        verify_sizes: bool,
+    },
+    /// Delete a backup of this store, and the files that no other backup needs.
+    #[command(after_help = "\
+Examples:
+  reckon backup delete 000001-0000000042-1790000000000000-0123456789abcdef --to file:///backups")]
+    Delete {
+        /// The id of the backup.
+        id: String,
+        #[command(flatten)]
+        location: Location,
+    },
+    /// Delete old backups of this store. Backups that match --keep-last or --keep-within are kept, and the newest one
+    /// always.
+    #[command(after_help = "\
+Examples:
+  reckon backup prune --to s3://backups/orders --keep-last 7
+  reckon backup prune --to s3://backups/orders --keep-within 720h --dry-run")]
+    Prune {
+        #[command(flatten)]
+        location: Location,
+        /// Keep this many of the newest backups.
+        #[arg(long, value_name = "N", required_unless_present = "keep_within")]
+        keep_last: Option<u64>,
+        /// Keep backups that are not older than this, such as 720h.
+        #[arg(long, value_name = "TIME", value_parser = duration)]
+        keep_within: Option<Duration>,
+        /// Show what would be deleted, without deleting it.
+        #[arg(long)]
+        dry_run: bool,
+    },
+}
+
+/// Create a new store from a backup, with an empty node as its first member.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon restore -e orders-0:7430 --from s3://backups/orders --cluster-id 9f1c --activate
+  reckon restore --from file:///backups --cluster-id 9f1c --point time:2026-03-01T12:00:00Z")]
+pub struct Restore {
+    /// The location of the backups, as for `reckon backup`.
+    #[arg(long, value_name = "URL")]
+    from: String,
+    /// The cluster id of the store that was backed up. Default: the only store that has backups there.
+    #[arg(long, value_name = "ID")]
+    from_cluster_id: Option<String>,
+    /// The backup to restore: latest, position:N (the newest one with only positions below N), time:TIME (the newest
+    /// one without later events) or id:ID. A backup is always restored completely.
+    #[arg(long, default_value = "latest", value_parser = point)]
+    point: Point,
+    /// The cluster id of the new store.
+    #[arg(long, value_name = "ID")]
+    cluster_id: String,
+    /// The volume id of the node. The node refuses the restore if its volume has another id. Default: its current id.
+    #[arg(long, value_name = "ID")]
+    volume_id: Option<String>,
+    /// Open the new store to clients immediately. Otherwise it stays closed until it is activated.
+    #[arg(long)]
+    activate: bool,
+}
+
+/// The backup to restore.
+#[derive(Debug, Clone, PartialEq)]
+struct Point(Option<restore_request::Point>);
+
+fn point(text: &str) -> Result<Point, String> {
+    use restore_request::Point as Kind;
+    let invalid = || {
+        "must be latest, position:N, time:TIME (such as time:2026-03-01T12:00:00Z) or id:ID"
+            .to_owned()
+    };
+    let point = match text.split_once(':') {
+        None if text == "latest" => None,
+        Some(("position", position)) => {
+            Some(Kind::Position(position.parse().map_err(|_no_number| invalid())?))
+        }
+        Some(("time", time)) => Some(Kind::TimeUs(time.parse::<Moment>()?.0)),
+        Some(("id", id)) if !id.is_empty() => Some(Kind::BackupId(id.to_owned())),
+        _ => return Err(invalid()),
+    };
+    Ok(Point(point))
+}
+
+impl Backup {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        match self.command {
+            Command::Create { location, verify_sizes } => {
+                let verification = verification(verify_sizes);
+                let request = v1::CreateBackupRequest { url: location.url, verification };
+                let created = wait_for_result(client.create_backup(request)).await?;
+                print_created(&created, output)
+            }
+            Command::List { location, store } => {
+                let cluster_id = store.cluster_id.unwrap_or_default();
+                let request = v1::ListBackupsRequest { url: location.url, cluster_id };
+                print_list(&client.list_backups(request).await?, output)
+            }
+            Command::Verify { id, location, store, verify_sizes } => {
+                let request = v1::VerifyBackupRequest {
+                    url: location.url,
+                    cluster_id: store.cluster_id.unwrap_or_default(),
+                    backup_id: id.unwrap_or_default(),
+                    verification: verification(verify_sizes),
+                };
+                let verified = wait_for_result(client.verify_backup(request)).await?;
+                if output.is_json() {
+                    return output.json(&Printed::from(&verified));
+                }
+                output.line(&format!("{} is complete: {} bytes", verified.id, verified.bytes))
+            }
+            Command::Delete { id, location } => {
+                let request = v1::DeleteBackupRequest { url: location.url, backup_id: id.clone() };
+                let v1::DeleteBackupResponse { removed_files, removed_bytes } =
+                    client.delete_backup(request).await?;
+                let pruned = v1::PruneBackupsResponse {
+                    removed: vec![id],
+                    removed_files,
+                    removed_bytes,
+                    ..v1::PruneBackupsResponse::default()
+                };
+                print_removed(&pruned, None, false, output)
+            }
+            Command::Prune { location, keep_last, keep_within, dry_run } => {
+                let millis = keep_within.unwrap_or_default().as_millis();
+                let request = v1::PruneBackupsRequest {
+                    url: location.url,
+                    keep_last: keep_last.unwrap_or_default(),
+                    keep_within_ms: u64::try_from(millis).unwrap_or(u64::MAX),
+                    dry_run,
+                };
+                let pruned = client.prune_backups(request).await?;
+                print_removed(&pruned, Some(pruned.kept), dry_run, output)
+            }
+        }
+    }
+}
+
+impl Restore {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let volume_id = if let Some(volume_id) = self.volume_id {
+            volume_id
+        } else {
+            let endpoint = client.options().endpoints.first().cloned().unwrap_or_default();
+            client.status(&endpoint).await?.volume_id
+        };
+        let restored = wait_for_result(client.restore(v1::RestoreRequest {
+            url: self.from,
+            from_cluster_id: self.from_cluster_id.unwrap_or_default(),
+            point: self.point.0,
+            cluster_id: self.cluster_id,
+            volume_id,
+            activate: self.activate,
+        }))
+        .await?;
+        print_restored(&restored, output)
+    }
+}
+
+fn verification(sizes: bool) -> i32 {
+    if sizes { v1::Verification::Sizes } else { v1::Verification::Contents }.into()
+}
+
+/// Waits until a long operation is done, and prints its progress to a terminal.
+async fn wait_for_result<T>(mut steps: Steps<T>) -> Result<T, Failure> {
+    let mut shown = String::new();
+    while let Some(step) = steps.next().await {
+        match step? {
+            Step::Progress(progress) => {
+                let line = progress_line(&progress);
+                if line != shown {
+                    print_status_line(&line);
+                    shown = line;
+                }
+            }
+            Step::Done(done) => return Ok(done),
+        }
+    }
+    Err(Failure::NoAnswer)
+}
+
+/// Formats the progress in whole percent, so that the line changes at most a hundred times.
+fn progress_line(progress: &v1::BackupProgress) -> String {
+    let phase = &progress.phase;
+    match progress.bytes_done.saturating_mul(100).checked_div(progress.bytes_total) {
+        Some(percent) => {
+            format!("{phase}: {} % of {} bytes", percent.min(100), progress.bytes_total)
+        }
+        None => phase.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_point_has_four_forms() {
+        use restore_request::Point as Kind;
+        assert_eq!(point("latest"), Ok(Point(None)));
+        assert_eq!(point("position:7"), Ok(Point(Some(Kind::Position(7)))));
+        assert_eq!(point("id:a-b"), Ok(Point(Some(Kind::BackupId("a-b".to_owned())))));
+        let time = point("time:2023-11-14T22:13:20Z");
+        assert_eq!(time, Ok(Point(Some(Kind::TimeUs(1_700_000_000_000_000)))));
+        for text in ["", "newest", "position:", "position:-1", "time:", "id:", "7"] {
+            assert!(point(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn progress_shows_percent_if_total_is_known() {
+        let progress = |bytes_total, bytes_done| v1::BackupProgress {
+            phase: "uploading".to_owned(),
+            bytes_total,
+            bytes_done,
+        };
+        assert_eq!(progress_line(&progress(0, 0)), "uploading");
+        assert_eq!(progress_line(&progress(400, 100)), "uploading: 25 % of 400 bytes");
+    }
+}

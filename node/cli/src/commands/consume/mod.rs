@@ -1,0 +1,122 @@
+//! `reckon consume`: prints the events of a subscription, or runs a command for each.
+
+mod exec;
+
+use std::cell::RefCell;
+use std::ffi::OsString;
+use std::time::Duration;
+
+use reckon_api::client::{ConsumerOptions, Progress, Settlement};
+use reckon_api::{Client, v1};
+
+use self::exec::Exec;
+use crate::arguments::time::duration;
+use crate::failure::Failure;
+use crate::output::events::{Shown, print};
+use crate::output::{Output, print_status_line};
+use crate::process::{consumer_name, termination_signal};
+
+/// Consume a subscription: print its events, or run a command for each, and acknowledge them.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+The command receives the event as a line of JSON on its standard input, and in the environment
+variables RECKON_SUBSCRIPTION, RECKON_EVENT_ID, RECKON_EVENT_TYPE, RECKON_STREAM, RECKON_VERSION,
+RECKON_POSITION, RECKON_ATTEMPT and RECKON_KEY. Events of one key are handled one after the other.
+
+The exit code of the command decides what happens to the event:
+  0                   the event is acknowledged
+  75                  the event is retried
+  a code of --park-on the event is parked
+  any other           the event is retried, with the code as the reason
+
+Examples:
+  reckon consume billing
+  reckon consume billing --limit 10 --output json | jq .type
+  reckon consume billing --concurrency 4 --park-on 65 --exec ./bill --currency CHF")]
+pub struct Consume {
+    /// The name of the subscription.
+    subscription: String,
+    /// Run this command for each event. All words after it belong to the command, so this option must be the last one.
+    #[arg(long, value_name = "PROGRAM [ARGUMENT]...", num_args = 1.., allow_hyphen_values = true)]
+    exec: Vec<OsString>,
+    /// An exit code of the command that parks the event. Can be repeated.
+    #[arg(long, value_name = "CODE", requires = "exec")]
+    park_on: Vec<i32>,
+    /// How many commands run at the same time, each for an event of a different key.
+    #[arg(long, value_name = "N", default_value_t = ConsumerOptions::CONCURRENCY_DEFAULT as u32, value_parser = clap::value_parser!(u32).range(1..))]
+    concurrency: u32,
+    /// End after this many deliveries. An event that is retried counts again.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    limit: Option<u64>,
+    /// End when all existing events are handled, without waiting for those that are to be retried later.
+    #[arg(long)]
+    until_caught_up: bool,
+    /// Convert events to the current schema version of their type.
+    #[arg(long)]
+    upcast: bool,
+    /// How long to wait for running commands at the end.
+    #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration)]
+    drain_timeout: Duration,
+}
+
+impl Consume {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let termination_signal = termination_signal()?;
+        // Report a missing subscription or an unavailable store immediately, instead of retrying.
+        let subscription = Some(v1::SubscriptionRef::named(&self.subscription));
+        client.get_subscription(v1::GetSubscriptionRequest { subscription }).await?;
+
+        let options = ConsumerOptions {
+            name: consumer_name(),
+            concurrency: self.concurrency as usize,
+            limit: self.limit,
+            until_caught_up: self.until_caught_up,
+            drain_timeout: self.drain_timeout,
+            ..ConsumerOptions::default()
+        };
+        let consumer = client
+            .consumer(self.subscription.as_str())
+            .options(options)
+            .upcast(self.upcast)
+            .observe(|progress| match progress {
+                Progress::Opened(opened) if opened.standby => print_status_line("on standby"),
+                Progress::Standby(true) => print_status_line("on standby"),
+                Progress::Standby(false) => print_status_line("receiving events"),
+                Progress::Interrupted(error) => {
+                    print_status_line(&format!("waiting for the store: {error}"));
+                }
+                _ => {}
+            });
+        let exec = Exec::new(self.exec, self.park_on, &self.subscription);
+        // A failure of this process ends the consumer. Neither the event nor the store causes it.
+        let first_failure = RefCell::new(None::<Failure>);
+        let output = RefCell::new(output);
+        let handler = async |delivery: v1::Delivery| {
+            if let Some(exec) = &exec {
+                let unable = |source| Failure::Input { name: exec.program(), source };
+                return exec.run(&delivery).await.map_err(unable);
+            }
+            let output = &mut **output.borrow_mut();
+            // Flush before the acknowledgement: an acknowledged event must have been printed.
+            print(&delivery.event.unwrap_or_default(), output, Shown::Position)?;
+            output.flush()?;
+            Ok(Settlement::Ack)
+        };
+        let (handler, first_failure) = (&handler, &first_failure);
+        let ended = consumer
+            .run_while(
+                |delivery| async move {
+                    let record = |failure| {
+                        first_failure.borrow_mut().get_or_insert(failure);
+                    };
+                    handler(delivery).await.map_err(record).ok()
+                },
+                termination_signal,
+            )
+            .await;
+        match first_failure.take() {
+            Some(failure) => Err(failure),
+            None => Ok(ended?),
+        }
+    }
+}

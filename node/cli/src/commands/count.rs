@@ -1,0 +1,138 @@
+//! `reckon count`, `reckon any` and `reckon has-events`: answers about events, without the events themselves.
+
+use reckon_api::{Client, v1};
+use serde::Serialize;
+
+use crate::arguments::consistency::ConsistencyArgs;
+use crate::arguments::filter::FilterArgs;
+use crate::arguments::time::Times;
+use crate::failure::Failure;
+use crate::output::Output;
+use crate::output::answers::{Counted, print_count};
+
+/// Count events.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon count
+  reckon count --type OrderPlaced --since -1d
+  reckon count --from 1000 --to 1999 --prefix orders-")]
+pub struct Count {
+    #[command(flatten)]
+    range: Range,
+}
+
+/// Check whether a matching event exists, and show the position of the first one.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon any --query type=Reserved,tag=seat:7
+  reckon any --from 1000 --type OrderPlaced --output json | jq .any")]
+pub struct Any {
+    #[command(flatten)]
+    range: Range,
+}
+
+/// Check whether the store has any readable event.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon has-events
+  reckon has-events --output json | jq .has_events")]
+pub struct HasEvents {
+    /// Include system streams, whose names start with `$`.
+    #[arg(long)]
+    include_system: bool,
+    #[command(flatten)]
+    consistency: ConsistencyArgs,
+}
+
+/// The range of positions and the events in it.
+#[derive(Debug, clap::Args)]
+struct Range {
+    /// Ignore events before this position.
+    #[arg(long = "from", value_name = "POSITION")]
+    from_position: Option<u64>,
+    /// Ignore events after this position.
+    #[arg(long = "to", value_name = "POSITION")]
+    to_position: Option<u64>,
+    /// Include system streams, whose names start with `$`.
+    #[arg(long)]
+    include_system: bool,
+    #[command(flatten)]
+    times: Times,
+    #[command(flatten)]
+    consistency: ConsistencyArgs,
+    #[command(flatten)]
+    filter: FilterArgs,
+}
+
+impl Count {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let range = self.range;
+        let answer = client
+            .count(v1::CountRequest {
+                from_position: range.from_position,
+                to_position: range.to_position,
+                since_us: range.times.since.map(|moment| moment.0),
+                until_us: range.times.until.map(|moment| moment.0),
+                filter: range.filter.to_message(),
+                include_system: range.include_system,
+                consistency: range.consistency.to_message(),
+            })
+            .await?;
+        print_count(&Counted::from(&answer), output)
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Found {
+    any: bool,
+    position: Option<u64>,
+    next_position: u64,
+}
+
+impl Any {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let range = self.range;
+        let answer = client
+            .any(v1::AnyRequest {
+                from_position: range.from_position,
+                to_position: range.to_position,
+                since_us: range.times.since.map(|moment| moment.0),
+                until_us: range.times.until.map(|moment| moment.0),
+                filter: range.filter.to_message(),
+                include_system: range.include_system,
+                consistency: range.consistency.to_message(),
+            })
+            .await?;
+        if output.is_json() {
+            let v1::AnyResponse { any, position, next_position } = answer;
+            return output.json(&Found { any, position, next_position });
+        }
+        match answer.position {
+            Some(position) => output.line(&format!("yes, at position {position}")),
+            None => output.line("no"),
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Has {
+    has_events: bool,
+}
+
+impl HasEvents {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let answer = client
+            .has_events(v1::HasEventsRequest {
+                consistency: self.consistency.to_message(),
+                include_system: self.include_system,
+            })
+            .await?;
+        if output.is_json() {
+            return output.json(&Has { has_events: answer.has_events });
+        }
+        output.line(if answer.has_events { "yes" } else { "no" })
+    }
+}

@@ -1,0 +1,223 @@
+//! `reckon export`: writes events as JSON lines, up to the end that the store has when the command starts.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write as _};
+
+use futures::TryStreamExt as _;
+use reckon_api::{Client, v1};
+use serde::{Deserialize, Serialize};
+
+use crate::arguments::consistency::ConsistencyArgs;
+use crate::arguments::filter::FilterArgs;
+use crate::arguments::read_from::From;
+use crate::arguments::time::Times;
+use crate::event_json::Printed;
+use crate::failure::Failure;
+use crate::input::lines::LINE_BYTES_MAX;
+use crate::output::Output;
+use crate::output::progress::Progress;
+
+/// The file name that means standard output.
+const STDOUT: &str = "-";
+
+/// The start of every line of an export.
+const LINE_START: &[u8] = b"{\"event_id\":\"";
+
+const BUFFER_BYTES: usize = 256 * 1024;
+
+/// Write events with all their fields as JSON lines, for `reckon import`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon export events.jsonl
+  reckon export events.jsonl --resume
+  reckon export - --prefix orders- | gzip > orders.jsonl.gz")]
+pub struct Export {
+    /// The file to create, or - for standard output.
+    #[arg(value_name = "FILE|-")]
+    file: String,
+    /// Continue after the last complete line of the file. Use the same filters as before.
+    #[arg(long)]
+    resume: bool,
+    /// The first position to export.
+    #[arg(long, value_name = "POSITION", default_value_t = 0, hide_default_value = true)]
+    from: u64,
+    #[command(flatten)]
+    times: Times,
+    #[command(flatten)]
+    consistency: ConsistencyArgs,
+    #[command(flatten)]
+    filter: FilterArgs,
+}
+
+#[derive(Debug, Serialize)]
+struct Report {
+    exported: u64,
+    next_position: u64,
+}
+
+/// The event in the last complete line of an export.
+#[derive(Debug, Deserialize)]
+struct LastEvent {
+    event_id: String,
+    position: u64,
+}
+
+impl Export {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        if self.file == STDOUT {
+            if self.resume {
+                return Err(Failure::usage("--resume needs a file; use --from instead"));
+            }
+            return self.copy(client, None, |event| output.json(event)).await.map(drop);
+        }
+        let opened = self.open();
+        let (file, last) =
+            opened.map_err(|source| Failure::Input { name: self.file.clone(), source })?;
+        let mut writer = BufWriter::with_capacity(BUFFER_BYTES, &file);
+        let copying = self.copy(client, last, |event| {
+            let written = serde_json::to_writer(&mut writer, event).map_err(io::Error::from);
+            written.and_then(|()| writer.write_all(b"\n")).map_err(Failure::Output)
+        });
+        let report = copying.await?;
+        writer.flush().and_then(|()| file.sync_all()).map_err(Failure::Output)?;
+        if output.is_json() {
+            return output.json(&report);
+        }
+        let Report { exported, next_position } = report;
+        output.line(&format!("{exported} exported, the next position is {next_position}"))
+    }
+
+    /// Opens the file after its last complete line.
+    fn open(&self) -> io::Result<(File, Option<LastEvent>)> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false);
+        // The file contains the data of encrypted events as plain text.
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let mut file = options.open(&self.file)?;
+        check_target(&file, self.resume)?;
+        let (end, last) = find_last_event(&mut file)?;
+        file.set_len(end)?;
+        file.seek(SeekFrom::Start(end))?;
+        Ok((file, last))
+    }
+
+    async fn copy(
+        &self,
+        client: &Client,
+        last: Option<LastEvent>,
+        mut write: impl FnMut(&Printed<'_>) -> Result<(), Failure>,
+    ) -> Result<Report, Failure> {
+        // The last event is read again, to detect an export of another store.
+        let from = last.as_ref().map_or(self.from, |last| last.position.max(self.from));
+        let request = v1::ReadAllRequest {
+            from: Some(From::At(from).to_message()),
+            consistency: self.consistency.to_message(),
+            since_us: self.times.since.map(|moment| moment.0),
+            until_us: self.times.until.map(|moment| moment.0),
+            filter: self.filter.to_message(),
+            ..v1::ReadAllRequest::default()
+        };
+        let mut events = client.read_all(request).await?;
+        let next_position = events.header().next_position;
+        if let Some(last) = last.as_ref().filter(|last| last.position >= next_position) {
+            return Err(last.not_in_store());
+        }
+        let (mut exported, mut progress) = (0_u64, Progress::start());
+        while let Some(event) = events.try_next().await? {
+            let position = event.position;
+            if let Some(last) = last.as_ref().filter(|last| last.position == position) {
+                if last.event_id != event.event_id {
+                    return Err(last.not_in_store());
+                }
+                continue;
+            }
+            write(&Printed::complete(&event))?;
+            exported += 1;
+            progress
+                .show(|| format!("{exported} exported, position {position} of {next_position}"));
+        }
+        Ok(Report { exported, next_position })
+    }
+}
+
+impl LastEvent {
+    fn not_in_store(&self) -> Failure {
+        let Self { event_id, position } = self;
+        Failure::Usage {
+            message: format!(
+                "the store does not have the file's last event {event_id} at position {position}"
+            ),
+            hint: Some("the file is from another store, or from before a restore: use a new file"),
+        }
+    }
+}
+
+fn check_target(file: &File, resume: bool) -> io::Result<()> {
+    let metadata = file.metadata()?;
+    if !metadata.is_file() {
+        return Err(io::Error::other("not a regular file; use - to write to standard output"));
+    }
+    if !resume && metadata.len() > 0 {
+        return Err(io::Error::other("the file exists; remove it, or continue with --resume"));
+    }
+    Ok(())
+}
+
+/// Returns the length of the complete lines, and the last of them. Refuses other files, so that they are not truncated.
+fn find_last_event(file: &mut (impl Read + Seek)) -> io::Result<(u64, Option<LastEvent>)> {
+    let foreign = || io::Error::other("the file does not end like a file of `reckon export`");
+    let start = file.seek(SeekFrom::End(0))?.saturating_sub(2 * LINE_BYTES_MAX);
+    file.seek(SeekFrom::Start(start))?;
+    let mut tail = Vec::new();
+    file.read_to_end(&mut tail)?;
+    let mut lines = tail.rsplit(|byte| *byte == b'\n');
+    let torn = lines.next().unwrap_or_default();
+    let last = lines.next().map(serde_json::from_slice::<LastEvent>).transpose();
+    let last = last.map_err(|_invalid| foreign())?;
+    let is_first_line =
+        start == 0 && (torn.starts_with(LINE_START) || LINE_START.starts_with(torn));
+    if last.is_none() && !is_first_line {
+        return Err(foreign());
+    }
+    Ok((start + (tail.len() - torn.len()) as u64, last))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn find(text: &str) -> Option<(usize, Option<u64>)> {
+        let (end, last) = find_last_event(&mut io::Cursor::new(text)).ok()?;
+        Some((end as usize, last.map(|last| last.position)))
+    }
+
+    #[test]
+    fn export_resumes_after_a_cut_anywhere() {
+        let lines = [0, 1, 2].map(|position| {
+            let event = v1::Event { position, ..v1::Event::default() };
+            serde_json::to_string(&Printed::complete(&event)).unwrap() + "\n"
+        });
+        let (text, length) = (lines.concat(), lines[0].len());
+        for cut in 0..=text.len() {
+            let complete = cut / length;
+            let expected = (complete * length, (complete as u64).checked_sub(1));
+            assert_eq!(find(&text[..cut]), Some(expected));
+        }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn refusal_of_a_device_names_standard_output() {
+        let error = check_target(&File::open("/dev/null").unwrap(), false).unwrap_err();
+        assert!(error.to_string().contains("standard output"), "{error}");
+    }
+
+    #[test]
+    fn other_files_are_not_resumed() {
+        for text in ["notes", "notes\n", "{\"stream\":\"s\"}\n{", "\n"] {
+            assert_eq!(find(text), None, "{text}");
+        }
+    }
+}

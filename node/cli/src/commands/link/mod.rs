@@ -1,0 +1,196 @@
+//! `reckon link`: creates, shows, starts, stops and deletes links.
+
+mod show;
+
+use std::time::Duration;
+
+use clap::{ArgGroup, Subcommand};
+use reckon_api::v1::link_definition::Source;
+use reckon_api::{Client, v1};
+use serde_json::json;
+
+use crate::arguments::time::milliseconds;
+use crate::failure::Failure;
+use crate::output::{Output, escape_control};
+
+/// The interval at which `wait` asks for the lag.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Derive streams from other streams, with a filter and a transform.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon link create orders --pattern 'orders-*' --backfill --start
+  reckon link info orders
+  reckon read '$link:orders'")]
+pub struct Link {
+    #[command(subcommand)]
+    command: LinkCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum LinkCommand {
+    /// Create a link, which appends to the stream `$link:NAME`.
+    Create(Box<Create>),
+    /// List all links.
+    #[command(after_help = "Examples:\n  reckon link list")]
+    List,
+    /// Show the definition, status and counters of a link.
+    #[command(after_help = "Examples:\n  reckon link get orders")]
+    Get(Named),
+    /// Show a link with its lag and the version of its stream.
+    #[command(after_help = "Examples:\n  reckon link info orders")]
+    Info(Named),
+    /// Start a link. It continues where it stopped.
+    #[command(after_help = "Examples:\n  reckon link start orders")]
+    Start(Named),
+    /// Stop a link.
+    #[command(after_help = "Examples:\n  reckon link stop orders")]
+    Stop(Named),
+    /// Wait until a link has processed the events that are stored now. Fails if it is not running.
+    #[command(after_help = "Examples:\n  reckon link wait orders")]
+    Wait(Named),
+    /// Delete a link.
+    #[command(after_help = "Examples:\n  reckon link delete orders --with-stream")]
+    Delete {
+        /// The name of the link.
+        name: String,
+        /// Delete the derived events too, even if the link was deleted before.
+        #[arg(long)]
+        with_stream: bool,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct Named {
+    /// The name of the link.
+    name: String,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(group(ArgGroup::new("source").required(true)), after_help = "\
+Examples:
+  reckon link create orders --pattern 'orders-*' --backfill --start
+  reckon link create paid --all --filter 'event.data.paid == true' --max-age 30d")]
+struct Create {
+    /// The name of the link.
+    name: String,
+    /// Read this stream.
+    #[arg(long, group = "source")]
+    stream: Option<String>,
+    /// Read the streams that match: * is any number of characters, ? is one.
+    #[arg(long, group = "source", alias = "stream-pattern")]
+    pattern: Option<String>,
+    /// Read all streams.
+    #[arg(long, group = "source")]
+    all: bool,
+    /// Skip the events for which this expression is false or fails.
+    #[arg(long, value_name = "CEL")]
+    filter: Option<String>,
+    /// A map with any of `data`, `metadata`, `event_type` and `tags`. If it fails, the original event is appended.
+    #[arg(long, value_name = "CEL")]
+    transform: Option<String>,
+    /// Also process the events that were stored before the first start.
+    #[arg(long)]
+    backfill: bool,
+    /// Start the new link.
+    #[arg(long)]
+    start: bool,
+    /// Remove derived events that are older than this, such as 12h or 30d.
+    #[arg(long, value_name = "TIME")]
+    max_age: Option<String>,
+    /// Remove the oldest derived events until the stream has this number.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    max_events: Option<u64>,
+}
+
+impl Link {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        match self.command {
+            LinkCommand::Create(create) => {
+                let answer = client.create_link(create.into_request()?).await?;
+                let verb = if answer.created { "is created and" } else { "exists and is" };
+                show::status(&answer.link.unwrap_or_default(), verb, output)
+            }
+            LinkCommand::List => {
+                show::list(&client.list_links(v1::ListLinksRequest {}).await?.links, output)
+            }
+            LinkCommand::Get(Named { name }) => {
+                let answer = client.link(v1::GetLinkRequest { name }).await?;
+                show::link(&answer.link.unwrap_or_default(), output)
+            }
+            LinkCommand::Info(Named { name }) => {
+                show::info(client.link_info(v1::LinkInfoRequest { name }).await?, output)
+            }
+            LinkCommand::Start(Named { name }) => {
+                let answer = client.start_link(v1::StartLinkRequest { name }).await?;
+                show::status(&answer.link.unwrap_or_default(), "is", output)
+            }
+            LinkCommand::Stop(Named { name }) => {
+                let answer = client.stop_link(v1::StopLinkRequest { name }).await?;
+                show::status(&answer.link.unwrap_or_default(), "is", output)
+            }
+            LinkCommand::Wait(Named { name }) => {
+                show::status(&wait(client, &name).await?, "has caught up and is", output)
+            }
+            LinkCommand::Delete { name, with_stream } => {
+                let request =
+                    v1::DeleteLinkRequest { name: name.clone(), delete_stream: with_stream };
+                let stream_deleted = client.delete_link(request).await?.stream_deleted;
+                if output.is_json() {
+                    return output.json(&json!({"name": name, "stream_deleted": stream_deleted}));
+                }
+                let stream = if with_stream { " with its stream" } else { "; its stream stays" };
+                output.line(&format!("link {name} is deleted{stream}"))
+            }
+        }
+    }
+}
+
+impl Create {
+    fn into_request(self) -> Result<v1::CreateLinkRequest, Failure> {
+        let source = match (self.stream, self.pattern) {
+            (Some(stream_id), _) => Source::StreamId(stream_id),
+            (None, Some(pattern)) => Source::Pattern(pattern),
+            (None, None) => Source::All(self.all),
+        };
+        let definition = v1::LinkDefinition {
+            name: self.name,
+            source: Some(source),
+            filter: self.filter.unwrap_or_default(),
+            transform: self.transform.unwrap_or_default(),
+            backfill: self.backfill,
+            age_ms_max: milliseconds("--max-age", self.max_age.as_deref())
+                .map_err(Failure::usage)?,
+            events_max: self.max_events.unwrap_or_default(),
+        };
+        Ok(v1::CreateLinkRequest { definition: Some(definition), start: self.start })
+    }
+}
+
+/// Waits for a number of processed events, because the lag of a busy source may never be 0.
+async fn wait(client: &Client, name: &str) -> Result<v1::Link, Failure> {
+    let mut target = u64::MAX;
+    loop {
+        let info = client.link_info(v1::LinkInfoRequest { name: name.to_owned() }).await?;
+        let link = info.link.unwrap_or_default();
+        let (message, hint) = match link.status() {
+            v1::LinkStatus::Stopped => {
+                (format!("link {name} is stopped"), "`reckon link start` starts it")
+            }
+            v1::LinkStatus::Error => (
+                format!("link {name} makes no progress: {}", escape_control(&link.last_error)),
+                "the link continues when the cause is removed",
+            ),
+            v1::LinkStatus::Running | v1::LinkStatus::Unspecified => {
+                target = target.min(link.processed.saturating_add(info.lag_events));
+                if link.processed >= target {
+                    return Ok(link);
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+                continue;
+            }
+        };
+        return Err(Failure::DecisionRefused { message, hint });
+    }
+}

@@ -1,0 +1,259 @@
+//! `reckon retention`: shows and changes the retention rules of the store.
+
+use clap::Subcommand;
+use reckon_api::{Client, text, v1};
+use serde::{Deserialize, Serialize};
+
+use crate::arguments::time::milliseconds;
+use crate::failure::Failure;
+use crate::input::{STDIN, content};
+use crate::output::words::{count, describe_holder, duration};
+use crate::output::{self, Output};
+
+/// Show or change the retention rules, by which the leader removes old events in the background.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon retention show
+  reckon retention set --file rules.yaml
+  reckon retention clear")]
+pub struct Retention {
+    #[command(subcommand)]
+    command: RetentionCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum RetentionCommand {
+    /// Show the rules, and what the last pass has removed.
+    #[command(after_help = "\
+Examples:
+  reckon retention show
+  reckon retention show --output json | jq .rules > rules.json")]
+    Show,
+    /// Replace all rules by those in a file.
+    ///
+    /// Use `reckon scavenge --dry-run` first to see which events a rule would remove.
+    Set(Set),
+    /// Remove all rules: no event is removed in the background any more.
+    #[command(after_help = "\
+Examples:
+  reckon retention clear")]
+    Clear,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon retention set --file rules.yaml
+  echo '{rules: [{pattern: \"orders-*\", max_age: 30d}]}' | reckon retention set --file -")]
+struct Set {
+    /// A file in YAML or JSON; - for standard input.
+    #[arg(long, value_name = "FILE|-")]
+    file: String,
+}
+
+/// The rules as YAML or JSON.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RetentionFile {
+    rules: Vec<Rule>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    schedule: String,
+    /// The length of the time window, such as `4h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    window: Option<String>,
+    /// How long subscriptions hold events back, such as `30d`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_hold: Option<String>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Rule {
+    pattern: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_age: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_events: Option<u64>,
+    #[serde(default = "yes")]
+    require_snapshot: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    archive: bool,
+}
+
+const fn yes() -> bool {
+    true
+}
+
+impl Retention {
+    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let retention = match self.command {
+            RetentionCommand::Show => return show(client, output).await,
+            RetentionCommand::Set(Set { file }) => {
+                let argument = if file == STDIN { STDIN.to_owned() } else { format!("@{file}") };
+                Some(decode(&file, &content(&argument, true)?)?)
+            }
+            RetentionCommand::Clear => None,
+        };
+        let request = v1::SetRetentionRequest { retention };
+        let v1::SetRetentionResponse { changed } = client.set_retention(request).await?;
+        if output.is_json() {
+            return output.json(&serde_json::json!({ "changed": changed }));
+        }
+        let done = if changed { "changed" } else { "unchanged" };
+        output.line(&format!("the retention rules are {done}"))
+    }
+}
+
+async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
+    let answer = client.retention(v1::GetRetentionRequest {}).await?;
+    let rules = RetentionFile::from(answer.retention.unwrap_or_default());
+    let status = answer.status.unwrap_or_default();
+    if output.is_json() {
+        return output.json(&serde_json::json!({
+            "rules": rules,
+            "finished_at_us": status.finished_at_us,
+            "events": status.events,
+            "streams": status.streams,
+            "streams_without_snapshot": status.streams_without_snapshot,
+            "streams_held": status.streams_held,
+            "holding_subscription": status.holding_subscription,
+            "held_since_us": status.held_since_us,
+            "error": status.error,
+        }));
+    }
+    let rows = rules.rules.iter().map(|rule| {
+        vec![
+            rule.pattern.clone(),
+            rule.max_age.clone().unwrap_or_default(),
+            rule.max_events.map(|events| events.to_string()).unwrap_or_default(),
+            if rule.require_snapshot { "yes" } else { "no" }.to_owned(),
+        ]
+    });
+    output.table(&["PATTERN", "MAX AGE", "MAX EVENTS", "SNAPSHOT"], &["MAX EVENTS"], rows)?;
+    for rule in rules.rules.iter().filter(|rule| rule.archive) {
+        output.line(&format!(
+            "`{}` is archived before removal",
+            output::escape_control(&rule.pattern)
+        ))?;
+    }
+    if let (false, Some(window)) = (rules.schedule.is_empty(), &rules.window) {
+        output.line(&format!("applied for {window} from each `{}` (UTC)", rules.schedule))?;
+    }
+    if status.finished_at_us > 0 {
+        let v1::RetentionStatus { events, streams, .. } = status;
+        let finished = output::time(status.finished_at_us);
+        let (events, streams) = (count(events, "event"), count(streams, "stream"));
+        output.line(&format!("last pass at {finished}: {events} of {streams} removed"))?;
+    }
+    if !status.holding_subscription.is_empty() {
+        let holder = describe_holder(&status.holding_subscription);
+        let since = output::time(status.held_since_us);
+        output.line(&format!("{holder} holds back events since {since}"))?;
+    }
+    if !status.error.is_empty() {
+        output.line(&format!("the last pass failed: {}", output::escape_control(&status.error)))?;
+    }
+    Ok(())
+}
+
+/// Reads the rules from the bytes of a file in UTF-8 or UTF-16.
+fn decode(file: &str, bytes: &[u8]) -> Result<v1::Retention, Failure> {
+    let text =
+        text::read(bytes).map_err(|source| Failure::Input { name: file.to_owned(), source })?;
+    parse(&text).map_err(Failure::usage)
+}
+
+/// Parses YAML or JSON. The error is a message for the user.
+fn parse(text: &str) -> Result<v1::Retention, String> {
+    let rules: RetentionFile = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+    let mut message = v1::Retention {
+        schedule: rules.schedule,
+        window_ms: milliseconds("window", rules.window.as_deref())?,
+        hold_ms_max: milliseconds("max_hold", rules.max_hold.as_deref())?,
+        rules: Vec::with_capacity(rules.rules.len()),
+    };
+    for rule in rules.rules {
+        message.rules.push(v1::RetentionRule {
+            age_ms_max: milliseconds("max_age", rule.max_age.as_deref())?,
+            events_max: rule.max_events.unwrap_or_default(),
+            require_snapshot: Some(rule.require_snapshot),
+            archive: rule.archive,
+            pattern: rule.pattern,
+        });
+    }
+    Ok(message)
+}
+
+impl From<v1::Retention> for RetentionFile {
+    fn from(message: v1::Retention) -> Self {
+        let rules = message.rules.into_iter().map(|rule| Rule {
+            max_age: duration(rule.age_ms_max),
+            max_events: Some(rule.events_max).filter(|events| *events > 0),
+            require_snapshot: rule.require_snapshot.unwrap_or(true),
+            archive: rule.archive,
+            pattern: rule.pattern,
+        });
+        Self {
+            rules: rules.collect(),
+            window: duration(message.window_ms),
+            max_hold: duration(message.hold_ms_max),
+            schedule: message.schedule,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shown_rules_can_be_set_again() {
+        let yaml = "
+rules:
+  - {pattern: 'orders-*', max_age: 30d, max_events: 1000, require_snapshot: false}
+  - {pattern: '*', max_age: 90m, archive: true}
+schedule: 0 2 * * *
+window: 4h
+max_hold: 1500ms
+";
+        let message = parse(yaml).unwrap();
+        assert_eq!(message.rules[0].age_ms_max, 30 * 86_400_000);
+        assert_eq!(
+            (message.rules[1].require_snapshot, message.window_ms),
+            (Some(true), 14_400_000)
+        );
+        let shown = RetentionFile::from(message.clone());
+        assert_eq!(shown.rules[1].max_age.as_deref(), Some("90m"));
+        assert_eq!(parse(&serde_json::to_string(&shown).unwrap()), Ok(message));
+    }
+
+    #[test]
+    fn rules_are_read_with_any_byte_order_mark() {
+        let marked = "\u{feff}rules:\r\n  - pattern: café-*\r\n";
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for saved in [marked.as_bytes(), utf16.as_slice()] {
+            assert_eq!(decode("rules.yaml", saved).unwrap().rules[0].pattern, "café-*");
+        }
+    }
+
+    #[test]
+    fn rules_in_another_code_page_are_refused() {
+        let failure = decode("rules.yaml", b"rules:\n  - pattern: caf\xe9-*\n").unwrap_err();
+        assert!(failure.to_string().contains("Windows-1252"), "{failure}");
+    }
+
+    #[test]
+    fn invalid_rules_name_the_field() {
+        for (text, expected) in [
+            ("{}", "rules"),
+            ("{rules: [{max_age: 1d}]}", "pattern"),
+            ("{rules: [{pattern: a, max_age: soon}]}", "max_age"),
+            ("{rules: [], window: soon}", "window"),
+            ("{rules: [{pattern: a, age: 1d}]}", "age"),
+        ] {
+            let error = parse(text).unwrap_err();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+}

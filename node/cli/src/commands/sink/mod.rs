@@ -1,0 +1,172 @@
+//! `reckon sink`: delivers the events of a subscription over HTTP, as CloudEvents.
+
+mod batch;
+mod cloud_event;
+mod probe;
+mod request;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use batch::Batches;
+use cloud_event::Mode;
+use probe::{Metrics, Probe};
+use reckon_api::client::{ConsumerOptions, Progress};
+use reckon_api::{Client, v1};
+use request::{Requests, Target};
+use tracing::Level;
+
+use crate::arguments::header::Header;
+use crate::arguments::time::duration;
+use crate::failure::Failure;
+use crate::output::{Output, logging};
+use crate::process::{consumer_name, termination_signal};
+
+/// The default of the definition's `concurrency`.
+const CONCURRENCY_DEFAULT: u32 = 8;
+
+/// The default of the definition's `timeout_ms`.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+
+/// Deliver the events of a subscription over HTTP, as CloudEvents, to the sink in its definition.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+The answer to a request decides what happens to the event:
+  2xx                 the event is acknowledged
+  400, 413, 415, 422  the event is parked, with the status and the answer's start as the reason
+  410                 the sink is gone permanently: the program ends, undelivered events are kept
+  any other           the event is retried, after the time in Retry-After if there is one
+  no answer in time   the event is retried
+
+The reason of a parked event has at most 200 characters of the answer. If the sink refuses a batch,
+its events are sent again one by one, so that only the refused ones are parked. If a connection
+breaks, the request is sent once more at once: the sink may have closed an idle connection.
+
+Events of one key are sent one after the other. The attributes of a CloudEvent are id, source
+(reckon/STORE/STREAM), type, subject (the stream), time, datacontenttype, reckonposition,
+reckonversion, reckonattempt, partitionkey, correlationid and causationid. An erased event has no
+data, and the attribute reckonerased.
+
+For https the system's certificates are trusted, or those in SSL_CERT_FILE. Changes of the sink in
+the subscription's definition take effect after a restart.
+
+Examples:
+  reckon sink billing
+  reckon sink billing --probe-listen '[::]:8080' --header-env authorization=TOKEN -o json")]
+pub struct Sink {
+    /// The name of the subscription.
+    subscription: String,
+    /// The store's name in the source attribute of every event. Default: the store's cluster id.
+    #[arg(long, value_name = "NAME", env = "RECKON_STORE")]
+    store: Option<String>,
+    /// A header of every request, in addition to those in the definition. Can be repeated.
+    #[arg(long = "header", value_name = "NAME=VALUE")]
+    headers: Vec<Header>,
+    /// A header whose value is in an environment variable, for secrets. Can be repeated.
+    #[arg(long = "header-env", value_name = "NAME=VARIABLE")]
+    headers_env: Vec<Header>,
+    /// Convert events to the current schema version of their type.
+    #[arg(long)]
+    upcast: bool,
+    /// The address on which to serve /healthz and /metrics.
+    #[arg(long, value_name = "ADDRESS:PORT", env = "RECKON_PROBE_LISTEN")]
+    probe_listen: Option<SocketAddr>,
+    /// How long to wait for requests in progress at the end.
+    #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration)]
+    drain_timeout: Duration,
+    /// The log level: error, warn, info, debug or trace.
+    #[arg(long, value_name = "LEVEL", env = "RECKON_LOG_LEVEL", default_value = "info")]
+    log_level: Level,
+}
+
+impl Sink {
+    pub async fn run(self, client: &Client, output: &Output) -> Result<(), Failure> {
+        let termination_signal = termination_signal()?;
+        logging::init(output.format(), self.log_level);
+        let metrics = Metrics::default();
+        // Start the probe port first, so that it also answers while the store is unavailable.
+        let _probe = match self.probe_listen {
+            Some(address) => Some(Probe::start(address, &metrics)?),
+            None => None,
+        };
+        let sink = self.definition(client).await?;
+        let store = match &self.store {
+            Some(store) => store.clone(),
+            None => client.members().await?.cluster_id,
+        };
+        let batch_max = sink.batch_max.max(1) as usize;
+        let concurrency = or_default(sink.concurrency, CONCURRENCY_DEFAULT) as usize;
+        let target = Target {
+            mode: if batch_max > 1 { Mode::Batch } else { Mode::of(sink.mode()) },
+            headers: request::headers(&sink.headers, &self.headers, &self.headers_env)?,
+            timeout: match sink.timeout_ms {
+                0 => TIMEOUT_DEFAULT,
+                timeout_ms => Duration::from_millis(timeout_ms),
+            },
+            url: sink.url,
+            store,
+        };
+        tracing::info!(
+            subscription = self.subscription, url = target.url, mode = ?target.mode, batch_max, concurrency,
+            "delivering"
+        );
+        let requests = Arc::new(Requests::new(target, metrics)?);
+        let consumer = client
+            .consumer(self.subscription.as_str())
+            .options(ConsumerOptions {
+                name: consumer_name(),
+                // The consumer handles one event of a key at a time, so a full batch needs `batch_max` keys.
+                concurrency: concurrency * batch_max,
+                drain_timeout: self.drain_timeout,
+                ..ConsumerOptions::default()
+            })
+            .upcast(self.upcast)
+            .observe(log_progress);
+        let batches = Batches::new(Arc::clone(&requests), batch_max, concurrency);
+        let mut gone = None;
+        let until_end = async {
+            tokio::select! {
+                () = termination_signal => {}
+                answer = requests.wait_until_gone() => {
+                    tracing::error!(answer, "the sink is gone permanently: the program ends");
+                    gone = Some(answer);
+                }
+            }
+        };
+        let ended = consumer.run(|delivery| batches.deliver(delivery), until_end).await;
+        tracing::info!("ended");
+        match gone {
+            Some(answer) => Err(Failure::SinkGone { subscription: self.subscription, answer }),
+            None => Ok(ended?),
+        }
+    }
+
+    /// Requests the sink from the subscription's definition.
+    async fn definition(&self, client: &Client) -> Result<v1::Sink, Failure> {
+        let subscription = Some(v1::SubscriptionRef::named(&self.subscription));
+        let request = v1::GetSubscriptionRequest { subscription };
+        let definition = client.get_subscription(request).await?.definition.unwrap_or_default();
+        definition.sink.ok_or_else(|| {
+            Failure::usage(format!(
+                "`{0}` has no sink: set one with `reckon subscription update {0} --sink-url URL`",
+                self.subscription
+            ))
+        })
+    }
+}
+
+fn log_progress(progress: Progress) {
+    match progress {
+        Progress::Opened(opened) => tracing::info!(standby = opened.standby, "consuming"),
+        Progress::Standby(standby) => {
+            tracing::info!(standby, "the consumer's standby state has changed");
+        }
+        Progress::Interrupted(error) => tracing::warn!(%error, "waiting for the store"),
+        _ => {}
+    }
+}
+
+const fn or_default(value: u32, default: u32) -> u32 {
+    if value == 0 { default } else { value }
+}

@@ -1,0 +1,327 @@
+//! Sends requests to a sink, and derives the settlement of their events from the answers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use http::header::{RETRY_AFTER, USER_AGENT};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
+use reckon_api::client::Settlement;
+use reckon_api::connect::Connector;
+use reckon_api::{text, v1};
+use tokio::sync::watch;
+
+use super::cloud_event::{CloudEvent, Mode};
+use super::probe::{Class, Metrics};
+use crate::arguments::header::Header;
+use crate::failure::Failure;
+
+/// The most bytes of an answer that are read. This is enough for a reason, and to reuse the connection after a typical
+/// answer.
+const ANSWER_BYTES_MAX: usize = 64 * 1024;
+
+/// The most characters of an answer in the reason of a settlement.
+const REASON_CHARS_MAX: usize = 200;
+
+/// The destination of the requests, and the parts that all requests have in common.
+#[derive(Debug)]
+pub struct Target {
+    pub url: String,
+    pub mode: Mode,
+    pub headers: HeaderMap,
+    pub timeout: Duration,
+    /// The store's name in the source attribute of the events.
+    pub store: String,
+}
+
+type Http = Client<HttpsConnector<Connector>, Full<Bytes>>;
+
+/// Sends requests.
+#[derive(Debug)]
+pub struct Requests {
+    target: Target,
+    uri: Uri,
+    http: Http,
+    /// Opens a new connection for every request.
+    http_unpooled: Http,
+    metrics: Metrics,
+    /// The sink's answer, once the sink is gone permanently.
+    gone: watch::Sender<Option<String>>,
+}
+
+/// The headers of every request. Headers of the command line replace those of the definition, and headers from the
+/// environment replace both. The latter are marked as sensitive, which keeps them out of logs.
+pub fn headers(
+    definition: &BTreeMap<String, String>,
+    arguments: &[Header],
+    from_environment: &[Header],
+) -> Result<HeaderMap, Failure> {
+    let mut headers = HeaderMap::new();
+    headers.insert(
+        USER_AGENT,
+        HeaderValue::from_static(concat!("reckon/", env!("CARGO_PKG_VERSION"))),
+    );
+    let mut insert = |name: &str, value: &str, sensitive| {
+        let wrong =
+            || Failure::usage(format!("the name or the value of the header `{name}` is invalid"));
+        let mut value = HeaderValue::try_from(value).map_err(|_| wrong())?;
+        value.set_sensitive(sensitive);
+        headers.insert(HeaderName::try_from(name).map_err(|_| wrong())?, value);
+        Ok::<_, Failure>(())
+    };
+    for (name, value) in definition {
+        insert(name, value, false)?;
+    }
+    for Header { name, value } in arguments {
+        insert(name, value, false)?;
+    }
+    for Header { name, value: variable } in from_environment {
+        let value = std::env::var(variable).map_err(|_| {
+            Failure::usage(format!("the environment variable `{variable}` is not set"))
+        })?;
+        insert(name, text::trimmed(&value), true)?;
+    }
+    Ok(headers)
+}
+
+impl Requests {
+    pub fn new(target: Target, metrics: Metrics) -> Result<Self, Failure> {
+        let uri = add_default_port(&target.url).ok_or_else(|| {
+            Failure::usage(format!("`{}` is not an http or https URL", target.url))
+        })?;
+        let tls = HttpsConnectorBuilder::new();
+        let tls = if uri.scheme_str() == Some("https") {
+            tls.with_native_roots().map_err(Failure::Runtime)?
+        } else {
+            // Without TLS no certificate is verified, so the system needs none.
+            tls.with_tls_config(no_certificates())
+        };
+        let connector = tls.https_or_http().enable_http1().wrap_connector(Connector::default());
+        let http = Client::builder(TokioExecutor::new()).build(connector.clone());
+        let http_unpooled =
+            Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector);
+        Ok(Self { target, uri, http, http_unpooled, metrics, gone: watch::Sender::default() })
+    }
+
+    /// Completes with the sink's answer when the sink is gone permanently.
+    pub async fn wait_until_gone(&self) -> String {
+        let mut gone = self.gone.subscribe();
+        let answer = gone.wait_for(Option::is_some).await;
+        answer.ok().and_then(|answer| answer.clone()).unwrap_or_default()
+    }
+
+    /// Sends events in one request and returns the settlement for all of them. `None`: the sink is gone permanently,
+    /// and the events are not settled.
+    pub async fn send(&self, deliveries: &[v1::Delivery]) -> Option<Settlement> {
+        if self.gone.borrow().is_some() {
+            return None;
+        }
+        let events: Vec<_> = deliveries
+            .iter()
+            .filter_map(|delivery| Some((delivery, delivery.event.as_ref()?)))
+            .map(|(delivery, event)| CloudEvent::new(&self.target.store, delivery, event))
+            .collect();
+        if events.is_empty() {
+            return Some(Settlement::Skip);
+        }
+        let (mut headers, body) = self.target.mode.write(&events);
+        headers.extend(self.target.headers.clone());
+        let mut request = Request::new(Full::new(body));
+        *request.method_mut() = Method::POST;
+        *request.uri_mut() = self.uri.clone();
+        *request.headers_mut() = headers;
+
+        let _in_flight = self.metrics.in_flight();
+        let answer = async {
+            let again = request.clone();
+            let answer = match self.http.request(request).await {
+                // The server may close an idle connection just when it is reused. Send the request again at once; if it
+                // was processed nevertheless, the receiver can recognise the event by its id. The other idle
+                // connections may be closed too, so this one is new.
+                Err(error) if !error.is_connect() => self.http_unpooled.request(again).await,
+                answer => answer,
+            };
+            let (head, body) = answer.map_err(|error| innermost_cause(&error))?.into_parts();
+            Ok::<_, String>((head.status, head.headers, read_beginning(body).await))
+        };
+        let (class, settlement) = match tokio::time::timeout(self.target.timeout, answer).await {
+            Ok(Ok((StatusCode::GONE, _, answer))) => {
+                self.metrics.failed(Class::Refused);
+                self.gone.send_replace(Some(status_text(StatusCode::GONE, &answer)));
+                return None;
+            }
+            Ok(Ok((status, headers, answer))) => classify(status, &headers, &answer),
+            Ok(Err(fault)) => (Some(Class::Transport), Settlement::retry(fault)),
+            Err(_) => {
+                let ms = self.target.timeout.as_millis();
+                (Some(Class::Timeout), Settlement::retry(format!("no answer within {ms} ms")))
+            }
+        };
+        match class {
+            None => self.metrics.delivered(events.len()),
+            Some(class) => self.metrics.failed(class),
+        }
+        Some(settlement)
+    }
+}
+
+/// The settlement for an answer, and the class of the failure if it is one.
+fn classify(status: StatusCode, headers: &HeaderMap, answer: &str) -> (Option<Class>, Settlement) {
+    if status.is_success() {
+        return (None, Settlement::Ack);
+    }
+    let reason = status_text(status, answer);
+    if is_permanent_refusal(status) {
+        return (Some(Class::Refused), Settlement::Park { reason });
+    }
+    let class = if status.is_server_error() { Class::Server } else { Class::Deferred };
+    let now = jiff::Timestamp::now();
+    let after = headers
+        .get(RETRY_AFTER)
+        .and_then(|after| after.to_str().ok())
+        .and_then(|after| parse_retry_after(after, now));
+    (Some(class), Settlement::Retry { reason, after })
+}
+
+/// The status and the start of the answer, as a reason.
+fn status_text(status: StatusCode, answer: &str) -> String {
+    let text: String = answer.trim().chars().take(REASON_CHARS_MAX).collect();
+    if text.is_empty() { status.to_string() } else { format!("{status}: {text}") }
+}
+
+/// Whether repeating the request cannot succeed. Other refusals, such as 401, 403, 404 and 409, come from credentials,
+/// routes or deployments that can be fixed.
+fn is_permanent_refusal(status: StatusCode) -> bool {
+    matches!(
+        status,
+        StatusCode::BAD_REQUEST
+            | StatusCode::PAYLOAD_TOO_LARGE
+            | StatusCode::UNSUPPORTED_MEDIA_TYPE
+            | StatusCode::UNPROCESSABLE_ENTITY
+    )
+}
+
+/// Parses `Retry-After`: a number of seconds, or a date (RFC 9110, section 10.2.3).
+fn parse_retry_after(text: &str, now: jiff::Timestamp) -> Option<Duration> {
+    if let Ok(seconds) = text.trim().parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let date = jiff::fmt::rfc2822::parse(text.trim()).ok()?.timestamp();
+    // A date in the past means no waiting time.
+    Some(Duration::try_from(date.duration_since(now)).unwrap_or_default())
+}
+
+/// Reads the start of the answer's body as text. Errors are ignored, because the status has already arrived.
+async fn read_beginning(mut body: Incoming) -> String {
+    let mut beginning = BytesMut::new();
+    while beginning.len() < ANSWER_BYTES_MAX
+        && let Some(Ok(frame)) = body.frame().await
+    {
+        if let Some(data) = frame.data_ref() {
+            beginning.extend_from_slice(data);
+        }
+    }
+    String::from_utf8_lossy(&beginning).into_owned()
+}
+
+/// Adds the default port to a URL, because the connector needs one.
+fn add_default_port(url: &str) -> Option<Uri> {
+    let uri: Uri = url.parse().ok()?;
+    let port = match uri.scheme_str()? {
+        "http" => 80,
+        "https" => 443,
+        _ => return None,
+    };
+    let host = uri.host().filter(|host| !host.is_empty())?;
+    let port = uri.port_u16().unwrap_or(port);
+    let path = uri.path_and_query().map_or("/", |path| path.as_str());
+    format!("{}://{host}:{port}{path}", uri.scheme_str()?).parse().ok()
+}
+
+fn no_certificates() -> rustls::ClientConfig {
+    rustls::ClientConfig::builder()
+        .with_root_certificates(rustls::RootCertStore::empty())
+        .with_no_client_auth()
+}
+
+/// The innermost cause of an error. It has the useful message, such as "connection refused" instead of "client error".
+fn innermost_cause(error: &dyn std::error::Error) -> String {
+    let mut cause = error;
+    while let Some(inner) = cause.source() {
+        cause = inner;
+    }
+    cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_code_settles_the_event() {
+        let settled = |status: u16| {
+            classify(StatusCode::from_u16(status).unwrap(), &HeaderMap::new(), " no\n").1
+        };
+        for status in [200, 201, 204, 299] {
+            assert_eq!(settled(status), Settlement::Ack, "{status}");
+        }
+        for status in [301, 401, 403, 404, 408, 409, 425, 429, 500, 503, 599] {
+            assert!(matches!(settled(status), Settlement::Retry { after: None, .. }), "{status}");
+        }
+        for status in [400, 413, 415, 422] {
+            assert!(matches!(settled(status), Settlement::Park { .. }), "{status}");
+        }
+        assert_eq!(settled(400), Settlement::park("400 Bad Request: no"));
+        let (_, long) = classify(StatusCode::BAD_REQUEST, &HeaderMap::new(), &"x".repeat(1000));
+        assert_eq!(long, Settlement::park(format!("400 Bad Request: {}", "x".repeat(200))));
+    }
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        let now: jiff::Timestamp = "1994-11-06T08:49:30Z".parse().unwrap();
+        assert_eq!(parse_retry_after("120", now), Some(Duration::from_mins(2)));
+        assert_eq!(
+            parse_retry_after("Sun, 06 Nov 1994 08:49:37 GMT", now),
+            Some(Duration::from_secs(7))
+        );
+        assert_eq!(parse_retry_after("Sun, 06 Nov 1994 08:49:00 GMT", now), Some(Duration::ZERO));
+        assert_eq!(parse_retry_after("soon", now), None);
+    }
+
+    #[test]
+    fn url_is_completed_with_its_port() {
+        let check = |url, expected: Option<&str>| {
+            assert_eq!(
+                add_default_port(url).map(|uri| uri.to_string()).as_deref(),
+                expected,
+                "{url}"
+            );
+        };
+        check("http://billing", Some("http://billing:80/"));
+        check("https://billing/in?a=b", Some("https://billing:443/in?a=b"));
+        check("http://[::1]:8080/in", Some("http://[::1]:8080/in"));
+        check("ftp://billing/", None);
+        check("billing", None);
+        check("", None);
+    }
+
+    #[test]
+    fn environment_headers_take_precedence_and_are_sensitive() {
+        let definition =
+            [("a".to_owned(), "1".to_owned()), ("b".to_owned(), "1".to_owned())].into();
+        let arguments = [Header { name: "A".to_owned(), value: "2".to_owned() }];
+        let secret = [Header { name: "b".to_owned(), value: "PATH".to_owned() }];
+        let found = headers(&definition, &arguments, &secret).unwrap();
+        assert_eq!(found["a"], "2");
+        assert!(found["b"].is_sensitive());
+        assert!(!format!("{found:?}").contains(&std::env::var("PATH").unwrap()));
+        let missing = [Header { name: "b".to_owned(), value: "NO_SUCH_VARIABLE".to_owned() }];
+        assert!(headers(&definition, &arguments, &missing).is_err());
+        assert!(headers(&[("a b".to_owned(), String::new())].into(), &[], &[]).is_err());
+    }
+}

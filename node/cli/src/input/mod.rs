@@ -1,0 +1,47 @@
+//! Reads data from arguments, files and standard input.
+
+pub mod lines;
+
+use std::io::{self, Read as _};
+
+use reckon_api::text;
+
+use crate::failure::Failure;
+
+/// The file name that means standard input.
+pub const STDIN: &str = "-";
+
+/// The bytes that an argument stands for: its own text, the content of a file, or standard input.
+pub fn content(argument: &str, may_be_stdin: bool) -> Result<Vec<u8>, Failure> {
+    let of = |name: &str| {
+        let name = name.to_owned();
+        |source| Failure::Input { name, source }
+    };
+    if may_be_stdin && argument == STDIN {
+        let mut bytes = Vec::new();
+        io::stdin().read_to_end(&mut bytes).map_err(of("standard input"))?;
+        return Ok(bytes);
+    }
+    match argument.strip_prefix('@') {
+        Some(file) => std::fs::read(file).map_err(of(file)),
+        None => Ok(argument.as_bytes().to_vec()),
+    }
+}
+
+/// Checks that the bytes are JSON and converts them to UTF-8. The store accepts any bytes, but invalid JSON on the
+/// command line is usually a quoting mistake.
+pub fn json(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Failure> {
+    if bytes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let text =
+        text::read(bytes).map_err(|source| Failure::Input { name: format!("--{name}"), source })?;
+    match serde_json::from_str::<serde::de::IgnoredAny>(&text) {
+        Ok(_) => Ok(text.into_bytes()),
+        Err(error) => Err(Failure::Usage {
+            message: format!("--{name} is not JSON: {error}"),
+            hint: (name == "data")
+                .then_some("for other data set its type, such as --content-type text/plain"),
+        }),
+    }
+}

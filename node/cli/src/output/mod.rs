@@ -1,0 +1,178 @@
+//! The output of commands: text or JSON, with colours only on terminals.
+
+pub mod answers;
+pub mod events;
+pub mod logging;
+pub mod member_health;
+pub mod memory;
+pub mod progress;
+pub mod report;
+pub mod words;
+
+use std::io::{self, BufWriter, IsTerminal as _, Write};
+
+use anstyle::Style;
+use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
+use serde::Serialize;
+
+use crate::failure::Failure;
+use crate::format::{FAINT, Format, STRONG, paint, wants_colour};
+
+/// The destination of a command's output.
+pub struct Output {
+    format: Format,
+    colour: bool,
+    to: Box<dyn Write>,
+}
+
+impl Output {
+    pub fn to_stdout(format: Format) -> Self {
+        let stdout = io::stdout();
+        let colour = format == Format::Text && wants_colour(stdout.is_terminal());
+        Self { format, colour, to: Box::new(BufWriter::new(stdout)) }
+    }
+
+    #[cfg(test)]
+    pub fn to_memory(format: Format) -> (Self, Written) {
+        let written = Written::default();
+        (Self { format, colour: false, to: Box::new(written.clone()) }, written)
+    }
+
+    pub fn format(&self) -> Format {
+        self.format
+    }
+
+    pub fn is_json(&self) -> bool {
+        self.format == Format::Json
+    }
+
+    /// Prints one line.
+    pub fn line(&mut self, line: &str) -> Result<(), Failure> {
+        writeln!(self.to, "{line}").map_err(Failure::Output)
+    }
+
+    /// Prints one value as one line of JSON.
+    pub fn json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
+        serde_json::to_writer(&mut self.to, value)
+            .map_err(|error| Failure::Output(error.into()))?;
+        self.line("")
+    }
+
+    /// Prints bytes unchanged.
+    pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.to.write_all(bytes).map_err(Failure::Output)
+    }
+
+    /// Prints a table. Columns whose header is in `numbers` are aligned to the right.
+    pub fn table(
+        &mut self,
+        header: &[&str],
+        numbers: &[&str],
+        rows: impl IntoIterator<Item = Vec<String>>,
+    ) -> Result<(), Failure> {
+        let mut table = Table::new();
+        table
+            .load_style(presets::NOTHING)
+            .set_content_arrangement(ContentArrangement::Disabled)
+            .set_header(header.iter().map(Cell::new));
+        for row in rows {
+            table.add_row(row.iter().map(|cell| escape_control(cell)));
+        }
+        for (index, name) in header.iter().enumerate() {
+            let Some(column) = table.column_mut(index) else { continue };
+            column.set_padding((0, 2));
+            if numbers.contains(name) {
+                column.set_cell_alignment(CellAlignment::Right);
+            }
+        }
+        for (number, line) in table.lines().enumerate() {
+            let line = line.trim_end();
+            let line = if number == 0 { self.paint(line, STRONG) } else { line.to_owned() };
+            self.line(&line)?;
+        }
+        Ok(())
+    }
+
+    /// Applies a style to the text, if colours are enabled.
+    pub fn paint(&self, text: &str, style: Style) -> String {
+        paint(text, style, self.colour)
+    }
+
+    /// Writes all buffered output.
+    pub fn flush(&mut self) -> Result<(), Failure> {
+        self.to.flush().map_err(Failure::Output)
+    }
+
+    pub fn finish(&mut self) -> Result<(), Failure> {
+        self.flush()
+    }
+}
+
+/// Escapes control characters, so that the content of an event cannot control the terminal.
+pub fn escape_control(text: &str) -> String {
+    text.chars()
+        .flat_map(|c| if c.is_control() { c.escape_default().collect() } else { vec![c] })
+        .collect()
+}
+
+/// Formats a time in microseconds since 1970 in RFC 3339. If it is out of range, returns the number.
+pub fn time(epoch_us: u64) -> String {
+    i64::try_from(epoch_us)
+        .ok()
+        .and_then(|us| jiff::Timestamp::from_microsecond(us).ok())
+        .map_or_else(|| epoch_us.to_string(), |time| format!("{time:.3}"))
+}
+
+/// The output that a test has captured.
+#[cfg(test)]
+#[derive(Debug, Clone, Default)]
+pub struct Written(std::rc::Rc<std::cell::RefCell<Vec<u8>>>);
+
+#[cfg(test)]
+impl Written {
+    pub fn text(&self) -> String {
+        String::from_utf8(self.0.borrow().clone()).unwrap()
+    }
+}
+
+#[cfg(test)]
+impl Write for Written {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.borrow_mut().extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Prints a status line to standard error if it is a terminal. Programs that read the output do not need it.
+pub fn print_status_line(text: &str) {
+    let mut stderr = io::stderr().lock();
+    if stderr.is_terminal() {
+        let line = paint(text, FAINT, wants_colour(true));
+        // A status line that cannot be written must not end the command.
+        let _ = writeln!(stderr, "{line}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn table_is_aligned_and_escapes_control_characters() {
+        let (mut output, written) = Output::to_memory(Format::Text);
+        let rows =
+            [vec!["a".to_owned(), "10".to_owned()], vec!["b\u{1b}[2J".to_owned(), "7".to_owned()]];
+        output.table(&["NAME", "COUNT"], &["COUNT"], rows).unwrap();
+        assert_eq!(written.text(), "NAME        COUNT\na              10\nb\\u{1b}[2J      7\n");
+    }
+
+    #[test]
+    fn times_are_printed_in_rfc_3339() {
+        assert_eq!(time(1_700_000_000_123_456), "2023-11-14T22:13:20.123Z");
+        assert_eq!(time(u64::MAX), u64::MAX.to_string());
+    }
+}
