@@ -1,4 +1,4 @@
-//! How a source treats events about which its selector cannot decide. Long histories are in `tests/engine_model`.
+//! How a source treats events about which its selector cannot decide. Long histories are in `node/tests/it/sources.rs`.
 
 use std::sync::Arc;
 
