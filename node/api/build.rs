@@ -1,6 +1,6 @@
 //! Compiles the protobuf files of `reckon.v1` with `protox`, so that no `protoc` is needed.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use prost_types::field_descriptor_proto::Type;
 use prost_types::{FieldDescriptorProto, FileDescriptorSet};
@@ -50,7 +50,24 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     // Maps are encoded in the order of their keys, so that equal messages have equal bytes.
     let builder = tonic_prost_build::configure().bytes(".").btree_map(".");
-    derive_json(builder, &descriptors).compile_fds(descriptors)?;
+    derive_json(builder, &descriptors).compile_fds(descriptors.clone())?;
+    generate_partial_servers(descriptors, &out.join("partial"))
+}
+
+/// The services that tests replace.
+const REPLACED_SERVICES: [&str; 5] = ["Backups", "Cluster", "Scavenge", "Streams", "Subscriptions"];
+
+/// Generates `testing::partial`.
+fn generate_partial_servers(
+    mut descriptors: FileDescriptorSet,
+    out: &Path,
+) -> Result<(), Box<dyn std::error::Error>> {
+    for file in &mut descriptors.file {
+        file.service.retain(|service| REPLACED_SERVICES.contains(&service.name()));
+    }
+    std::fs::create_dir_all(out)?;
+    let builder = tonic_prost_build::configure().build_client(false).generate_default_stubs(true);
+    builder.extern_path(".reckon.v1", "crate::v1").out_dir(out).compile_fds(descriptors)?;
     Ok(())
 }
 

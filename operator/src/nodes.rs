@@ -88,11 +88,7 @@ impl Nodes {
     /// The status of a node; `None` if it does not answer, or if another pod answers.
     pub async fn status(&self, address: &Address) -> Option<v1::StatusResponse> {
         let mut client = self.client(address);
-        let answer = with_timeout(
-            STATUS_TIMEOUT,
-            |request| async move { client.status(request).await },
-            v1::StatusRequest {},
-        );
+        let answer = with_timeout(STATUS_TIMEOUT, |it| client.status(it), v1::StatusRequest {});
         match answer.await {
             Ok(status) if status.pod_uid == address.uid => Some(status),
             Ok(status) => {
@@ -114,22 +110,14 @@ impl Nodes {
     /// The committed membership, as the leader reports it.
     pub async fn members(&self, address: &Address) -> Result<v1::MembersResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(
-            MEMBERS_TIMEOUT,
-            |request| async move { client.members(request).await },
-            v1::MembersRequest {},
-        )
-        .await
+        with_timeout(MEMBERS_TIMEOUT, |it| client.members(it), v1::MembersRequest {}).await
     }
 
     /// The result of the node's last consistency check.
     pub async fn consistency(&self, address: &Address) -> Result<v1::ConsistencyReport, Status> {
         let mut client = HealthClient::new(self.channel(address));
-        let answer = with_timeout(
-            MEMBERS_TIMEOUT,
-            |request| async move { client.consistency(request).await },
-            v1::ConsistencyRequest {},
-        );
+        let answer =
+            with_timeout(MEMBERS_TIMEOUT, |it| client.consistency(it), v1::ConsistencyRequest {});
         answer.await.map(|answer| answer.report.unwrap_or_default())
     }
 
@@ -140,12 +128,7 @@ impl Nodes {
         request: v1::InitialiseRequest,
     ) -> Result<v1::InitialiseResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.initialise(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.initialise(it), request).await
     }
 
     /// Activates the store for clients.
@@ -155,12 +138,7 @@ impl Nodes {
         request: v1::ActivateRequest,
     ) -> Result<v1::ActivateResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.activate(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.activate(it), request).await
     }
 
     /// Joins a node to a store.
@@ -170,8 +148,7 @@ impl Nodes {
         request: v1::JoinRequest,
     ) -> Result<v1::JoinResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |request| async move { client.join(request).await }, request)
-            .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.join(it), request).await
     }
 
     /// Adds a learner.
@@ -181,12 +158,7 @@ impl Nodes {
         request: v1::AddLearnerRequest,
     ) -> Result<v1::MembershipResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.add_learner(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.add_learner(it), request).await
     }
 
     /// Promotes a learner to voter.
@@ -196,12 +168,7 @@ impl Nodes {
         request: v1::PromoteRequest,
     ) -> Result<v1::MembershipResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.promote(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.promote(it), request).await
     }
 
     /// Removes a member.
@@ -211,8 +178,7 @@ impl Nodes {
         request: v1::RemoveRequest,
     ) -> Result<v1::MembershipResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |request| async move { client.remove(request).await }, request)
-            .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.remove(it), request).await
     }
 
     /// Transfers leadership.
@@ -222,12 +188,7 @@ impl Nodes {
         request: v1::TransferLeaderRequest,
     ) -> Result<v1::TransferLeaderResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.transfer_leader(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.transfer_leader(it), request).await
     }
 
     /// Raises the feature level to the newest one that all members support.
@@ -237,20 +198,13 @@ impl Nodes {
     ) -> Result<v1::RaiseFeatureLevelResponse, Status> {
         let mut client = self.client(address);
         let request = v1::RaiseFeatureLevelRequest {};
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.raise_feature_level(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.raise_feature_level(it), request).await
     }
 
     /// Fences a member.
     pub async fn fence(&self, address: &Address, request: v1::FenceRequest) -> Result<(), Status> {
         let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |request| async move { client.fence(request).await }, request)
-            .await
-            .map(drop)
+        with_timeout(CHANGE_TIMEOUT, |it| client.fence(it), request).await.map(drop)
     }
 
     /// Continues the store with a fenced member as the sole voter.
@@ -260,12 +214,7 @@ impl Nodes {
         request: v1::RecoverRequest,
     ) -> Result<v1::RecoverResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.recover(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.recover(it), request).await
     }
 
     /// Sets the data of a fenced member aside on its volume.
@@ -275,12 +224,7 @@ impl Nodes {
         request: v1::SetAsideRequest,
     ) -> Result<v1::SetAsideResponse, Status> {
         let mut client = self.client(address);
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.set_aside(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.set_aside(it), request).await
     }
 
     /// Whether the log of a member has an entry.
@@ -290,7 +234,7 @@ impl Nodes {
         request: v1::HoldsRequest,
     ) -> Result<bool, Status> {
         let mut client = self.client(address);
-        with_timeout(STATUS_TIMEOUT, |request| async move { client.holds(request).await }, request)
+        with_timeout(STATUS_TIMEOUT, |it| client.holds(it), request)
             .await
             .map(|answer| answer.holds)
     }
@@ -299,12 +243,7 @@ impl Nodes {
     pub async fn holdings(&self, address: &Address) -> Result<v1::HoldingsResponse, Status> {
         let mut client = self.client(address);
         let request = v1::HoldingsRequest {};
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.holdings(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.holdings(it), request).await
     }
 
     fn client(&self, address: &Address) -> ClusterClient<Channel> {

@@ -65,7 +65,7 @@ impl ClusterService {
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
-        Ok(self.node.require_member().or_status()?)
+        self.node.require_member().or_status()
     }
 }
 

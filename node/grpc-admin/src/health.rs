@@ -42,7 +42,7 @@ impl HealthService {
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
-        Ok(self.node.require_member().or_status()?)
+        self.node.require_member().or_status()
     }
 
     /// Runs checks with a current status of all members, within the caller's deadline.

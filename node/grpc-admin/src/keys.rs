@@ -11,8 +11,8 @@ use reckon_member::keys::reports;
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::leading::{Leading, Router, until};
 use reckon_requests::pipeline::Pipeline;
-use reckon_requests::{serve, wire};
-use tonic::{Request, Status};
+use reckon_requests::{leader_handlers, serve, wire};
+use tonic::Status;
 use v1::keys_client::KeysClient;
 
 /// The keys service of one node.
@@ -23,6 +23,36 @@ pub struct KeysService {
 }
 
 serve!(Keys for KeysService, control);
+
+leader_handlers! {
+    KeysService, via KeysClient::new, since FeatureLevel::DATA, |this, leading, request|;
+    encrypt(EncryptRequest) -> EncryptResponse => this.set_rule(leading, request).await;
+    remove_rule(RemoveEncryptionRuleRequest) -> RemoveEncryptionRuleResponse => {
+        let command = KeyCommand::RemoveRule(wire::key_rule(request.rule)?.target);
+        Ok(v1::RemoveEncryptionRuleResponse {
+            changed: this.change(&leading, command).await?,
+        })
+    };
+    list_rules(ListEncryptionRulesRequest) -> ListEncryptionRulesResponse
+        => wire::key_rules_page(&request, &keys_of(&leading)?);
+    get(GetKeyRequest) -> GetKeyResponse => wire::requested_key(&request, &keys_of(&leading)?);
+    list(ListKeysRequest) -> ListKeysResponse => wire::keys_page(&request, &keys_of(&leading)?);
+    renew(RenewKeyRequest) -> RenewKeyResponse => {
+        wire::check_key_name(&request.key)?;
+        let command = KeyCommand::Renew { name: request.key };
+        Ok(v1::RenewKeyResponse { changed: this.change(&leading, command).await? })
+    };
+    status(KeyStatusRequest) -> KeyStatusResponse => {
+        leading.require_level(FeatureLevel::DATA)?;
+        let reports = reports::collect(this.admission.node(), &leading.member).await;
+        Ok(keys::status::describe(&leading.member.reader().keys(), &reports))
+    };
+    forget_location(ForgetLocationRequest) -> ForgetLocationResponse => {
+        wire::check_key_location(&request.url)?;
+        let command = KeyCommand::ForgetLocation(request.url);
+        Ok(v1::ForgetLocationResponse { changed: this.change(&leading, command).await? })
+    };
+}
 
 impl KeysService {
     /// Creates the service, and starts the background tasks for keys on the current runtime.
@@ -52,125 +82,6 @@ impl KeysService {
         leading.require_level(FeatureLevel::DATA)?;
         let proposing = keys::propose(self.admission.node(), &leading.member, command);
         Ok(until(leading.deadline, proposing).await?.changed)
-    }
-}
-
-impl KeysService {
-    async fn encrypt(
-        &self,
-        request: Request<v1::EncryptRequest>,
-    ) -> Result<v1::EncryptResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| self.set_rule(leading, request),
-                |leader, request| async move { KeysClient::new(leader).encrypt(request).await },
-            )
-            .await
-    }
-
-    async fn remove_rule(
-        &self,
-        request: Request<v1::RemoveEncryptionRuleRequest>,
-    ) -> Result<v1::RemoveEncryptionRuleResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| async move {
-                    let command = KeyCommand::RemoveRule(wire::key_rule(request.rule)?.target);
-                    Ok(v1::RemoveEncryptionRuleResponse {
-                        changed: self.change(&leading, command).await?,
-                    })
-                },
-                |leader, request| async move { KeysClient::new(leader).remove_rule(request).await },
-            )
-            .await
-    }
-
-    async fn list_rules(
-        &self,
-        request: Request<v1::ListEncryptionRulesRequest>,
-    ) -> Result<v1::ListEncryptionRulesResponse, Status> {
-        self.router.on_leader_since(FeatureLevel::DATA,
-            request,
-            |leading, request| async move { wire::key_rules_page(&request, &keys_of(&leading)?) },
-            |leader, request| async move { KeysClient::new(leader).list_rules(request).await },
-        ).await
-    }
-
-    async fn get(&self, request: Request<v1::GetKeyRequest>) -> Result<v1::GetKeyResponse, Status> {
-        self.router.on_leader_since(FeatureLevel::DATA,
-            request,
-            |leading, request| async move { wire::requested_key(&request, &keys_of(&leading)?) },
-            |leader, request| async move { KeysClient::new(leader).get(request).await },
-        ).await
-    }
-
-    async fn list(
-        &self,
-        request: Request<v1::ListKeysRequest>,
-    ) -> Result<v1::ListKeysResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| async move { wire::keys_page(&request, &keys_of(&leading)?) },
-                |leader, request| async move { KeysClient::new(leader).list(request).await },
-            )
-            .await
-    }
-
-    async fn renew(
-        &self,
-        request: Request<v1::RenewKeyRequest>,
-    ) -> Result<v1::RenewKeyResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| async move {
-                    wire::check_key_name(&request.key)?;
-                    let command = KeyCommand::Renew { name: request.key };
-                    Ok(v1::RenewKeyResponse { changed: self.change(&leading, command).await? })
-                },
-                |leader, request| async move { KeysClient::new(leader).renew(request).await },
-            )
-            .await
-    }
-
-    async fn status(
-        &self,
-        request: Request<v1::KeyStatusRequest>,
-    ) -> Result<v1::KeyStatusResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, _request| async move {
-                    leading.require_level(FeatureLevel::DATA)?;
-                    let reports = reports::collect(self.admission.node(), &leading.member).await;
-                    Ok(keys::status::describe(&leading.member.reader().keys(), &reports))
-                },
-                |leader, request| async move { KeysClient::new(leader).status(request).await },
-            )
-            .await
-    }
-
-    async fn forget_location(
-        &self,
-        request: Request<v1::ForgetLocationRequest>,
-    ) -> Result<v1::ForgetLocationResponse, Status> {
-        self.router.on_leader_since(FeatureLevel::DATA,
-            request,
-            |leading, request| async move {
-                wire::check_key_location(&request.url)?;
-                let command = KeyCommand::ForgetLocation(request.url);
-                Ok(v1::ForgetLocationResponse { changed: self.change(&leading, command).await? })
-            },
-            |leader, request| async move { KeysClient::new(leader).forget_location(request).await },
-        ).await
     }
 }
 

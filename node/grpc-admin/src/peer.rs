@@ -38,7 +38,7 @@ impl PeerService {
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
-        Ok(self.node.require_member().or_status()?)
+        self.node.require_member().or_status()
     }
 
     /// Reads the newest event like a stale read: through the engine, and from a file if the event is sealed.
@@ -201,7 +201,7 @@ impl v1::peer_server::Peer for PeerService {
                             let envelope = message.envelope.as_ref();
                             check_envelope(&node, &member, secured.as_ref(), envelope)
                                 .and_then(|()| check_room(&member, &message))
-                                .and_then(|()| Ok(wire::append_from_wire(message).or_status()?))
+                                .and_then(|()| wire::append_from_wire(message).or_status())
                                 .and_then(|append| check_history(&node, &member, append))
                         }
                         Err(status) => Err(status),

@@ -1,7 +1,6 @@
 //! `reckon.v1.Links`: streams that the leader derives from other streams. The leader executes all calls, because it has
 //! the status of the running links; other nodes forward them.
 
-use std::future::ready;
 use std::sync::Arc;
 
 use reckon_api::v1;
@@ -16,9 +15,9 @@ use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::in_flight::InFlight;
 use reckon_requests::leading::{Leading, Router};
 use reckon_requests::pipeline::Pipeline;
-use reckon_requests::{outcome_or_status, serve, wire};
+use reckon_requests::{leader_handlers, outcome_or_status, serve, wire};
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Request, Status};
 use v1::links_client::LinksClient;
 
 /// The links service of one node.
@@ -31,6 +30,23 @@ pub struct LinksService {
 }
 
 serve!(Links for LinksService, control);
+
+leader_handlers! {
+    LinksService, via client, since FeatureLevel::DATA, |this, leading, request|;
+    create(CreateLinkRequest) -> CreateLinkResponse => this.create_here(leading, request).await;
+    get(GetLinkRequest) -> GetLinkResponse => this.get_here(&leading, &request.name);
+    list(ListLinksRequest) -> ListLinksResponse => this.list_here(&leading);
+    start(StartLinkRequest) -> StartLinkResponse => {
+        let link = this.set_running(leading, request.name, true).await?;
+        Ok(v1::StartLinkResponse { link: Some(link) })
+    };
+    stop(StopLinkRequest) -> StopLinkResponse => {
+        let link = this.set_running(leading, request.name, false).await?;
+        Ok(v1::StopLinkResponse { link: Some(link) })
+    };
+    delete(DeleteLinkRequest) -> DeleteLinkResponse => this.delete_here(leading, request).await;
+    info(LinkInfoRequest) -> LinkInfoResponse => this.info_here(leading, request.name).await;
+}
 
 impl LinksService {
     /// Creates the service. On the current runtime it starts the task that runs the links.
@@ -161,110 +177,4 @@ fn find_link(leading: &Leading, name: &str) -> Result<Arc<LinkState>, Status> {
 /// Creates a client of this service on the leader.
 fn client(channel: Channel) -> LinksClient<Channel> {
     LinksClient::new(channel).max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-}
-
-impl LinksService {
-    async fn create(
-        &self,
-        request: Request<v1::CreateLinkRequest>,
-    ) -> Result<v1::CreateLinkResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| self.create_here(leading, request),
-                |leader, request| async move { client(leader).create(request).await },
-            )
-            .await
-    }
-
-    async fn get(
-        &self,
-        request: Request<v1::GetLinkRequest>,
-    ) -> Result<v1::GetLinkResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| ready(self.get_here(&leading, &request.name)),
-                |leader, request| async move { client(leader).get(request).await },
-            )
-            .await
-    }
-
-    async fn list(
-        &self,
-        request: Request<v1::ListLinksRequest>,
-    ) -> Result<v1::ListLinksResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, _request| ready(self.list_here(&leading)),
-                |leader, request| async move { client(leader).list(request).await },
-            )
-            .await
-    }
-
-    async fn start(
-        &self,
-        request: Request<v1::StartLinkRequest>,
-    ) -> Result<v1::StartLinkResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| async move {
-                    let link = self.set_running(leading, request.name, true).await?;
-                    Ok(v1::StartLinkResponse { link: Some(link) })
-                },
-                |leader, request| async move { client(leader).start(request).await },
-            )
-            .await
-    }
-
-    async fn stop(
-        &self,
-        request: Request<v1::StopLinkRequest>,
-    ) -> Result<v1::StopLinkResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| async move {
-                    let link = self.set_running(leading, request.name, false).await?;
-                    Ok(v1::StopLinkResponse { link: Some(link) })
-                },
-                |leader, request| async move { client(leader).stop(request).await },
-            )
-            .await
-    }
-
-    async fn delete(
-        &self,
-        request: Request<v1::DeleteLinkRequest>,
-    ) -> Result<v1::DeleteLinkResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| self.delete_here(leading, request),
-                |leader, request| async move { client(leader).delete(request).await },
-            )
-            .await
-    }
-
-    async fn info(
-        &self,
-        request: Request<v1::LinkInfoRequest>,
-    ) -> Result<v1::LinkInfoResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| self.info_here(leading, request.name),
-                |leader, request| async move { client(leader).info(request).await },
-            )
-            .await
-    }
 }

@@ -91,20 +91,14 @@ impl Router {
         }
     }
 
-    /// Like [`Self::on_leader`], for a service that exists since the feature level `needed`. Counts a refusal.
-    pub async fn on_leader_since<M, T, H, F>(
+    /// Finishes a call that exists from the feature level `since` on: converts its refusal as [`Self::of_older_leader`]
+    /// does, and counts it. Does nothing without a level.
+    pub fn finish<T>(
         &self,
-        needed: FeatureLevel,
-        request: Request<M>,
-        here: impl Fn(Leading, M) -> H,
-        there: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<T, Status>
-    where
-        M: Clone,
-        H: Future<Output = Result<T, Status>>,
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let answer = self.on_leader(request, here, there).await;
+        since: Option<FeatureLevel>,
+        answer: Result<T, Status>,
+    ) -> Result<T, Status> {
+        let Some(needed) = since else { return answer };
         self.admission.count_refusal(answer.map_err(|status| self.of_older_leader(status, needed)))
     }
 

@@ -16,6 +16,7 @@ pub mod encrypt;
 pub mod forward;
 pub mod guard;
 pub mod in_flight;
+mod leader_handlers;
 pub mod leading;
 pub mod level;
 pub mod pipeline;

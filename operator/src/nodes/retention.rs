@@ -10,12 +10,8 @@ impl Nodes {
     /// The retention rules of the store, and what they have removed.
     pub async fn retention(&self, address: &Address) -> Result<v1::GetRetentionResponse, Status> {
         let mut client = ScavengeClient::new(self.channel(address));
-        with_timeout(
-            MEMBERS_TIMEOUT,
-            |request| async move { client.get_retention(request).await },
-            v1::GetRetentionRequest {},
-        )
-        .await
+        with_timeout(MEMBERS_TIMEOUT, |it| client.get_retention(it), v1::GetRetentionRequest {})
+            .await
     }
 
     /// Replaces the retention rules of the store.
@@ -25,11 +21,6 @@ impl Nodes {
         request: v1::SetRetentionRequest,
     ) -> Result<v1::SetRetentionResponse, Status> {
         let mut client = ScavengeClient::new(self.channel(address));
-        with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.set_retention(request).await },
-            request,
-        )
-        .await
+        with_timeout(CHANGE_TIMEOUT, |it| client.set_retention(it), request).await
     }
 }

@@ -23,6 +23,12 @@ pub use checkup::{Checkup, Said};
 use stock::Stock;
 pub use stock::{Outcome, Settled};
 
+/// Servers whose methods answer `UNIMPLEMENTED` by default. A test implements only those that it calls.
+#[allow(clippy::pedantic, missing_debug_implementations)]
+pub mod partial {
+    include!(concat!(env!("OUT_DIR"), "/partial/reckon.v1.rs"));
+}
+
 /// A server with one subscription. Clones refer to the same server; [`Self::replica`] starts another one.
 #[derive(Debug, Clone)]
 pub struct Broker {

@@ -53,7 +53,7 @@ impl BackupsService {
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
-        Ok(self.node.require_member().or_status()?)
+        self.node.require_member().or_status()
     }
 
     /// Returns the permit for a job, or refuses the request while another job is running. Jobs do not run concurrently,

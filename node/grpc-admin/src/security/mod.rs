@@ -143,9 +143,7 @@ impl SecurityService {
         {
             let _ = self.refresh(member).await;
         }
-        self.admission.count_refusal(
-            answer.map_err(|status| self.router.of_older_leader(status, FeatureLevel::SCAVENGES)),
-        )
+        self.router.finish(Some(FeatureLevel::SCAVENGES), answer)
     }
 
     /// A linearizable read of the revocations.

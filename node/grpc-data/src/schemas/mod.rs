@@ -17,7 +17,7 @@ use reckon_requests::leading::Router;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::prepare::Preparer;
 use reckon_requests::wire::schema as wire;
-use reckon_requests::{level, serve};
+use reckon_requests::{leader_handlers, level, serve};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status};
 use v1::schemas_client::SchemasClient;
@@ -31,6 +31,14 @@ pub struct SchemasService {
 }
 
 serve!(Schemas for SchemasService, data);
+
+leader_handlers! {
+    SchemasService, via SchemasClient::new, since FeatureLevel::DATA, |this, leading, request|;
+    register(RegisterSchemaRequest) -> RegisterSchemaResponse => this.register_here(leading, request).await;
+    unregister(UnregisterSchemaRequest) -> UnregisterSchemaResponse => this.unregister_here(leading, request).await;
+    set_enforcement(SetEnforcementRequest) -> SetEnforcementResponse
+        => this.set_enforcement_here(leading, request).await;
+}
 
 impl SchemasService {
     pub fn new(pipeline: &Pipeline) -> Self {
@@ -72,47 +80,6 @@ fn schemas_of(member: &Member) -> Result<Schemas, Status> {
 }
 
 impl SchemasService {
-    async fn register(
-        &self,
-        request: Request<v1::RegisterSchemaRequest>,
-    ) -> Result<v1::RegisterSchemaResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| self.register_here(leading, request),
-                |leader, request| async move { SchemasClient::new(leader).register(request).await },
-            )
-            .await
-    }
-
-    async fn unregister(
-        &self,
-        request: Request<v1::UnregisterSchemaRequest>,
-    ) -> Result<v1::UnregisterSchemaResponse, Status> {
-        self.router.on_leader_since(FeatureLevel::DATA,
-            request,
-            |leading, request| self.unregister_here(leading, request),
-            |leader, request| async move { SchemasClient::new(leader).unregister(request).await },
-        ).await
-    }
-
-    async fn set_enforcement(
-        &self,
-        request: Request<v1::SetEnforcementRequest>,
-    ) -> Result<v1::SetEnforcementResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| self.set_enforcement_here(leading, request),
-                |leader, request| async move {
-                    SchemasClient::new(leader).set_enforcement(request).await
-                },
-            )
-            .await
-    }
-
     async fn get(
         &self,
         request: Request<v1::GetSchemaRequest>,

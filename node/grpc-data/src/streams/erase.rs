@@ -10,27 +10,16 @@ use reckon_member::node::Node;
 use reckon_member::raft::Member;
 use reckon_requests::admission::read_state;
 use reckon_requests::leading::{Leading, until};
-use reckon_requests::wire;
+use reckon_requests::{leader_handlers, wire};
 use tokio::time::Instant;
-use tonic::{Request, Status};
+use tonic::Status;
 use v1::streams_client::StreamsClient;
 
 use super::StreamsService;
 
-impl StreamsService {
-    pub(super) async fn erase(
-        &self,
-        request: Request<v1::EraseRequest>,
-    ) -> Result<v1::EraseResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| erase_here(self.admission.node(), leading, request),
-                |leader, request| async move { StreamsClient::new(leader).erase(request).await },
-            )
-            .await
-    }
+leader_handlers! {
+    StreamsService, via StreamsClient::new, since FeatureLevel::DATA, |this, leading, request|;
+    erase(EraseRequest) -> EraseResponse => erase_here(this.admission.node(), leading, request).await;
 }
 
 async fn erase_here(

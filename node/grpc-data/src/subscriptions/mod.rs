@@ -1,5 +1,4 @@
-//! `reckon.v1.Subscriptions`: subscriptions, their consumers, and follower streams. This file maps the calls to their
-//! implementations in the other files.
+//! `reckon.v1.Subscriptions`: subscriptions, their consumers, and follower streams. The other files contain the handlers.
 
 mod ack;
 mod consume;
@@ -14,7 +13,6 @@ mod waking;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::supervise::supervise;
 use reckon_delivery::emitters::Emitters;
@@ -25,9 +23,8 @@ use reckon_requests::admission::Admission;
 use reckon_requests::in_flight::InFlight;
 use reckon_requests::leading::Router;
 use reckon_requests::pipeline::Pipeline;
-use reckon_requests::serve;
 use reckon_requests::upcast::Upcasts;
-use tonic::{Request, Status};
+use reckon_requests::{leader_handlers, serve};
 
 /// The subscriptions service of one node.
 #[derive(Debug, Clone)]
@@ -42,6 +39,22 @@ pub struct SubscriptionsService {
 }
 
 serve!(Subscriptions for SubscriptionsService, data);
+
+leader_handlers! {
+    SubscriptionsService, via on_leader::client, |this, leading, request|;
+    create(CreateSubscriptionRequest) -> CreateSubscriptionResponse => this.create_here(leading, request).await;
+    update(UpdateSubscriptionRequest) -> UpdateSubscriptionResponse => this.update_here(leading, request).await;
+    get(GetSubscriptionRequest) -> GetSubscriptionResponse => this.get_here(leading, request).await;
+    list(ListSubscriptionsRequest) -> ListSubscriptionsResponse => this.list_here(leading, request).await;
+    delete(DeleteSubscriptionRequest) -> DeleteSubscriptionResponse => this.delete_here(leading, request).await;
+    exists(ExistsSubscriptionRequest) -> ExistsSubscriptionResponse => this.exists_here(leading, request).await;
+    reset(ResetSubscriptionRequest) -> ResetSubscriptionResponse => this.reset_here(leading, request).await;
+    ack(AckRequest) -> AckResponse => this.ack_here(leading, request).await;
+    list_parked(ListParkedRequest) -> ListParkedResponse => this.list_parked_here(leading, request).await;
+    replay_parked(ReplayParkedRequest) -> ReplayParkedResponse => this.replay_parked_here(leading, request).await;
+    discard_parked(DiscardParkedRequest) -> DiscardParkedResponse => this.discard_parked_here(leading, request).await;
+    health(SubscriptionHealthRequest) -> SubscriptionHealthResponse => this.health_here(leading, request).await;
+}
 
 impl SubscriptionsService {
     /// Creates the service. On the current runtime it starts two tasks: the dispatcher, which notifies waiting follower
@@ -89,148 +102,5 @@ impl SubscriptionsService {
                 monitor::run(emitters.clone(), metrics.clone(), Arc::clone(&clock), health_interval)
             }));
         }
-    }
-}
-
-impl SubscriptionsService {
-    async fn create(
-        &self,
-        request: Request<v1::CreateSubscriptionRequest>,
-    ) -> Result<v1::CreateSubscriptionResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.create_here(leading, request),
-            |mut leader, request| async move { leader.create(request).await },
-        )
-        .await
-    }
-
-    async fn update(
-        &self,
-        request: Request<v1::UpdateSubscriptionRequest>,
-    ) -> Result<v1::UpdateSubscriptionResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.update_here(leading, request),
-            |mut leader, request| async move { leader.update(request).await },
-        )
-        .await
-    }
-
-    async fn get(
-        &self,
-        request: Request<v1::GetSubscriptionRequest>,
-    ) -> Result<v1::GetSubscriptionResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.get_here(leading, request),
-            |mut leader, request| async move { leader.get(request).await },
-        )
-        .await
-    }
-
-    async fn list(
-        &self,
-        request: Request<v1::ListSubscriptionsRequest>,
-    ) -> Result<v1::ListSubscriptionsResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.list_here(leading, request),
-            |mut leader, request| async move { leader.list(request).await },
-        )
-        .await
-    }
-
-    async fn delete(
-        &self,
-        request: Request<v1::DeleteSubscriptionRequest>,
-    ) -> Result<v1::DeleteSubscriptionResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.delete_here(leading, request),
-            |mut leader, request| async move { leader.delete(request).await },
-        )
-        .await
-    }
-
-    async fn exists(
-        &self,
-        request: Request<v1::ExistsSubscriptionRequest>,
-    ) -> Result<v1::ExistsSubscriptionResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.exists_here(leading, request),
-            |mut leader, request| async move { leader.exists(request).await },
-        )
-        .await
-    }
-
-    async fn reset(
-        &self,
-        request: Request<v1::ResetSubscriptionRequest>,
-    ) -> Result<v1::ResetSubscriptionResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.reset_here(leading, request),
-            |mut leader, request| async move { leader.reset(request).await },
-        )
-        .await
-    }
-
-    async fn ack(&self, request: Request<v1::AckRequest>) -> Result<v1::AckResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.ack_here(leading, request),
-            |mut leader, request| async move { leader.ack(request).await },
-        )
-        .await
-    }
-
-    async fn list_parked(
-        &self,
-        request: Request<v1::ListParkedRequest>,
-    ) -> Result<v1::ListParkedResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.list_parked_here(leading, request),
-            |mut leader, request| async move { leader.list_parked(request).await },
-        )
-        .await
-    }
-
-    async fn replay_parked(
-        &self,
-        request: Request<v1::ReplayParkedRequest>,
-    ) -> Result<v1::ReplayParkedResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.replay_parked_here(leading, request),
-            |mut leader, request| async move { leader.replay_parked(request).await },
-        )
-        .await
-    }
-
-    async fn discard_parked(
-        &self,
-        request: Request<v1::DiscardParkedRequest>,
-    ) -> Result<v1::DiscardParkedResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.discard_parked_here(leading, request),
-            |mut leader, request| async move { leader.discard_parked(request).await },
-        )
-        .await
-    }
-
-    async fn health(
-        &self,
-        request: Request<v1::SubscriptionHealthRequest>,
-    ) -> Result<v1::SubscriptionHealthResponse, Status> {
-        self.on_leader(
-            request,
-            |leading, request| self.health_here(leading, request),
-            |mut leader, request| async move { leader.health(request).await },
-        )
-        .await
     }
 }

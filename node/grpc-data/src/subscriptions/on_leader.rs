@@ -1,8 +1,6 @@
 //! Executes calls about subscriptions on the leader. Other nodes forward them, because only the leader has the current
 //! progress of subscriptions.
 
-use std::future::Future;
-
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_base::limits;
 use reckon_engine::engine::{Command, Outcome, SubscriptionCommand};
@@ -10,8 +8,8 @@ use reckon_member::raft::proposer::{ProposeError, Proposer};
 use reckon_requests::forward::deadline_exceeded;
 pub(super) use reckon_requests::leading::Leading;
 use reckon_requests::outcome_or_status;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use super::SubscriptionsService;
 
@@ -67,22 +65,6 @@ impl SubscriptionsService {
         let changed = tokio::time::timeout_at(leading.deadline, changing).await;
         let changed = changed.map_err(|_elapsed| deadline_exceeded())?;
         outcome_or_status(changed.unwrap_or(Err(ProposeError::Unknown)))
-    }
-
-    /// Executes a call with `here` if this node is the leader, otherwise forwards it with `there`.
-    pub(super) async fn on_leader<M, T, H, F>(
-        &self,
-        request: Request<M>,
-        here: impl Fn(Leading, M) -> H,
-        there: impl Fn(SubscriptionsClient<Channel>, Request<M>) -> F,
-    ) -> Result<T, Status>
-    where
-        M: Clone,
-        H: Future<Output = Result<T, Status>>,
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let there = |channel, request| there(client(channel), request);
-        self.router.on_leader(request, here, there).await
     }
 }
 

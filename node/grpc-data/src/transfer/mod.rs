@@ -11,8 +11,8 @@ use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::import::ImportOutcome;
 use reckon_requests::leading::{Leading, Router};
 use reckon_requests::pipeline::Pipeline;
-use reckon_requests::serve;
-use tonic::{Request, Status};
+use reckon_requests::{leader_handlers, serve};
+use tonic::Status;
 use v1::transfer_client::TransferClient;
 
 /// The transfer service of one node.
@@ -23,6 +23,11 @@ pub struct TransferService {
 }
 
 serve!(Transfer for TransferService, data);
+
+leader_handlers! {
+    TransferService, via TransferClient::new, since FeatureLevel::DATA, |this, leading, request|;
+    import(ImportRequest) -> ImportResponse => this.import_here(leading, request).await;
+}
 
 impl TransferService {
     pub fn new(pipeline: &Pipeline) -> Self {
@@ -38,21 +43,5 @@ impl TransferService {
         let batch = leading.member.offload().run(move || Batch::of_request(request)).await?;
         let ImportOutcome { imported, skipped } = self.importer.import(&leading, batch).await?;
         Ok(v1::ImportResponse { imported, skipped })
-    }
-}
-
-impl TransferService {
-    async fn import(
-        &self,
-        request: Request<v1::ImportRequest>,
-    ) -> Result<v1::ImportResponse, Status> {
-        self.router
-            .on_leader_since(
-                FeatureLevel::DATA,
-                request,
-                |leading, request| self.import_here(leading, request),
-                |leader, request| async move { TransferClient::new(leader).import(request).await },
-            )
-            .await
     }
 }

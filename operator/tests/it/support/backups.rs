@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::stream::{self, BoxStream, StreamExt as _};
 use reckon_api::Reason;
-use reckon_api::v1::backups_server::Backups;
+use reckon_api::testing::partial::backups_server::Backups;
 use reckon_api::v1::*;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
@@ -115,12 +115,10 @@ fn progress() -> BackupProgress {
 
 #[tonic::async_trait]
 impl Backups for Node {
-    type CreateStream = Steps<CreateBackupResponse>;
-
     async fn create(
         &self,
         _: Request<CreateBackupRequest>,
-    ) -> Result<Response<Self::CreateStream>, Status> {
+    ) -> Result<Response<Steps<CreateBackupResponse>>, Status> {
         use create_backup_response::Message;
         let backups = self.store.backups.clone();
         let number = {
@@ -154,22 +152,6 @@ impl Backups for Node {
         Ok(Response::new(ListBackupsResponse { backups, ..ListBackupsResponse::default() }))
     }
 
-    type VerifyStream = Steps<VerifyBackupResponse>;
-
-    async fn verify(
-        &self,
-        _: Request<VerifyBackupRequest>,
-    ) -> Result<Response<Self::VerifyStream>, Status> {
-        Err(Status::unimplemented("a backup is verified when it is made"))
-    }
-
-    async fn delete(
-        &self,
-        _: Request<DeleteBackupRequest>,
-    ) -> Result<Response<DeleteBackupResponse>, Status> {
-        Err(Status::unimplemented("the operator deletes no single backup"))
-    }
-
     async fn prune(
         &self,
         request: Request<PruneBackupsRequest>,
@@ -178,12 +160,10 @@ impl Backups for Node {
         Ok(Response::new(PruneBackupsResponse::default()))
     }
 
-    type RestoreStream = Steps<RestoreResponse>;
-
     async fn restore(
         &self,
         request: Request<RestoreRequest>,
-    ) -> Result<Response<Self::RestoreStream>, Status> {
+    ) -> Result<Response<Steps<RestoreResponse>>, Status> {
         use restore_response::Message;
         let request = request.into_inner();
         self.store.backups.lock().restored.push(request.clone());

@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use reckon_api::Reason;
 use reckon_api::testing::Checkup;
-use reckon_api::v1::backups_server::BackupsServer;
-use reckon_api::v1::cluster_server::{Cluster, ClusterServer};
-use reckon_api::v1::scavenge_server::ScavengeServer;
-use reckon_api::v1::subscriptions_server::SubscriptionsServer;
+use reckon_api::testing::partial::backups_server::BackupsServer;
+use reckon_api::testing::partial::cluster_server::{Cluster, ClusterServer};
+use reckon_api::testing::partial::scavenge_server::ScavengeServer;
+use reckon_api::testing::partial::subscriptions_server::SubscriptionsServer;
 use reckon_api::v1::*;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -254,13 +254,6 @@ impl Cluster for Node {
         Ok(Response::new(JoinResponse { node_id }))
     }
 
-    async fn allocate_node_id(
-        &self,
-        _: Request<AllocateNodeIdRequest>,
-    ) -> Result<Response<AllocateNodeIdResponse>, Status> {
-        Err(Status::unimplemented("only nodes ask this"))
-    }
-
     async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         let name = format!("orders-{}", self.ordinal);
         let pod = self.server.get(&format!("/api/v1/namespaces/shop/pods/{name}"));
@@ -300,20 +293,6 @@ impl Cluster for Node {
             peer_address: format!("{name}:7431"),
             ..StatusResponse::default()
         }))
-    }
-
-    async fn memory_stats(
-        &self,
-        _: Request<MemoryStatsRequest>,
-    ) -> Result<Response<MemoryStatsResponse>, Status> {
-        Err(Status::unimplemented("no test reads the memory usage"))
-    }
-
-    async fn check_memory(
-        &self,
-        _: Request<CheckMemoryRequest>,
-    ) -> Result<Response<CheckMemoryResponse>, Status> {
-        Err(Status::unimplemented("no test checks the memory usage"))
     }
 
     async fn discover(
@@ -396,55 +375,5 @@ impl Cluster for Node {
         }
         state.level = LEVEL_MAX;
         Ok(Response::new(RaiseFeatureLevelResponse { feature_level: LEVEL_MAX }))
-    }
-
-    async fn checkpoint(
-        &self,
-        _: Request<CheckpointRequest>,
-    ) -> Result<Response<CheckpointResponse>, Status> {
-        Err(Status::unimplemented("no test seals"))
-    }
-
-    async fn fence(&self, _: Request<FenceRequest>) -> Result<Response<FenceResponse>, Status> {
-        Err(Status::unimplemented("no test fences"))
-    }
-
-    async fn recover(
-        &self,
-        _: Request<RecoverRequest>,
-    ) -> Result<Response<RecoverResponse>, Status> {
-        Err(Status::unimplemented("no test recovers"))
-    }
-
-    async fn set_aside(
-        &self,
-        _: Request<SetAsideRequest>,
-    ) -> Result<Response<SetAsideResponse>, Status> {
-        Err(Status::unimplemented("no test sets aside"))
-    }
-
-    async fn list_set_aside(
-        &self,
-        _: Request<ListSetAsideRequest>,
-    ) -> Result<Response<ListSetAsideResponse>, Status> {
-        Err(Status::unimplemented("no test lists what is set aside"))
-    }
-
-    async fn delete_set_aside(
-        &self,
-        _: Request<DeleteSetAsideRequest>,
-    ) -> Result<Response<DeleteSetAsideResponse>, Status> {
-        Err(Status::unimplemented("no test deletes what is set aside"))
-    }
-
-    async fn holds(&self, _: Request<HoldsRequest>) -> Result<Response<HoldsResponse>, Status> {
-        Err(Status::unimplemented("no test asks what a log holds"))
-    }
-
-    async fn holdings(
-        &self,
-        _: Request<HoldingsRequest>,
-    ) -> Result<Response<HoldingsResponse>, Status> {
-        Err(Status::unimplemented("no test loses its quorum"))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use reckon_api::v1::scavenge_server::Scavenge;
+use reckon_api::testing::partial::scavenge_server::Scavenge;
 use reckon_api::v1::*;
 use tonic::{Request, Response, Status};
 
@@ -29,10 +29,6 @@ impl FakeRetention {
 
 #[tonic::async_trait]
 impl Scavenge for FakeRetention {
-    async fn run(&self, _: Request<ScavengeRequest>) -> Result<Response<ScavengeResponse>, Status> {
-        Err(Status::unimplemented("the operator does not ask this"))
-    }
-
     async fn set_retention(
         &self,
         request: Request<SetRetentionRequest>,

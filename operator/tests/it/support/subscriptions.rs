@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use reckon_api::Reason;
+use reckon_api::testing::partial::subscriptions_server::Subscriptions;
 use reckon_api::v1::subscription_ref::Kind;
-use reckon_api::v1::subscriptions_server::Subscriptions;
 use reckon_api::v1::*;
 use reckon_operator::subscription::definition::{difference, filled};
-use tokio_stream::Pending;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 /// The subscriptions of a store, shared by its nodes.
 #[derive(Clone, Default)]
@@ -184,72 +183,4 @@ impl Subscriptions for FakeSubscriptions {
         let health = state.health.get(&name).cloned().unwrap_or(idle);
         Ok(Response::new(SubscriptionHealthResponse { subscriptions: vec![health] }))
     }
-
-    async fn list(
-        &self,
-        _: Request<ListSubscriptionsRequest>,
-    ) -> Result<Response<ListSubscriptionsResponse>, Status> {
-        Err(not_used())
-    }
-
-    async fn exists(
-        &self,
-        _: Request<ExistsSubscriptionRequest>,
-    ) -> Result<Response<ExistsSubscriptionResponse>, Status> {
-        Err(not_used())
-    }
-
-    async fn reset(
-        &self,
-        _: Request<ResetSubscriptionRequest>,
-    ) -> Result<Response<ResetSubscriptionResponse>, Status> {
-        Err(not_used())
-    }
-
-    async fn ack(&self, _: Request<AckRequest>) -> Result<Response<AckResponse>, Status> {
-        Err(not_used())
-    }
-
-    type ConsumeStream = Pending<Result<ConsumeResponse, Status>>;
-
-    async fn consume(
-        &self,
-        _: Request<Streaming<ConsumeRequest>>,
-    ) -> Result<Response<Self::ConsumeStream>, Status> {
-        Err(not_used())
-    }
-
-    type FollowStream = Pending<Result<FollowResponse, Status>>;
-
-    async fn follow(
-        &self,
-        _: Request<FollowRequest>,
-    ) -> Result<Response<Self::FollowStream>, Status> {
-        Err(not_used())
-    }
-
-    async fn list_parked(
-        &self,
-        _: Request<ListParkedRequest>,
-    ) -> Result<Response<ListParkedResponse>, Status> {
-        Err(not_used())
-    }
-
-    async fn replay_parked(
-        &self,
-        _: Request<ReplayParkedRequest>,
-    ) -> Result<Response<ReplayParkedResponse>, Status> {
-        Err(not_used())
-    }
-
-    async fn discard_parked(
-        &self,
-        _: Request<DiscardParkedRequest>,
-    ) -> Result<Response<DiscardParkedResponse>, Status> {
-        Err(not_used())
-    }
-}
-
-fn not_used() -> Status {
-    Status::unimplemented("the operator does not ask this")
 }

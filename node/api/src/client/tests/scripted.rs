@@ -13,8 +13,8 @@ use tonic::{Request, Response, Status};
 
 use crate::Reason;
 use crate::testing::Checkup;
-use crate::v1::streams_server::{Streams, StreamsServer};
-use crate::v1::subscriptions_server::SubscriptionsServer;
+use crate::testing::partial::streams_server::{Streams, StreamsServer};
+use crate::testing::partial::subscriptions_server::SubscriptionsServer;
 use crate::v1::{self, read_all_response, read_from, read_response};
 
 /// What the server does with the next request of any kind. Without an act it answers normally.
@@ -236,9 +236,6 @@ fn answer<T: Send + 'static>(
 
 #[tonic::async_trait]
 impl Streams for Scripted {
-    type ReadStream = Answer<v1::ReadResponse>;
-    type ReadAllStream = Answer<v1::ReadAllResponse>;
-
     async fn append(
         &self,
         request: Request<v1::AppendRequest>,
@@ -262,7 +259,7 @@ impl Streams for Scripted {
     async fn read(
         &self,
         request: Request<v1::ReadRequest>,
-    ) -> Result<Response<Self::ReadStream>, Status> {
+    ) -> Result<Response<Answer<v1::ReadResponse>>, Status> {
         let request = request.into_inner();
         let act = self.next_act(format!(
             "read from {:?} limit {}",
@@ -297,7 +294,7 @@ impl Streams for Scripted {
     async fn read_all(
         &self,
         request: Request<v1::ReadAllRequest>,
-    ) -> Result<Response<Self::ReadAllStream>, Status> {
+    ) -> Result<Response<Answer<v1::ReadAllResponse>>, Status> {
         let request = request.into_inner();
         let act = self.next_act(format!(
             "read_all from {:?} consistency {:?}",
@@ -356,13 +353,11 @@ impl Streams for Scripted {
         Ok(Response::new(v1::ListStreamsResponse { streams: page, next_page_token }))
     }
 
-    type AppendBatchStream = Answer<v1::AppendBatchResponse>;
-
     /// Handles each append like `append`. A lost answer breaks the stream.
     async fn append_batch(
         &self,
         requests: Request<tonic::Streaming<v1::AppendBatchRequest>>,
-    ) -> Result<Response<Self::AppendBatchStream>, Status> {
+    ) -> Result<Response<Answer<v1::AppendBatchResponse>>, Status> {
         use v1::append_batch_response::Outcome;
         let server = self.clone();
         let answers = requests.into_inner().then(move |request| {
@@ -396,80 +391,11 @@ impl Streams for Scripted {
         Ok(Response::new(Box::pin(answers)))
     }
 
-    async fn count(
-        &self,
-        _: Request<v1::CountRequest>,
-    ) -> Result<Response<v1::CountResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn any(&self, _: Request<v1::AnyRequest>) -> Result<Response<v1::AnyResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn check_expression(
-        &self,
-        _: Request<v1::CheckExpressionRequest>,
-    ) -> Result<Response<v1::CheckExpressionResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn version_at(
-        &self,
-        _: Request<v1::VersionAtRequest>,
-    ) -> Result<Response<v1::VersionAtResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn has_events(
-        &self,
-        _: Request<v1::HasEventsRequest>,
-    ) -> Result<Response<v1::HasEventsResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn get_event(
-        &self,
-        _: Request<v1::GetEventRequest>,
-    ) -> Result<Response<v1::GetEventResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn delete(
-        &self,
-        _: Request<v1::DeleteRequest>,
-    ) -> Result<Response<v1::DeleteResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn tombstone(
-        &self,
-        _: Request<v1::TombstoneRequest>,
-    ) -> Result<Response<v1::TombstoneResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn erase(
-        &self,
-        _: Request<v1::EraseRequest>,
-    ) -> Result<Response<v1::EraseResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    async fn truncate(
-        &self,
-        _: Request<v1::TruncateRequest>,
-    ) -> Result<Response<v1::TruncateResponse>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    type WatchStream = Answer<v1::WatchResponse>;
-
     /// Returns one notice per event. Breaks if the act requires it, otherwise stays open.
     async fn watch(
         &self,
         request: Request<v1::WatchRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    ) -> Result<Response<Answer<v1::WatchResponse>>, Status> {
         use v1::watch_response::Message;
         let asked = request.into_inner().from_position;
         let act = self.next_act(format!("watch from {asked:?}"));

@@ -2,12 +2,12 @@
 //! tests of consumers use another server.
 
 use futures::StreamExt as _;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status};
 
 use super::scripted::{Act, Answer, Scripted, final_status};
 use crate::Reason;
+use crate::testing::partial::subscriptions_server::Subscriptions;
 use crate::v1::follow_response::Message;
-use crate::v1::subscriptions_server::Subscriptions;
 use crate::v1::{self, read_from, selector, subscription_ref};
 
 /// The number of items on a page.
@@ -168,22 +168,11 @@ impl Subscriptions for Scripted {
         self.acted("ack", || Ok(v1::AckResponse::default())).await
     }
 
-    type ConsumeStream = Answer<v1::ConsumeResponse>;
-
-    async fn consume(
-        &self,
-        _: Request<Streaming<v1::ConsumeRequest>>,
-    ) -> Result<Response<Self::ConsumeStream>, Status> {
-        Err(Status::unimplemented("no test calls this"))
-    }
-
-    type FollowStream = Answer<v1::FollowResponse>;
-
     /// Returns one message per event. Breaks if the act requires it, otherwise continues with new events.
     async fn follow(
         &self,
         request: Request<v1::FollowRequest>,
-    ) -> Result<Response<Self::FollowStream>, Status> {
+    ) -> Result<Response<Answer<v1::FollowResponse>>, Status> {
         let request = request.into_inner();
         let asked = request.from.and_then(|from| from.kind);
         let act = self.next_act(format!("follow from {asked:?}"));

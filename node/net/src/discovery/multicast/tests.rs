@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckon_base::metrics::Metrics;
+use reckon_base::metrics::{Ignored, Metrics};
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
