@@ -121,76 +121,6 @@ impl Nodes {
         answer.await.map(|answer| answer.report.unwrap_or_default())
     }
 
-    /// Initialises the first member.
-    pub async fn initialise(
-        &self,
-        address: &Address,
-        request: v1::InitialiseRequest,
-    ) -> Result<v1::InitialiseResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.initialise(it), request).await
-    }
-
-    /// Activates the store for clients.
-    pub async fn activate(
-        &self,
-        address: &Address,
-        request: v1::ActivateRequest,
-    ) -> Result<v1::ActivateResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.activate(it), request).await
-    }
-
-    /// Joins a node to a store.
-    pub async fn join(
-        &self,
-        address: &Address,
-        request: v1::JoinRequest,
-    ) -> Result<v1::JoinResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.join(it), request).await
-    }
-
-    /// Adds a learner.
-    pub async fn add_learner(
-        &self,
-        address: &Address,
-        request: v1::AddLearnerRequest,
-    ) -> Result<v1::MembershipResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.add_learner(it), request).await
-    }
-
-    /// Promotes a learner to voter.
-    pub async fn promote(
-        &self,
-        address: &Address,
-        request: v1::PromoteRequest,
-    ) -> Result<v1::MembershipResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.promote(it), request).await
-    }
-
-    /// Removes a member.
-    pub async fn remove(
-        &self,
-        address: &Address,
-        request: v1::RemoveRequest,
-    ) -> Result<v1::MembershipResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.remove(it), request).await
-    }
-
-    /// Transfers leadership.
-    pub async fn transfer_leader(
-        &self,
-        address: &Address,
-        request: v1::TransferLeaderRequest,
-    ) -> Result<v1::TransferLeaderResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.transfer_leader(it), request).await
-    }
-
     /// Raises the feature level to the newest one that all members support.
     pub async fn raise_feature_level(
         &self,
@@ -205,26 +135,6 @@ impl Nodes {
     pub async fn fence(&self, address: &Address, request: v1::FenceRequest) -> Result<(), Status> {
         let mut client = self.client(address);
         with_timeout(CHANGE_TIMEOUT, |it| client.fence(it), request).await.map(drop)
-    }
-
-    /// Continues the store with a fenced member as the sole voter.
-    pub async fn recover(
-        &self,
-        address: &Address,
-        request: v1::RecoverRequest,
-    ) -> Result<v1::RecoverResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.recover(it), request).await
-    }
-
-    /// Sets the data of a fenced member aside on its volume.
-    pub async fn set_aside(
-        &self,
-        address: &Address,
-        request: v1::SetAsideRequest,
-    ) -> Result<v1::SetAsideResponse, Status> {
-        let mut client = self.client(address);
-        with_timeout(CHANGE_TIMEOUT, |it| client.set_aside(it), request).await
     }
 
     /// Whether the log of a member has an entry.
@@ -261,6 +171,40 @@ impl Nodes {
         *used = now;
         channel.clone()
     }
+}
+
+/// Creates the methods that send a request of the service `Cluster` unchanged.
+macro_rules! changes {
+    ($($(#[$doc:meta])+ $method:ident($request:ident) -> $response:ident;)+) => {
+        impl Nodes {$(
+            $(#[$doc])+
+            pub async fn $method(&self, address: &Address, request: v1::$request) -> Result<v1::$response, Status> {
+                let mut client = self.client(address);
+                with_timeout(CHANGE_TIMEOUT, |it| client.$method(it), request).await
+            }
+        )+}
+    };
+}
+
+changes! {
+    /// Initialises the first member.
+    initialise(InitialiseRequest) -> InitialiseResponse;
+    /// Activates the store for clients.
+    activate(ActivateRequest) -> ActivateResponse;
+    /// Joins a node to a store.
+    join(JoinRequest) -> JoinResponse;
+    /// Adds a learner.
+    add_learner(AddLearnerRequest) -> MembershipResponse;
+    /// Promotes a learner to voter.
+    promote(PromoteRequest) -> MembershipResponse;
+    /// Removes a member.
+    remove(RemoveRequest) -> MembershipResponse;
+    /// Transfers leadership.
+    transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
+    /// Continues the store with a fenced member as the sole voter.
+    recover(RecoverRequest) -> RecoverResponse;
+    /// Sets the data of a fenced member aside on its volume.
+    set_aside(SetAsideRequest) -> SetAsideResponse;
 }
 
 fn connection_key(address: &Address) -> ConnectionKey {

@@ -141,7 +141,7 @@ async fn find_newest(
     url: String,
 ) -> Result<Option<BackupMade>, Status> {
     let request = v1::ListBackupsRequest { url, ..v1::ListBackupsRequest::default() };
-    let list = |request| async move { client.list(request).await };
+    let list = |it| client.list(it);
     let listed = match with_timeout(LIST_TIMEOUT, list, request).await {
         Err(status) if Reason::of(&status) == Some(Reason::BackupNotFound) => return Ok(None),
         listed => listed?,
@@ -182,7 +182,7 @@ async fn prune(
         keep_within_ms: within_ms.and_then(|within| u64::try_from(within).ok()).unwrap_or(0),
         dry_run: false,
     };
-    with_timeout(LIST_TIMEOUT, |request| async move { client.prune(request).await }, request).await
+    with_timeout(LIST_TIMEOUT, |it| client.prune(it), request).await
 }
 
 async fn restore(

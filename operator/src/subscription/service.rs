@@ -37,9 +37,7 @@ impl<'a> Service<'a> {
     pub async fn get(&self, name: &str) -> Result<Option<v1::Subscription>, Status> {
         let mut client = self.client();
         let request = v1::GetSubscriptionRequest { subscription: Some(by_name(name)) };
-        let answer =
-            with_timeout(READ_TIMEOUT, |request| async move { client.get(request).await }, request)
-                .await;
+        let answer = with_timeout(READ_TIMEOUT, |it| client.get(it), request).await;
         match answer {
             Ok(answer) => match answer.subscription {
                 Some(subscription) => Ok(Some(subscription)),
@@ -54,12 +52,7 @@ impl<'a> Service<'a> {
     pub async fn health(&self, name: &str) -> Result<Option<v1::SubscriptionHealth>, Status> {
         let mut client = self.client();
         let request = v1::SubscriptionHealthRequest { subscription: Some(by_name(name)) };
-        let answer = with_timeout(
-            READ_TIMEOUT,
-            |request| async move { client.health(request).await },
-            request,
-        )
-        .await?;
+        let answer = with_timeout(READ_TIMEOUT, |it| client.health(it), request).await?;
         Ok(answer.subscriptions.into_iter().find(|health| health.name == name))
     }
 
@@ -70,7 +63,7 @@ impl<'a> Service<'a> {
     ) -> Result<Option<v1::Subscription>, Status> {
         let mut client = self.client();
         let request = v1::CreateSubscriptionRequest { definition: Some(definition) };
-        with_timeout(CHANGE_TIMEOUT, |request| async move { client.create(request).await }, request)
+        with_timeout(CHANGE_TIMEOUT, |it| client.create(it), request)
             .await
             .map(|answer| answer.subscription)
     }
@@ -82,7 +75,7 @@ impl<'a> Service<'a> {
     ) -> Result<Option<v1::Subscription>, Status> {
         let mut client = self.client();
         let request = v1::UpdateSubscriptionRequest { definition: Some(definition) };
-        with_timeout(CHANGE_TIMEOUT, |request| async move { client.update(request).await }, request)
+        with_timeout(CHANGE_TIMEOUT, |it| client.update(it), request)
             .await
             .map(|answer| answer.subscription)
     }
@@ -94,12 +87,7 @@ impl<'a> Service<'a> {
             subscription: Some(by_name(name)),
             r#type: String::new(),
         };
-        let answer = with_timeout(
-            CHANGE_TIMEOUT,
-            |request| async move { client.delete(request).await },
-            request,
-        )
-        .await;
+        let answer = with_timeout(CHANGE_TIMEOUT, |it| client.delete(it), request).await;
         match answer {
             Err(status) if !is_not_found(&status) => Err(status),
             _ => Ok(()),

@@ -2,6 +2,7 @@
 
 use tonic::Code;
 
+use super::call::rpc;
 use super::error::Error;
 use super::{Client, aggregates};
 use crate::{Reason, v1};
@@ -12,17 +13,13 @@ impl Client {
         &self,
         request: v1::AggregateRequest,
     ) -> Result<v1::AggregateResponse, Error> {
-        let answer = self.call_long(request, |channel, request| async move {
-            aggregates(channel).aggregate(request).await
-        });
+        let answer = self.call_long(request, rpc!(aggregates.aggregate));
         answer.await.map_err(explain_missing_service)
     }
 
     /// Adds up one field of the data of events.
     pub async fn sum(&self, request: v1::SumRequest) -> Result<v1::SumResponse, Error> {
-        let answer = self.call_long(request, |channel, request| async move {
-            aggregates(channel).sum(request).await
-        });
+        let answer = self.call_long(request, rpc!(aggregates.sum));
         answer.await.map_err(explain_missing_service)
     }
 
@@ -31,9 +28,7 @@ impl Client {
         &self,
         request: v1::StatisticsRequest,
     ) -> Result<v1::StatisticsResponse, Error> {
-        let answer = self.call_long(request, |channel, request| async move {
-            aggregates(channel).statistics(request).await
-        });
+        let answer = self.call_long(request, rpc!(aggregates.statistics));
         answer.await.map_err(explain_missing_service)
     }
 }

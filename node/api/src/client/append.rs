@@ -2,6 +2,7 @@
 
 use uuid::Uuid;
 
+use super::call::rpc;
 use super::error::Error;
 use super::{Client, streams};
 use crate::v1;
@@ -46,8 +47,7 @@ impl Client {
         mut request: v1::AppendRequest,
     ) -> Result<v1::AppendResponse, Error> {
         name_events(&mut request);
-        self.call(request, |channel, request| async move { streams(channel).append(request).await })
-            .await
+        self.call(request, rpc!(streams.append)).await
     }
 
     /// Appends events to one stream.

@@ -141,6 +141,14 @@ impl Client {
     }
 }
 
+/// The function that sends one attempt of a call: `rpc!(streams.count)`.
+macro_rules! rpc {
+    ($service:ident.$method:ident) => {
+        |channel, request| async move { $service(channel).$method(request).await }
+    };
+}
+pub(super) use rpc;
+
 /// Defines methods of the client for unary calls of one service that are safe to send twice.
 macro_rules! calls {
     ($service:ident; $($(#[doc = $doc:literal])+ $via:ident $method:ident = $rpc:ident($request:ident) -> $response:ident;)+) => {

@@ -2,7 +2,7 @@
 
 use futures::stream::BoxStream;
 
-use super::call::calls;
+use super::call::{calls, rpc};
 use super::error::Error;
 use super::{Client, causation, pages};
 use crate::v1;
@@ -18,11 +18,7 @@ calls! { causation;
 impl Client {
     /// Returns the event that caused an event.
     pub async fn cause(&self, request: v1::CauseRequest) -> Result<v1::Event, Error> {
-        let answer =
-            self.call(request, |channel, request| async move {
-                causation(channel).cause(request).await
-            })
-            .await?;
+        let answer = self.call(request, rpc!(causation.cause)).await?;
         answer.event.ok_or_else(|| Error::Protocol {
             message: "the answer to Cause has no event".to_owned(),
         })
@@ -39,11 +35,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::EffectsRequest { page_token, ..request };
-                let page = client
-                    .call(request, |channel, request| async move {
-                        causation(channel).effects(request).await
-                    })
-                    .await?;
+                let page = client.call(request, rpc!(causation.effects)).await?;
                 Ok((page.events, page.next_page_token))
             }
         })
@@ -60,11 +52,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::CorrelatedRequest { page_token, ..request };
-                let page = client
-                    .call(request, |channel, request| async move {
-                        causation(channel).correlated(request).await
-                    })
-                    .await?;
+                let page = client.call(request, rpc!(causation.correlated)).await?;
                 Ok((page.events, page.next_page_token))
             }
         })

@@ -2,7 +2,7 @@
 
 use futures::stream::BoxStream;
 
-use super::call::calls;
+use super::call::{calls, rpc};
 use super::error::Error;
 use super::{Client, NodeChannel, pages, streams};
 use crate::v1;
@@ -47,11 +47,7 @@ impl Client {
             let client = client.clone();
             async move {
                 let request = v1::ListEncryptionRulesRequest { page_token };
-                let page = client
-                    .call(request, |channel, request| async move {
-                        keys(channel).list_rules(request).await
-                    })
-                    .await?;
+                let page = client.call(request, rpc!(keys.list_rules)).await?;
                 Ok((page.rules, page.next_page_token))
             }
         })
@@ -68,12 +64,7 @@ impl Client {
             let (client, prefix) = (client.clone(), prefix.clone());
             async move {
                 let request = v1::ListKeysRequest { prefix, page_token };
-                let page = client
-                    .call(
-                        request,
-                        |channel, request| async move { keys(channel).list(request).await },
-                    )
-                    .await?;
+                let page = client.call(request, rpc!(keys.list)).await?;
                 Ok((page.keys, page.next_page_token))
             }
         })

@@ -4,7 +4,7 @@
 
 use futures::stream::BoxStream;
 
-use super::call::calls;
+use super::call::{calls, rpc};
 use super::error::Error;
 use super::{Client, pages, scavenge};
 use crate::v1;
@@ -23,10 +23,7 @@ impl Client {
         if request.retention.as_ref().is_some_and(|it| it.rules.iter().any(|rule| rule.archive)) {
             self.check_archive_support().await?;
         }
-        self.call(request, |channel, request| async move {
-            scavenge(channel).set_retention(request).await
-        })
-        .await
+        self.call(request, rpc!(scavenge.set_retention)).await
     }
 
     /// Removes the oldest events of streams, and returns what was removed from each. Begins at the request's
@@ -45,11 +42,7 @@ impl Client {
                     client.check_archive_support().await?;
                 }
                 let request = v1::ScavengeRequest { page_token, ..request };
-                let page = client
-                    .call_long(request, |channel, request| async move {
-                        scavenge(channel).run(request).await
-                    })
-                    .await?;
+                let page = client.call_long(request, rpc!(scavenge.run)).await?;
                 Ok((page.streams, page.next_page_token))
             }
         })

@@ -1,6 +1,6 @@
 //! The calls of the service `Schemas`. All of them are safe to send twice.
 
-use super::call::calls;
+use super::call::{calls, rpc};
 use super::channel::NodeChannel;
 use super::error::Error;
 use super::{Client, MESSAGE_BYTES_MAX};
@@ -31,9 +31,7 @@ impl Client {
             event_type: event_type.to_owned(),
             enforcement: enforcement.into(),
         };
-        let answer = self.call(request, |channel, request| async move {
-            service(channel).set_enforcement(request).await
-        });
+        let answer = self.call(request, rpc!(service.set_enforcement));
         Ok(answer.await?.changed)
     }
 
@@ -44,16 +42,13 @@ impl Client {
         version: Option<u32>,
     ) -> Result<v1::Schema, Error> {
         let request = v1::GetSchemaRequest { event_type: event_type.to_owned(), version };
-        let answer = self
-            .call(request, |channel, request| async move { service(channel).get(request).await });
+        let answer = self.call(request, rpc!(service.get));
         Ok(answer.await?.schema.unwrap_or_default())
     }
 
     /// Lists all event types that have a schema, ordered by name.
     pub async fn schemas(&self) -> Result<Vec<v1::SchemaInfo>, Error> {
-        let answer = self.call(v1::ListSchemasRequest {}, |channel, request| async move {
-            service(channel).list(request).await
-        });
+        let answer = self.call(v1::ListSchemasRequest {}, rpc!(service.list));
         Ok(answer.await?.schemas)
     }
 }

@@ -2,7 +2,7 @@
 
 use futures::stream::BoxStream;
 
-use super::call::calls;
+use super::call::{calls, rpc};
 use super::error::Error;
 use super::{Client, pages, security};
 use crate::v1;
@@ -32,11 +32,7 @@ impl Client {
             let client = client.clone();
             let request = v1::ListRevocationsRequest { page_size, page_token };
             async move {
-                let page = client
-                    .call(request, |channel, request| async move {
-                        security(channel).list_revocations(request).await
-                    })
-                    .await?;
+                let page = client.call(request, rpc!(security.list_revocations)).await?;
                 Ok((page.revocations, page.next_page_token))
             }
         })

@@ -4,7 +4,7 @@
 
 use futures::stream::BoxStream;
 
-use super::call::calls;
+use super::call::{calls, rpc};
 use super::error::Error;
 use super::{Client, pages, snapshots};
 use crate::v1;
@@ -27,11 +27,7 @@ impl Client {
         &self,
         request: v1::LoadSnapshotRequest,
     ) -> Result<v1::Snapshot, Error> {
-        let answer =
-            self.call_long(request, |channel, request| async move {
-                snapshots(channel).load(request).await
-            })
-            .await?;
+        let answer = self.call_long(request, rpc!(snapshots.load)).await?;
         answer.snapshot.ok_or_else(|| Error::Protocol {
             message: "the answer to Load has no snapshot".to_owned(),
         })
@@ -48,11 +44,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::ListSnapshotsRequest { page_token, ..request };
-                let page = client
-                    .call(request, |channel, request| async move {
-                        snapshots(channel).list(request).await
-                    })
-                    .await?;
+                let page = client.call(request, rpc!(snapshots.list)).await?;
                 Ok((page.snapshots, page.next_page_token))
             }
         })

@@ -3,7 +3,7 @@
 
 use futures::stream::BoxStream;
 
-use super::call::calls;
+use super::call::{calls, rpc};
 use super::error::Error;
 use super::{Client, pages, streams};
 use crate::v1;
@@ -30,11 +30,7 @@ calls! { streams;
 impl Client {
     /// Describes one stream. For an unknown stream the answer has `exists` false; it is not an error.
     pub async fn get_stream(&self, request: v1::GetStreamRequest) -> Result<v1::StreamInfo, Error> {
-        let answer =
-            self.call(request, |channel, request| async move {
-                streams(channel).get_stream(request).await
-            })
-            .await?;
+        let answer = self.call(request, rpc!(streams.get_stream)).await?;
         answer.stream.ok_or_else(|| Error::Protocol {
             message: "the answer to GetStream has no stream".to_owned(),
         })
@@ -42,11 +38,7 @@ impl Client {
 
     /// Returns one event by its id.
     pub async fn get_event(&self, request: v1::GetEventRequest) -> Result<v1::Event, Error> {
-        let answer =
-            self.call(request, |channel, request| async move {
-                streams(channel).get_event(request).await
-            })
-            .await?;
+        let answer = self.call(request, rpc!(streams.get_event)).await?;
         answer.event.ok_or_else(|| Error::Protocol {
             message: "the answer to GetEvent has no event".to_owned(),
         })
@@ -63,11 +55,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::ListStreamsRequest { page_token, ..request };
-                let page = client
-                    .call(request, |channel, request| async move {
-                        streams(channel).list_streams(request).await
-                    })
-                    .await?;
+                let page = client.call(request, rpc!(streams.list_streams)).await?;
                 Ok((page.streams, page.next_page_token))
             }
         })

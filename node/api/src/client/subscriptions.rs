@@ -6,7 +6,7 @@
 
 use futures::stream::BoxStream;
 
-use super::call::calls;
+use super::call::{calls, rpc};
 use super::error::Error;
 use super::{Client, pages, subscriptions};
 use crate::v1::{self, subscription_ref};
@@ -66,11 +66,7 @@ impl Client {
         &self,
         request: v1::GetSubscriptionRequest,
     ) -> Result<v1::Subscription, Error> {
-        let answer =
-            self.call(request, |channel, request| async move {
-                subscriptions(channel).get(request).await
-            })
-            .await?;
+        let answer = self.call(request, rpc!(subscriptions.get)).await?;
         answer.subscription.ok_or_else(|| Error::Protocol {
             message: "the answer to Get has no subscription".to_owned(),
         })
@@ -87,11 +83,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::ListSubscriptionsRequest { page_token, ..request };
-                let page = client
-                    .call(request, |channel, request| async move {
-                        subscriptions(channel).list(request).await
-                    })
-                    .await?;
+                let page = client.call(request, rpc!(subscriptions.list)).await?;
                 Ok((page.subscriptions, page.next_page_token))
             }
         })
@@ -108,11 +100,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::ListParkedRequest { page_token, ..request };
-                let page = client
-                    .call(request, |channel, request| async move {
-                        subscriptions(channel).list_parked(request).await
-                    })
-                    .await?;
+                let page = client.call(request, rpc!(subscriptions.list_parked)).await?;
                 Ok((page.events, page.next_page_token))
             }
         })
