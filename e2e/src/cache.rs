@@ -1,4 +1,4 @@
-//! The cache folder: built binaries and the files of the running cluster.
+//! The cache folder: built binaries and the files of the running clusters.
 
 use std::{
     env,
@@ -15,7 +15,7 @@ pub const CACHE_VARIABLE: &str = "RECKON_E2E_CACHE";
 /// The cache must not lie in these folders: nodes mount their own folders over them and could not read it.
 const HIDDEN_IN_NODES: [&str; 3] = ["/run", "/var/lib", "/var/log"];
 
-/// The cache folder. At most one cluster can run in it at a time.
+/// The cache folder. One process at a time can run clusters in it.
 #[derive(Clone, Debug)]
 pub struct Cache {
     root: PathBuf,
@@ -50,16 +50,20 @@ impl Cache {
         self.root.join("bin").join(digest)
     }
 
-    /// The folder of the running cluster.
+    /// The folder of the running cluster with this index.
     #[must_use]
-    pub fn cluster(&self) -> PathBuf {
-        self.root.join("cluster")
+    pub fn cluster(&self, index: usize) -> PathBuf {
+        self.numbered("cluster", index)
     }
 
-    /// The folder with the logs of the cluster that was removed last.
+    /// The folder with the logs of the last removed cluster with this index.
     #[must_use]
-    pub fn last_logs(&self) -> PathBuf {
-        self.root.join("last-logs")
+    pub fn last_logs(&self, index: usize) -> PathBuf {
+        self.numbered("last-logs", index)
+    }
+
+    fn numbered(&self, name: &str, index: usize) -> PathBuf {
+        self.root.join(if index == 0 { name.to_owned() } else { format!("{name}-{index}") })
     }
 
     /// The cache folder itself.
@@ -83,7 +87,16 @@ impl Cache {
     /// Waits until no other process uses the cluster, and locks it until the returned value is dropped. Calls `waiting`
     /// once if another process holds the lock. If a process dies, the kernel releases its lock.
     pub fn lock(&self, waiting: impl FnOnce()) -> Result<Lock> {
-        let file = File::create(self.root.join("lock"))?;
+        self.lock_file("lock", waiting)
+    }
+
+    /// Like [`Self::lock`], but for the build of binaries.
+    pub fn lock_build(&self, waiting: impl FnOnce()) -> Result<Lock> {
+        self.lock_file("build-lock", waiting)
+    }
+
+    fn lock_file(&self, name: &str, waiting: impl FnOnce()) -> Result<Lock> {
+        let file = File::create(self.root.join(name))?;
         if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
             waiting();
             flock(&file, FlockOperation::LockExclusive)?;
@@ -92,7 +105,7 @@ impl Cache {
     }
 }
 
-/// An exclusive lock: only its holder may change the cluster.
+/// An exclusive lock between processes.
 #[derive(Debug)]
 pub struct Lock {
     _file: File,

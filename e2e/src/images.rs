@@ -39,9 +39,9 @@ const CERTIFICATES: &str = "etc/ssl/certs/ca-certificates.crt";
 pub const PROGRAMS_VARIABLE: &str = "RECKON_E2E_PROGRAMS";
 
 /// The last release without TLS.
-pub const EARLIER_VERSION: &str = "0.1.0";
+pub const VERSION_WITHOUT_TLS: &str = "0.1.0";
 
-/// The environment variable with the path of `reckon-node` of [`EARLIER_VERSION`]. Its `reckon` is in the same folder.
+/// The environment variable with the path of `reckon-node` of an earlier release. Its `reckon` is in the same folder.
 const EARLIER_VARIABLE: &str = "EARLIER_RECKON_NODE";
 
 /// The user of containers. Not root, because clusters can refuse pods that run as root.
@@ -71,6 +71,26 @@ pub struct Built {
 pub struct Programs {
     profile: Profile,
     paths: HashMap<String, PathBuf>,
+}
+
+/// An earlier release.
+#[derive(Clone, Debug)]
+pub struct Release {
+    /// The version that its programs report.
+    pub version: String,
+    programs: Programs,
+}
+
+impl Release {
+    /// The path of its command line.
+    pub fn command_line(&self) -> Result<&Path> {
+        self.programs.path("reckon")
+    }
+
+    /// Writes the image of its nodes into `folder`. It has its own name, because this tree may have the same version.
+    pub fn node_image(&self, folder: &Path) -> Result<Built> {
+        self.programs.image(folder, "earlier-node", &NODE_PROGRAMS, &self.version)
+    }
 }
 
 /// How the programs are built.
@@ -179,22 +199,24 @@ impl Programs {
         Ok(Self { profile: Profile::Tested, paths })
     }
 
-    /// The programs of [`EARLIER_VERSION`], if `EARLIER_RECKON_NODE` is set.
-    pub fn of_earlier_release() -> Result<Option<Self>> {
+    /// The programs of the earlier release that `EARLIER_RECKON_NODE` names.
+    pub fn of_earlier_release() -> Result<Release> {
         let named = std::env::var_os(EARLIER_VARIABLE).filter(|path| !path.is_empty());
-        let Some(node) = named.map(PathBuf::from) else { return Ok(None) };
+        let node = PathBuf::from(named.with_context(|| format!("{EARLIER_VARIABLE} is not set"))?);
+        let printed = run(&node, &["--version"]).context(EARLIER_VARIABLE)?;
+        let version = printed.split_whitespace().last().unwrap_or_default().to_owned();
         let command_line = node.with_file_name("reckon");
         let mut paths = HashMap::new();
         for (name, path) in NODE_PROGRAMS.into_iter().zip([node, command_line]) {
             let printed = run(&path, &["--version"]).context(EARLIER_VARIABLE)?;
-            let (found, expected) = (printed.trim(), format!("{name} {EARLIER_VERSION}"));
+            let (found, expected) = (printed.trim(), format!("{name} {version}"));
             if found != expected {
                 bail!("{EARLIER_VARIABLE}: {} is `{found}`, must be `{expected}`", path.display());
             }
             paths.insert(name.to_owned(), path);
         }
         // Images of this profile include the shared libraries.
-        Ok(Some(Self { profile: Profile::Tested, paths }))
+        Ok(Release { version, programs: Self { profile: Profile::Tested, paths } })
     }
 
     /// How the programs were built.
@@ -251,8 +273,8 @@ impl Programs {
         if programs == NODE_PROGRAMS {
             files.push((Path::new("/").join(CERTIFICATES), CERTIFICATES.to_owned()));
             folders.push("data".to_owned());
-            // The earlier release refuses these variables as unknown.
-            if !reference.ends_with(&format!(":{EARLIER_VERSION}")) {
+            // That release refuses these variables as unknown.
+            if !reference.ends_with(&format!(":{VERSION_WITHOUT_TLS}")) {
                 environment.extend(DEV_ENVIRONMENT.map(str::to_owned));
             }
         }

@@ -7,6 +7,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     path::PathBuf,
     process::Command,
+    sync::Arc,
     time::Duration,
 };
 
@@ -24,9 +25,9 @@ use tokio::net::TcpListener;
 
 use crate::{
     cache::Cache,
-    cluster::{Cluster, requirements},
+    cluster::{Cluster, GO_ENVIRONMENT, Machine, requirements},
     command::{run_async, run_with_input},
-    images::{Programs, VERSION, workspace},
+    images::{Built, VERSION, workspace},
     progress::{Progress, Size},
     wait::wait_until,
 };
@@ -89,15 +90,6 @@ pub fn context_from_environment() -> Option<String> {
     env::var(CONTEXT_VARIABLE).ok().filter(|context| !context.is_empty())
 }
 
-/// Prepares this machine for a local cluster: installs missing Debian packages. Returns a reason if no cluster can run
-/// on this machine. Does nothing if `context` selects an existing cluster.
-pub fn install_requirements(context: Option<&str>, progress: Progress) -> Result<Option<String>> {
-    match context {
-        Some(_) => Ok(None),
-        None => requirements::install(&Cache::locate()?, progress),
-    }
-}
-
 impl Kubernetes {
     /// Connects to the cluster of `context`, or else starts a local cluster.
     pub async fn open(context: Option<&str>, progress: Progress) -> Result<Found> {
@@ -106,13 +98,23 @@ impl Kubernetes {
         }
         let cache = Cache::locate()?;
         // Remove the earlier cluster first, because its routes would make the check of the machine fail.
-        if Cluster::down(&cache, progress)? {
+        if Machine::remove_clusters(&cache, progress)? {
             progress.print("removed the cluster of an earlier run");
         }
-        if let Some(reason) = requirements::install(&cache, progress)? {
+        if let Some(reason) = requirements::install(&cache, 1, progress)? {
             return Ok(Found::Unavailable(reason));
         }
-        let cluster = Cluster::up(&cache, NODES, progress).await?;
+        let machine = Machine::prepare(&cache, progress).await?;
+        Ok(Found::Kubernetes(Box::new(Self::start_local(machine, 0, progress).await?)))
+    }
+
+    /// Starts the local cluster with this index.
+    pub async fn start_local(
+        machine: Arc<Machine>,
+        index: usize,
+        progress: Progress,
+    ) -> Result<Self> {
+        let cluster = Cluster::up(machine, index, NODES, progress).await?;
         let kubeconfig = format!("--kubeconfig={}", cluster.kubeconfig().display());
         let access = Access {
             client: cluster.client(),
@@ -122,10 +124,11 @@ impl Kubernetes {
             helm_flags: vec![kubeconfig],
             context: None,
         };
-        Ok(Found::Kubernetes(Box::new(Self { access, local: Some(cluster) })))
+        Ok(Self { access, local: Some(cluster) })
     }
 
-    async fn connect_existing(context: &str) -> Result<Self> {
+    /// Connects to the cluster of a context in the kubeconfig.
+    pub async fn connect_existing(context: &str) -> Result<Self> {
         let options = KubeConfigOptions { context: Some(context.to_owned()), ..Default::default() };
         let read = Kubeconfig::read()
             .context("cannot read the kubeconfig: set KUBECONFIG or create ~/.kube/config")?;
@@ -182,31 +185,33 @@ impl Kubernetes {
     #[must_use]
     pub fn kubectl_command(&self) -> tokio::process::Command {
         let mut command = tokio::process::Command::new(&self.access.kubectl);
-        command.args(&self.access.kubectl_flags);
+        command.envs(GO_ENVIRONMENT).args(&self.access.kubectl_flags);
         command
     }
 
     /// Runs `helm`.
     pub async fn helm(&self, arguments: &[&str]) -> Result<String> {
         let mut command = tokio::process::Command::new(&self.access.helm);
-        run_async(command.args(&self.access.helm_flags).args(arguments)).await
+        run_async(command.envs(GO_ENVIRONMENT).args(&self.access.helm_flags).args(arguments)).await
     }
 
     /// Applies a manifest. An error contains the message of the API server.
     pub fn apply(&self, namespace: &str, manifest: &str) -> Result<String> {
         let mut command = Command::new(&self.access.kubectl);
-        command.args(&self.access.kubectl_flags).args(["--namespace", namespace]);
+        command
+            .envs(GO_ENVIRONMENT)
+            .args(&self.access.kubectl_flags)
+            .args(["--namespace", namespace]);
         run_with_input(command.args(["apply", "--filename=-"]), manifest)
     }
 
-    /// Makes images of these programs and loads them into a local cluster. An existing cluster must pull them itself.
-    pub async fn load_images(&self, programs: Option<&Programs>, progress: Progress) -> Result<()> {
-        let (Some(cluster), Some(programs)) = (&self.local, programs) else {
+    /// Loads images into a local cluster. An existing cluster must pull them itself.
+    pub async fn load_images(&self, images: &[Built], progress: Progress) -> Result<()> {
+        let Some(cluster) = &self.local else {
             progress.print("no images are built: the existing cluster must be able to pull the images of Reckon");
             return Ok(());
         };
-        let folder = tempfile::tempdir()?;
-        for image in programs.images(folder.path())? {
+        for image in images {
             cluster.load(&image.archive).await?;
             progress.print(format_args!("image {}: {}", image.reference, Size(image.size_bytes)));
         }

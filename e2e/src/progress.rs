@@ -13,20 +13,29 @@ pub const REMINDER_INTERVAL: Duration = Duration::from_secs(15);
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {
     started: Instant,
+    /// The source of the lines, if several print at the same time.
+    label: Option<&'static str>,
 }
 
 impl Progress {
     /// Starts the clock.
     #[must_use]
     pub fn start() -> Self {
-        Self { started: Instant::now() }
+        Self { started: Instant::now(), label: None }
     }
 
-    /// Prints one line. Ignores errors, because a closed terminal must not stop the work.
-    pub fn print(&self, line: impl fmt::Display) {
+    /// The same clock, for lines that begin with `label`.
+    #[must_use]
+    pub const fn labelled(self, label: &'static str) -> Self {
+        Self { label: Some(label), ..self }
+    }
+
+    /// Prints a message. Each of its lines has the label.
+    pub fn print(&self, message: impl fmt::Display) {
         let seconds = self.started.elapsed().as_secs_f64();
-        // Not `eprintln!`, which panics if standard error is closed.
-        drop(writeln!(std::io::stderr(), "{seconds:7.1}s  {line}"));
+        let label = self.label.map(|label| format!("[{label}] ")).unwrap_or_default();
+        let message = message.to_string().trim_end().replace('\n', &format!("\n{:10}{label}", ""));
+        print_line(format_args!("{seconds:7.1}s  {label}{message}"));
     }
 
     /// The time since the start.
@@ -50,6 +59,12 @@ impl Progress {
             }
         }
     }
+}
+
+/// Prints a line to standard error with one write, so that other output cannot split it. Ignores errors, because a
+/// closed terminal must not stop the work.
+pub fn print_line(line: impl fmt::Display) {
+    drop(std::io::stderr().write_all(format!("{line}\n").as_bytes()));
 }
 
 /// A number of bytes, shown in MiB with one decimal.

@@ -8,8 +8,11 @@ use std::{
 
 use anyhow::{Result, bail};
 
-/// The time between two checks of a condition.
-const INTERVAL: Duration = Duration::from_millis(100);
+/// The pause after a check of a condition, as a multiple of the duration of this check. Without it, a check that starts
+/// `kubectl` would use half of a processor.
+const PAUSE_FACTOR: u32 = 9;
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Timeout of one HTTP probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -27,6 +30,7 @@ where
     let begun = Instant::now();
     let mut last_error;
     loop {
+        let checked = Instant::now();
         match check().await {
             Ok(Some(value)) => return Ok(value),
             Ok(None) => last_error = None,
@@ -43,7 +47,7 @@ where
                 None => bail!("timed out after {seconds} s waiting for: {condition}"),
             }
         }
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep((checked.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }
 

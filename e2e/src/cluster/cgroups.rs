@@ -31,8 +31,8 @@ pub fn missing() -> Option<String> {
     }
 }
 
-/// Creates the cgroups of `nodes`.
-pub fn make(journal: &Journal, nodes: &[&str]) -> Result<()> {
+/// Creates the parent of the cgroups of all nodes.
+pub fn make_parent(journal: &Journal) -> Result<()> {
     for hierarchy in hierarchies()? {
         let folder = hierarchy.join(FOLDER);
         if is_version_2() {
@@ -44,16 +44,13 @@ pub fn make(journal: &Journal, nodes: &[&str]) -> Result<()> {
         if is_version_2() {
             delegate(journal, &folder)?;
         }
-        for node in nodes {
-            fs::create_dir_all(folder.join(node))?;
-        }
     }
     Ok(())
 }
 
-/// Removes the cgroups that the pods of a crashed node left. Otherwise the next kubelet would spend seconds on each of
-/// them before it is ready.
-pub fn clear(node: &str) -> Result<()> {
+/// Creates the empty cgroup of a node. Removes the cgroups that the pods of a crashed node left: the next kubelet would
+/// spend seconds on each of them before it is ready.
+pub fn make_empty(node: &str) -> Result<()> {
     for hierarchy in hierarchies()? {
         let folder = hierarchy.join(FOLDER).join(node);
         remove_cgroup_tree(&folder)?;

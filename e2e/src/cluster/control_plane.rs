@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::Command,
 };
@@ -11,17 +11,9 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::{
-    binaries::Binaries,
-    credentials::Credentials,
-    network::{DNS, GATEWAY, HOST, PODS, SERVICES, gateway_namespace},
-    roles,
+    GO_ENVIRONMENT, binaries::Binaries, credentials::Credentials, network::Network, roles,
 };
 use crate::processes::Processes;
-
-/// The URL of the API server.
-pub const API_URL: &str = "https://172.30.0.1:6443";
-/// The address of this machine in the network of the nodes. Pods can reach it too.
-pub const MACHINE_ADDRESS: &str = "172.30.0.1";
 
 /// The storage class of the volumes that [`super::provisioner`] creates.
 pub const STORAGE_CLASS: &str = "local";
@@ -30,6 +22,7 @@ pub const PROVISIONER: &str = "reckon.dev/local";
 
 /// The DNS domain of Services.
 pub const CLUSTER_DOMAIN: &str = "cluster.local";
+const API_PORT: u16 = 6443;
 const DNS_READY_PORT: u16 = 8181;
 const PROXY_HEALTH_PORT: u16 = 10256;
 
@@ -38,6 +31,8 @@ const PROXY_HEALTH_PORT: u16 = 10256;
 pub struct Parts {
     /// The cluster's folder.
     pub folder: PathBuf,
+    /// The addresses of the cluster.
+    pub network: Network,
     /// The programs of the cluster.
     pub binaries: Binaries,
     /// The credentials for the API server.
@@ -48,13 +43,21 @@ pub struct Parts {
 
 impl Parts {
     fn spawn(&self, name: &str, arguments: &[String]) -> Result<()> {
-        self.processes.spawn(name, Command::new(self.binaries.path(name)).args(arguments))
+        let mut command = Command::new(self.binaries.path(name));
+        self.processes.spawn(name, command.args(arguments).envs(GO_ENVIRONMENT))
+    }
+
+    /// The URL of the API server.
+    #[must_use]
+    pub fn api_url(&self) -> String {
+        format!("https://{}:{API_PORT}", self.network.host())
     }
 
     /// Starts etcd and the API server.
     pub fn start_api(&self) -> Result<()> {
-        let client_url = format!("http://{HOST}:2379");
-        let peer_url = format!("http://{HOST}:2380");
+        let host = self.network.host();
+        let client_url = format!("http://{host}:2379");
+        let peer_url = format!("http://{host}:2380");
         self.spawn(
             "etcd",
             &[
@@ -74,11 +77,11 @@ impl Parts {
             "kube-apiserver",
             &[
                 format!("--etcd-servers={client_url}"),
-                format!("--bind-address={HOST}"),
-                format!("--advertise-address={HOST}"),
-                "--secure-port=6443".into(),
+                format!("--bind-address={host}"),
+                format!("--advertise-address={host}"),
+                format!("--secure-port={API_PORT}"),
                 format!("--cert-dir={}", credentials.server_folder().display()),
-                format!("--service-cluster-ip-range={SERVICES}"),
+                format!("--service-cluster-ip-range={}", self.network.services()),
                 "--authorization-mode=Node,RBAC".into(),
                 "--enable-admission-plugins=NodeRestriction".into(),
                 format!("--token-auth-file={}", credentials.tokens().display()),
@@ -100,12 +103,12 @@ impl Parts {
 
     /// Starts the controllers, once the API server is ready.
     pub fn start_controllers(&self) -> Result<()> {
-        let credentials = &self.credentials;
+        let (credentials, host) = (&self.credentials, self.network.host());
         self.spawn(
             "kube-controller-manager",
             &[
                 format!("--kubeconfig={}", credentials.kubeconfig("controller-manager").display()),
-                format!("--bind-address={HOST}"),
+                format!("--bind-address={host}"),
                 "--leader-elect=false".into(),
                 format!(
                     "--service-account-private-key-file={}",
@@ -125,7 +128,7 @@ impl Parts {
             "kube-scheduler",
             &[
                 format!("--kubeconfig={}", credentials.kubeconfig("scheduler").display()),
-                format!("--bind-address={HOST}"),
+                format!("--bind-address={host}"),
                 "--leader-elect=false".into(),
             ],
         )?;
@@ -136,11 +139,11 @@ impl Parts {
     /// kube-proxy waits until a Node object with its name exists.
     pub fn start_gateway(&self, node: &str) -> Result<()> {
         let config = self.folder.join("gateway-proxy.json");
-        write_json(&config, &proxy_configuration(&self.credentials, node, &GATEWAY.to_string()))?;
+        write_json(&config, &proxy_configuration(self, node, self.network.gateway()))?;
         self.processes.spawn(
             "gateway",
             Command::new("nsenter")
-                .arg(format!("--net=/run/netns/{}", gateway_namespace()))
+                .arg(format!("--net=/run/netns/{}", self.network.gateway_namespace()))
                 .arg(self.binaries.path("kube-proxy"))
                 .arg(format!("--config={}", config.display())),
         )
@@ -148,15 +151,16 @@ impl Parts {
 
     /// Starts the DNS server. The [`objects`] must exist, because the server backs off if its first request is refused.
     pub fn start_dns(&self) -> Result<()> {
+        let host = self.network.host();
         let corefile = self.folder.join("Corefile");
         let kubeconfig = self.credentials.kubeconfig("dns");
         fs::write(
             &corefile,
             format!(
                 ".:53 {{
-                bind {HOST}
+                bind {host}
                 errors
-                ready {HOST}:{DNS_READY_PORT}
+                ready {host}:{DNS_READY_PORT}
                 kubernetes {CLUSTER_DOMAIN} in-addr.arpa {{
                     kubeconfig {}
                     pods insecure
@@ -173,19 +177,19 @@ impl Parts {
 
 /// The address at which the DNS server reports whether it is ready (`/ready`).
 #[must_use]
-pub fn dns_health() -> SocketAddr {
-    SocketAddr::from((HOST, DNS_READY_PORT))
+pub fn dns_health(network: Network) -> SocketAddr {
+    SocketAddr::from((network.host(), DNS_READY_PORT))
 }
 
 /// The address at which a kube-proxy reports whether it has written its first rules (`/healthz`).
 #[must_use]
-pub fn proxy_health(address: std::net::Ipv4Addr) -> SocketAddr {
+pub fn proxy_health(address: Ipv4Addr) -> SocketAddr {
     SocketAddr::from((address, PROXY_HEALTH_PORT))
 }
 
 /// The configuration of kube-proxy, for a node or the gateway.
 #[must_use]
-pub fn proxy_configuration(credentials: &Credentials, node: &str, address: &str) -> Value {
+pub fn proxy_configuration(parts: &Parts, node: &str, address: Ipv4Addr) -> Value {
     json!({
         "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
         "kind": "KubeProxyConfiguration",
@@ -193,8 +197,8 @@ pub fn proxy_configuration(credentials: &Credentials, node: &str, address: &str)
         "hostnameOverride": node,
         "bindAddress": address,
         "healthzBindAddress": format!("0.0.0.0:{PROXY_HEALTH_PORT}"),
-        "clusterCIDR": PODS,
-        "clientConnection": { "kubeconfig": credentials.kubeconfig("proxy") },
+        "clusterCIDR": parts.network.pods(),
+        "clientConnection": { "kubeconfig": parts.credentials.kubeconfig("proxy") },
         // Zero: kube-proxy does not change these settings of the machine.
         "conntrack": {
             "maxPerCore": 0, "min": 0, "tcpEstablishedTimeout": "0s", "tcpCloseWaitTimeout": "0s",
@@ -205,7 +209,7 @@ pub fn proxy_configuration(credentials: &Credentials, node: &str, address: &str)
 
 /// The objects that every cluster starts with: the DNS Service and the storage class of node-local volumes.
 #[must_use]
-pub fn objects() -> Value {
+pub fn objects(network: Network) -> Value {
     let role = json!({
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "ClusterRole",
@@ -228,7 +232,7 @@ pub fn objects() -> Value {
         "apiVersion": "v1",
         "kind": "Service",
         "metadata": { "name": "kube-dns", "namespace": "kube-system" },
-        "spec": { "clusterIP": DNS, "ports": [
+        "spec": { "clusterIP": network.dns(), "ports": [
             { "name": "dns", "port": 53, "protocol": "UDP" },
             { "name": "dns-tcp", "port": 53, "protocol": "TCP" },
         ]},
@@ -246,7 +250,7 @@ pub fn objects() -> Value {
             { "name": "dns", "port": 53, "protocol": "UDP" },
             { "name": "dns-tcp", "port": 53, "protocol": "TCP" },
         ],
-        "endpoints": [{ "addresses": [HOST], "conditions": { "ready": true } }],
+        "endpoints": [{ "addresses": [network.host()], "conditions": { "ready": true } }],
     });
     let class = json!({
         "apiVersion": "storage.k8s.io/v1",

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context, Result};
 
-use super::{Cluster, roles};
+use super::{machine, roles};
 use crate::{cache::Cache, progress::Progress};
 
 /// The byte that the owner sends if the cluster is to keep running or is already removed.
@@ -60,5 +60,5 @@ pub fn run() -> Result<()> {
     let cache = Cache::locate()?;
     let _lock = cache.lock(|| ())?;
     progress.print("the owner of the cluster has ended: removing the cluster");
-    Cluster::remove(&cache)
+    machine::remove_all(&cache)
 }

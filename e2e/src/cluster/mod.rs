@@ -9,6 +9,7 @@ mod credentials;
 pub mod fingerprint;
 mod guardian;
 mod journal;
+mod machine;
 mod network;
 mod node;
 mod node_init;
@@ -19,7 +20,9 @@ pub mod roles;
 
 use std::{
     fmt, fs,
+    net::Ipv4Addr,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -32,17 +35,15 @@ use kube::{
 };
 
 pub use self::{
-    binaries::Binaries, control_plane::MACHINE_ADDRESS, node::Node, oldest_api::OldestApi,
+    binaries::Binaries, machine::Machine, network::CLUSTERS_MAX, node::Node, oldest_api::OldestApi,
 };
 use self::{
-    control_plane::{API_URL, Parts, dns_health, objects, proxy_health},
+    control_plane::{Parts, dns_health, objects, proxy_health},
     credentials::Credentials,
-    guardian::Guardian,
     journal::Journal,
-    network::GATEWAY,
+    network::Network,
 };
 use crate::{
-    cache::{Cache, Lock},
     command::{run_async, run_with_input},
     oci::Image,
     processes::Processes,
@@ -53,93 +54,53 @@ use crate::{
 /// Limit for each step of the start, for a busy machine.
 const STEP_LIMIT: Duration = Duration::from_mins(2);
 
-/// The minimum of `fs.inotify.max_user_instances`. Each kubelet and containerd watches many files, but the Linux
-/// default is 128.
-const INOTIFY_INSTANCES_MIN: u64 = 8192;
+/// The environment of Go programs. They collect garbage less often than by default, which saves processor time.
+pub const GO_ENVIRONMENT: [(&str, &str); 1] = [("GOGC", "300")];
 
 /// The number of last log lines of a failed component that an error shows.
 const LOG_LINES_SHOWN: usize = 12;
 
-/// A running cluster. Dropping it removes the cluster, except after [`Self::leave_running`].
+/// A running cluster. It is removed with its [`Machine`].
 pub struct Cluster {
-    cache: Cache,
     parts: Parts,
     nodes: Vec<Node>,
     client: Client,
-    guardian: Option<Guardian>,
-    _lock: Lock,
+    machine: Arc<Machine>,
 }
 
 impl Cluster {
-    /// Starts a cluster of `count` nodes. Before that it removes what an earlier run left. If the start fails, it
-    /// removes the new cluster.
-    pub async fn up(cache: &Cache, count: usize, progress: Progress) -> Result<Self> {
-        let networks = network::nodes(count)?;
-        let lock = Self::lock(cache, progress)?;
-        Self::remove(cache)?;
-        let binaries = Binaries::ensure(cache, progress).await?;
-        let guardian = Guardian::start()?;
-        let folder = cache.cluster();
+    /// Starts a cluster of `count` nodes. `index` must be below [`CLUSTERS_MAX`], and unique on this machine.
+    pub async fn up(
+        machine: Arc<Machine>,
+        index: usize,
+        count: usize,
+        progress: Progress,
+    ) -> Result<Self> {
+        let (network, folder) = (Network::at(index), machine.cache.cluster(index));
         let parts = Parts {
             credentials: Credentials::of(&folder),
             processes: Processes::of(&folder),
-            binaries,
+            binaries: machine.binaries.clone(),
+            network,
             folder,
         };
         let nodes: Vec<Node> =
-            networks.into_iter().map(|network| Node::new(network, parts.clone())).collect();
-        match start_components(&parts, &nodes, progress).await {
-            Ok(client) => {
-                let cache = cache.clone();
-                Ok(Self { cache, parts, nodes, client, guardian: Some(guardian), _lock: lock })
-            }
-            Err(error) => {
-                let error = error.context(describe_failure(&parts.processes));
-                Self::remove(cache)?;
-                guardian.dismiss();
-                Err(error)
-            }
-        }
-    }
-
-    fn lock(cache: &Cache, progress: Progress) -> Result<Lock> {
-        cache.lock(|| progress.print("waiting until another process releases the cluster"))
-    }
-
-    /// Removes the cluster or what is left of one. Returns whether there was anything to remove.
-    pub fn down(cache: &Cache, progress: Progress) -> Result<bool> {
-        let _lock = Self::lock(cache, progress)?;
-        let found = cache.cluster().exists();
-        Self::remove(cache)?;
-        Ok(found)
-    }
-
-    /// Kills all processes of the cluster, undoes its changes of the machine and deletes its files. The caller must
-    /// hold the lock.
-    fn remove(cache: &Cache) -> Result<()> {
-        let folder = cache.cluster();
-        Processes::of(&folder).kill_all()?;
-        Journal::new(journal_path(&folder)).undo()?;
-        if folder.exists() {
-            // Keep the logs: they show why a cluster failed.
-            let kept = cache.last_logs();
-            if folder.join("log").exists() {
-                if kept.exists() {
-                    fs::remove_dir_all(&kept)?;
-                }
-                fs::rename(folder.join("log"), &kept)?;
-            }
-            fs::remove_dir_all(&folder)
-                .with_context(|| format!("cannot delete {}", folder.display()))?;
-        }
-        Ok(())
+            network.nodes(count)?.into_iter().map(|node| Node::new(node, parts.clone())).collect();
+        let journal = machine::journal(&machine.cache);
+        let started = start_components(&parts, &nodes, &journal, progress).await;
+        let client = started.with_context(|| describe_failure(&parts.processes))?;
+        Ok(Self { parts, nodes, client, machine })
     }
 
     /// Keeps the cluster running after this process has ended.
-    pub fn leave_running(mut self) {
-        if let Some(guardian) = self.guardian.take() {
-            guardian.dismiss();
-        }
+    pub fn leave_running(self) {
+        self.machine.leave_running();
+    }
+
+    /// The address of this machine in the network of the nodes. Pods can reach it too.
+    #[must_use]
+    pub fn machine_address(&self) -> Ipv4Addr {
+        self.parts.network.host()
     }
 
     /// A client with the rights of an administrator.
@@ -226,34 +187,19 @@ impl fmt::Debug for Cluster {
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        let Some(guardian) = self.guardian.take() else { return };
-        match Self::remove(&self.cache) {
-            Ok(()) => guardian.dismiss(),
-            // The guardian retries after this process has released the lock.
-            Err(error) => {
-                Progress::start().print(format_args!("cannot remove the cluster: {error:#}"));
-            }
-        }
-    }
-}
-
-fn journal_path(cluster: &Path) -> PathBuf {
-    cluster.join("journal")
-}
-
-async fn start_components(parts: &Parts, nodes: &[Node], progress: Progress) -> Result<Client> {
+async fn start_components(
+    parts: &Parts,
+    nodes: &[Node],
+    journal: &Journal,
+    progress: Progress,
+) -> Result<Client> {
     progress.print(format_args!("starting a cluster of {} nodes", nodes.len()));
     let folder = &parts.folder;
     fs::create_dir_all(node::images(folder))?;
     fs::create_dir_all(folder.join("log"))?;
-    let journal = Journal::new(journal_path(folder));
     let networks: Vec<_> = nodes.iter().map(|node| node.network().clone()).collect();
-    network::raise_setting(&journal, "fs/inotify/max_user_instances", INOTIFY_INSTANCES_MIN)?;
-    network::create(&journal, &networks)?;
-    cgroups::make(&journal, &nodes.iter().map(Node::name).collect::<Vec<_>>())?;
-    parts.credentials.make(API_URL, &networks)?;
+    network::create(journal, parts.network, &networks)?;
+    parts.credentials.make(&parts.api_url(), &networks)?;
     parts.start_api()?;
 
     Image {
@@ -286,7 +232,7 @@ async fn start_components(parts: &Parts, nodes: &[Node], progress: Progress) -> 
     parts.start_gateway(nodes[0].name())?;
     let mut kubectl = std::process::Command::new(parts.binaries.path("kubectl"));
     kubectl.arg("--kubeconfig").arg(&kubeconfig).args(["create", "--filename=-"]);
-    run_with_input(&mut kubectl, &objects().to_string())?;
+    run_with_input(&mut kubectl, &objects(parts.network).to_string())?;
     parts.start_dns()?;
     progress.print("API server ready");
 
@@ -302,10 +248,10 @@ async fn start_components(parts: &Parts, nodes: &[Node], progress: Progress) -> 
     })
     .await?;
     wait_until("the DNS server is ready", STEP_LIMIT, || async {
-        Ok(answers_ok(dns_health(), "/ready").then_some(()))
+        Ok(answers_ok(dns_health(parts.network), "/ready").then_some(()))
     })
     .await?;
-    for address in networks.iter().map(|it| it.address).chain([GATEWAY]) {
+    for address in networks.iter().map(|it| it.address).chain([parts.network.gateway()]) {
         wait_until("kube-proxy is ready on every node", STEP_LIMIT, || async move {
             Ok(answers_ok(proxy_health(address), "/healthz").then_some(()))
         })

@@ -1,4 +1,4 @@
-//! The network of the cluster: a bridge on this machine, a network namespace for each node, and one for the gateway.
+//! The network of a cluster: a bridge on this machine, a network namespace for each node, and one for the gateway.
 //! This machine reaches the addresses of Services through the gateway. Packets to addresses of the cluster never leave
 //! the machine.
 
@@ -7,25 +7,8 @@ use std::{fs, net::Ipv4Addr, path::Path};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use super::journal::{Change, Journal, namespace_folder_change};
+use super::journal::{Change, Journal};
 use crate::command::run;
-
-/// The bridge that connects the nodes and this machine.
-const BRIDGE: &str = "reckon0";
-/// The address of this machine on the bridge. The control plane listens only there.
-pub const HOST: Ipv4Addr = Ipv4Addr::new(172, 30, 0, 1);
-/// The address of the gateway. Its kube-proxy translates Service addresses for this machine, so that the packet filter
-/// of the machine is not changed.
-pub const GATEWAY: Ipv4Addr = Ipv4Addr::new(172, 30, 0, 10);
-const GATEWAY_NAME: &str = "gateway";
-const BRIDGE_PREFIX: &str = "172.30.0.0/24";
-
-/// The addresses of pods. Each node has a /24 of this range.
-pub const PODS: &str = "10.244.0.0/16";
-/// The addresses of Services.
-pub const SERVICES: &str = "10.96.0.0/16";
-/// The address of the DNS Service.
-pub const DNS: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 10);
 
 /// The metric of the `unreachable` routes for pods and Services. All other routes of the cluster take precedence over
 /// them.
@@ -37,30 +20,99 @@ const BLOCK_TABLE: &str = "reckon_mute";
 /// The maximum number of nodes: a node is numbered by one letter in its name and one digit in its addresses.
 pub const NODES_MAX: usize = 9;
 
-/// The name and addresses of a node. They depend only on the index of the node in the cluster.
+/// The maximum number of clusters on one machine.
+pub const CLUSTERS_MAX: usize = 4;
+
+/// The names and addresses of a cluster. They depend only on the index of the cluster on this machine.
+#[derive(Clone, Copy, Debug)]
+pub struct Network {
+    index: u8,
+}
+
+impl Network {
+    /// The network of the cluster with this index, from 0. Panics unless it is below [`CLUSTERS_MAX`].
+    #[must_use]
+    pub fn at(index: usize) -> Self {
+        assert!(index < CLUSTERS_MAX, "a machine has at most {CLUSTERS_MAX} clusters");
+        Self { index: u8::try_from(index).expect("below CLUSTERS_MAX") }
+    }
+
+    /// The address of this machine on the bridge. The control plane listens only there.
+    #[must_use]
+    pub fn host(self) -> Ipv4Addr {
+        self.on_bridge(1)
+    }
+
+    /// The address of the gateway. Its kube-proxy translates Service addresses for this machine, so that the packet
+    /// filter of the machine is not changed.
+    #[must_use]
+    pub fn gateway(self) -> Ipv4Addr {
+        self.on_bridge(10)
+    }
+
+    /// The name of the gateway's network namespace.
+    #[must_use]
+    pub fn gateway_namespace(self) -> String {
+        namespace(&self.gateway_name())
+    }
+
+    /// The addresses of pods. Each node has a /24 of this range.
+    #[must_use]
+    pub fn pods(self) -> String {
+        format!("10.{}.0.0/16", 244 + self.index)
+    }
+
+    /// The addresses of Services.
+    #[must_use]
+    pub fn services(self) -> String {
+        format!("10.{}.0.0/16", 96 + self.index)
+    }
+
+    /// The address of the DNS Service.
+    #[must_use]
+    pub fn dns(self) -> Ipv4Addr {
+        Ipv4Addr::new(10, 96 + self.index, 0, 10)
+    }
+
+    /// The networks of `count` nodes. Fails unless `count` is between 1 and [`NODES_MAX`].
+    pub fn nodes(self, count: usize) -> Result<Vec<NodeNetwork>> {
+        if count == 0 || count > NODES_MAX {
+            bail!("the cluster has {count} nodes, must have 1 to {NODES_MAX}");
+        }
+        let node = |index: u8| NodeNetwork {
+            name: format!("node-{}{}", char::from(b'a' + index), self.index),
+            address: self.on_bridge(11 + index),
+            pods: format!("10.{}.{}.0/24", 244 + self.index, 1 + index),
+        };
+        Ok((0..).take(count).map(node).collect())
+    }
+
+    fn gateway_name(self) -> String {
+        format!("gateway{}", self.index)
+    }
+
+    fn on_bridge(self, last: u8) -> Ipv4Addr {
+        Ipv4Addr::new(172, 30, self.index, last)
+    }
+
+    /// All address ranges of the cluster.
+    fn ranges(self) -> [String; 3] {
+        [format!("{}/24", self.on_bridge(0)), self.pods(), self.services()]
+    }
+}
+
+/// The name and addresses of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeNetwork {
-    /// `node-a`, `node-b` and so on.
+    /// `node-a0`, `node-b0` and so on. The digit is the index of the cluster, so the name is unique on this machine.
     pub name: String,
     /// The address on the bridge.
     pub address: Ipv4Addr,
-    /// The addresses of the node's pods, a part of [`PODS`].
+    /// The addresses of the node's pods, a part of [`Network::pods`].
     pub pods: String,
 }
 
 impl NodeNetwork {
-    /// The node with this index, from 0. Panics unless it is below [`NODES_MAX`].
-    #[must_use]
-    pub fn at(index: usize) -> Self {
-        assert!(index < NODES_MAX, "a cluster has at most {NODES_MAX} nodes");
-        let index = u8::try_from(index).expect("below NODES_MAX");
-        Self {
-            name: format!("node-{}", char::from(b'a' + index)),
-            address: Ipv4Addr::new(172, 30, 0, 11 + index),
-            pods: format!("10.244.{}.0/24", 1 + index),
-        }
-    }
-
     /// The name of the node's network namespace.
     #[must_use]
     pub fn namespace(&self) -> String {
@@ -102,10 +154,9 @@ impl NodeNetwork {
     }
 }
 
-/// The name of the gateway's network namespace.
-#[must_use]
-pub fn gateway_namespace() -> String {
-    namespace(GATEWAY_NAME)
+/// The bridge that connects the nodes and this machine.
+fn bridge(network: Network) -> String {
+    format!("reckon{}", network.index)
 }
 
 fn namespace(name: &str) -> String {
@@ -118,13 +169,13 @@ fn port(name: &str) -> String {
     format!("rk-{name}")
 }
 
-/// Returns a reason if this machine already uses addresses of the cluster.
-pub fn conflict() -> Result<Option<String>> {
+/// Returns a reason if this machine already uses addresses of the first `clusters` clusters.
+pub fn conflict(clusters: usize) -> Result<Option<String>> {
     let routes: Value = serde_json::from_str(&run("ip", &["-json", "-4", "route", "show"])?)?;
     for route in routes.as_array().into_iter().flatten() {
         let Some(destination) = route["dst"].as_str() else { continue };
-        for ours in [BRIDGE_PREFIX, PODS, SERVICES] {
-            if overlap(destination, ours) {
+        for ours in (0..clusters).flat_map(|index| Network::at(index).ranges()) {
+            if overlap(destination, &ours) {
                 return Ok(Some(format!("this machine already has a route to {destination}")));
             }
         }
@@ -133,27 +184,26 @@ pub fn conflict() -> Result<Option<String>> {
 }
 
 /// Creates the bridge, the namespaces and the routes for `nodes`.
-pub fn create(journal: &Journal, nodes: &[NodeNetwork]) -> Result<()> {
-    for destination in [SERVICES, PODS] {
+pub fn create(journal: &Journal, network: Network, nodes: &[NodeNetwork]) -> Result<()> {
+    let (bridge, services) = (bridge(network), network.services());
+    let (host, gateway) = (network.host().to_string(), network.gateway().to_string());
+    for destination in [&services, &network.pods()] {
         let change = Change::UnreachableRoute { destination: destination.into() };
         journal.make(&change, || {
             ip(&["route", "add", "unreachable", destination, "metric", UNREACHABLE_METRIC])
         })?;
     }
-    journal.make(&Change::Link { name: BRIDGE.into() }, || {
-        ip(&["link", "add", BRIDGE, "type", "bridge"])
+    journal.make(&Change::Link { name: bridge.clone() }, || {
+        ip(&["link", "add", &bridge, "type", "bridge"])
     })?;
     // With the default forward delay, the bridge would drop the packets of each new node for 15 s.
-    ip(&["link", "set", BRIDGE, "type", "bridge", "forward_delay", "0"])?;
-    ip(&["address", "add", &format!("{HOST}/24"), "dev", BRIDGE])?;
-    ip(&["link", "set", BRIDGE, "up"])?;
+    ip(&["link", "set", &bridge, "type", "bridge", "forward_delay", "0"])?;
+    ip(&["address", "add", &format!("{host}/24"), "dev", &bridge])?;
+    ip(&["link", "set", &bridge, "up"])?;
 
-    if let Some(change) = namespace_folder_change()? {
-        journal.make(&change, || Ok(()))?;
-    }
-    connect_namespace(journal, GATEWAY_NAME, GATEWAY)?;
+    connect_namespace(journal, network, &network.gateway_name(), network.gateway())?;
     for node in nodes {
-        connect_namespace(journal, &node.name, node.address)?;
+        connect_namespace(journal, network, &node.name, node.address)?;
     }
     for from in nodes {
         for to in nodes.iter().filter(|to| *to != from) {
@@ -161,17 +211,21 @@ pub fn create(journal: &Journal, nodes: &[NodeNetwork]) -> Result<()> {
             ip(&["-netns", &from.namespace(), "route", "add", &to.pods, "via", &via])?;
         }
     }
-    let (host, gateway) = (HOST.to_string(), GATEWAY.to_string());
     for node in nodes {
         let via = node.address.to_string();
-        ip(&["-netns", &gateway_namespace(), "route", "add", &node.pods, "via", &via])?;
+        ip(&["-netns", &network.gateway_namespace(), "route", "add", &node.pods, "via", &via])?;
         ip(&["route", "add", &node.pods, "via", &via, "src", &host])?;
     }
-    ip(&["route", "add", SERVICES, "via", &gateway, "src", &host])
+    ip(&["route", "add", &services, "via", &gateway, "src", &host])
 }
 
 /// Creates a network namespace that forwards packets, and connects it to the bridge as `eth0`.
-fn connect_namespace(journal: &Journal, name: &str, address: Ipv4Addr) -> Result<()> {
+fn connect_namespace(
+    journal: &Journal,
+    network: Network,
+    name: &str,
+    address: Ipv4Addr,
+) -> Result<()> {
     let (namespace, port) = (namespace(name), port(name));
     journal.make(&Change::Namespace { name: namespace.clone() }, || {
         ip(&["netns", "add", &namespace])
@@ -179,12 +233,12 @@ fn connect_namespace(journal: &Journal, name: &str, address: Ipv4Addr) -> Result
     journal.make(&Change::Link { name: port.clone() }, || {
         ip(&["link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &namespace])
     })?;
-    ip(&["link", "set", &port, "master", BRIDGE, "up"])?;
+    ip(&["link", "set", &port, "master", &bridge(network), "up"])?;
     for command in [
         &["link", "set", "lo", "up"][..],
         &["address", "add", &format!("{address}/24"), "dev", "eth0"],
         &["link", "set", "eth0", "up"],
-        &["route", "add", "default", "via", &HOST.to_string()],
+        &["route", "add", "default", "via", &network.host().to_string()],
     ] {
         ip(&[&["-netns", namespace.as_str()][..], command].concat())?;
     }
@@ -228,14 +282,6 @@ fn prefix(text: &str) -> Option<(u32, u32)> {
     Some((address.parse::<Ipv4Addr>().ok()?.to_bits(), length.parse().ok()?))
 }
 
-/// The networks of `count` nodes. Fails unless `count` is between 1 and [`NODES_MAX`].
-pub fn nodes(count: usize) -> Result<Vec<NodeNetwork>> {
-    if count == 0 || count > NODES_MAX {
-        bail!("the cluster has {count} nodes, must have 1 to {NODES_MAX}");
-    }
-    Ok((0..count).map(NodeNetwork::at).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -257,9 +303,18 @@ mod tests {
 
     #[test]
     fn interface_names_fit_the_kernel_limit() {
-        for index in 0..NODES_MAX {
-            assert!(port(&NodeNetwork::at(index).name).len() <= 15);
+        let network = Network::at(CLUSTERS_MAX - 1);
+        for node in network.nodes(NODES_MAX).unwrap() {
+            assert!(port(&node.name).len() <= 15);
         }
-        assert!(port(GATEWAY_NAME).len() <= 15);
+        assert!(port(&network.gateway_name()).len() <= 15);
+    }
+
+    #[test]
+    fn clusters_share_no_addresses() {
+        let ranges: Vec<_> = (0..CLUSTERS_MAX).flat_map(|it| Network::at(it).ranges()).collect();
+        for range in &ranges {
+            assert_eq!(ranges.iter().filter(|other| overlap(range, other)).count(), 1, "{range}");
+        }
     }
 }

@@ -10,9 +10,9 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use super::{
-    cgroups,
+    GO_ENVIRONMENT, cgroups,
     control_plane::{CLUSTER_DOMAIN, Parts, proxy_configuration, write_json},
-    network::{DNS, HOST, NodeNetwork},
+    network::NodeNetwork,
     node_init::Boot,
     roles,
 };
@@ -51,18 +51,21 @@ impl Node {
         folder(&self.parts.folder, self.name())
     }
 
-    /// Writes the configuration files of the node's programs.
+    /// Creates the node's cgroup and writes the configuration files of its programs.
     pub fn configure(&self) -> Result<()> {
+        cgroups::make_empty(self.name())?;
         let folder = self.folder();
         for part in ["lib", "log", "cni", "volumes"] {
             fs::create_dir_all(folder.join(part))?;
         }
-        fs::write(folder.join("resolv.conf"), format!("nameserver {HOST}\n"))?;
+        fs::write(
+            folder.join("resolv.conf"),
+            format!("nameserver {}\n", self.parts.network.host()),
+        )?;
         write_json(&folder.join("cni/10-pods.conflist"), &self.cni())?;
         fs::write(folder.join("containerd.toml"), self.containerd())?;
         write_json(&folder.join("kubelet.json"), &self.kubelet())?;
-        let address = self.network.address.to_string();
-        let proxy = proxy_configuration(&self.parts.credentials, self.name(), &address);
+        let proxy = proxy_configuration(&self.parts, self.name(), self.network.address);
         write_json(&folder.join("proxy.json"), &proxy)?;
         write_json(&folder.join("boot.json"), &serde_json::to_value(self.boot())?)
     }
@@ -76,14 +79,14 @@ impl Node {
             .args(["unshare", "--mount", "--pid", "--fork", "--uts", "--ipc", "--mount-proc"])
             .args(["--kill-child", "--"])
             .args(roles::node(&self.folder().join("boot.json"))?);
-        self.parts.processes.spawn(self.name(), &mut command)
+        self.parts.processes.spawn(self.name(), command.envs(GO_ENVIRONMENT))
     }
 
     /// Crashes the node: kills all its processes at once. Only data that they have passed to the kernel reaches the
     /// disk.
     pub fn crash(&self) -> Result<()> {
         self.parts.processes.kill(self.name())?;
-        cgroups::clear(self.name())
+        cgroups::make_empty(self.name())
     }
 
     /// Disconnects the node from the network.
@@ -245,7 +248,7 @@ SystemdCgroup = false
             "authentication": { "anonymous": { "enabled": true }, "webhook": { "enabled": false } },
             "authorization": { "mode": "AlwaysAllow" },
             "clusterDomain": CLUSTER_DOMAIN,
-            "clusterDNS": [DNS],
+            "clusterDNS": [self.parts.network.dns()],
             "resolvConf": self.folder().join("resolv.conf"),
             "failSwapOn": false,
             "healthzBindAddress": "127.0.0.1",

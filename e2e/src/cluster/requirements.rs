@@ -34,18 +34,14 @@ const NEEDED: [Needed; 8] = [
     Needed { file: "/usr/include/seccomp.h", package: "libseccomp-dev", to_build: true },
 ];
 
-/// Installs missing Debian packages. Returns a reason if no cluster can run on this machine.
-pub fn install(cache: &Cache, progress: Progress) -> Result<Option<String>> {
+/// Installs missing Debian packages. Returns a reason if this number of clusters cannot run on this machine.
+pub fn install(cache: &Cache, clusters: usize, progress: Progress) -> Result<Option<String>> {
     if !rustix::process::geteuid().is_root() {
         return Ok(Some(
             "a cluster on this machine needs root (use --context for an existing cluster)".into(),
         ));
     }
-    let cached = Binaries::are_cached(cache)?;
-    if let Some(reason) = install_packages(cached, progress) {
-        return Ok(Some(reason));
-    }
-    if let Some(reason) = (!cached).then(check_go).flatten() {
+    if let Some(reason) = install_programs(cache, progress)? {
         return Ok(Some(reason));
     }
     if let Err(error) =
@@ -56,7 +52,13 @@ pub fn install(cache: &Cache, progress: Progress) -> Result<Option<String>> {
     if let Some(reason) = cgroups::missing() {
         return Ok(Some(reason));
     }
-    network::conflict()
+    network::conflict(clusters)
+}
+
+/// Installs missing Debian packages. Returns a reason if a program is missing that a cluster or its build needs.
+pub fn install_programs(cache: &Cache, progress: Progress) -> Result<Option<String>> {
+    let cached = Binaries::are_cached(cache)?;
+    Ok(install_packages(cached, progress).or_else(|| (!cached).then(check_go).flatten()))
 }
 
 fn install_packages(cached: bool, progress: Progress) -> Option<String> {

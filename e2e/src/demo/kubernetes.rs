@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{Arguments, Deployment, READY_LIMIT, loopback, verify_events, write_and_kill};
 use crate::{
     cache::Cache,
-    cluster::Cluster,
+    cluster::{Binaries, Machine, requirements},
     images::{Programs, workspace},
     kubernetes::{Endpoint, Found, Kubernetes, OPERATOR_NAMESPACE, pod_is_ready},
     login::{Login, login_commands},
@@ -66,14 +66,27 @@ pub async fn remove(arguments: &Arguments, cache: &Cache, progress: Progress) ->
         return remove_demonstrations(context, progress).await;
     }
     let loopback = Loopback::remove(cache)?;
-    let found = Cluster::down(cache, progress)?;
+    let found = Machine::remove_clusters(cache, progress)?;
     progress.print(if found || loopback { "removed" } else { "there is nothing to remove" });
+    Ok(())
+}
+
+/// Builds the programs of a local cluster, unless they are cached.
+pub async fn build_cluster(cache: &Cache, progress: Progress) -> Result<()> {
+    if let Some(reason) = requirements::install_programs(cache, progress)? {
+        bail!("cannot build the programs of the cluster: {reason}");
+    }
+    let binaries = Binaries::ensure(cache, progress).await?;
+    progress
+        .print(format_args!("the programs of the cluster are in {}", binaries.folder().display()));
     Ok(())
 }
 
 async fn in_cluster(kubernetes: &Kubernetes, kills: u32, progress: Progress) -> Result<Report> {
     let programs = kubernetes.local().map(|_| Programs::beside_this_program()).transpose()?;
-    kubernetes.load_images(programs.as_ref(), progress).await?;
+    let archives = tempfile::tempdir()?;
+    let images = programs.as_ref().map(|it| it.images(archives.path())).transpose()?;
+    kubernetes.load_images(&images.unwrap_or_default(), progress).await?;
     kubernetes.install(progress).await?;
     let namespace = match kubernetes.local() {
         Some(_) => NAMESPACE.to_owned(),

@@ -43,6 +43,7 @@ pub struct Counts {
 pub struct Ledger {
     entries: Mutex<Vec<Entry>>,
     first_error: OnceLock<String>,
+    awaited_at: Mutex<Option<Instant>>,
 }
 
 impl Ledger {
@@ -78,6 +79,17 @@ impl Ledger {
             written: entries.len() as u64,
             acknowledged: entries.iter().filter(|it| it.acknowledged.is_some()).count() as u64,
         }
+    }
+
+    /// Records that a test waits for acknowledgements now.
+    pub fn mark_awaited(&self) {
+        *self.awaited_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// The time since the last [`Self::mark_awaited`].
+    #[must_use]
+    pub fn since_awaited(&self) -> Option<Duration> {
+        self.awaited_at.lock().unwrap_or_else(PoisonError::into_inner).map(|at| at.elapsed())
     }
 
     /// A copy of all entries, in the order they were sent.

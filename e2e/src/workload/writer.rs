@@ -25,6 +25,13 @@ use super::ledger::Ledger;
 /// The pause of a writer between two appends, which limits its rate.
 const PAUSE: Duration = Duration::from_millis(5);
 
+/// Writers slow down this long after a test has last waited for their appends. The failure that the test causes next
+/// meets the full rate, but a wait of a minute for Kubernetes does not use the processors that other tests need.
+const FULL_RATE_FOR: Duration = Duration::from_secs(3);
+
+/// The average time between two appends of all writers together, after they have slowed down.
+const SLOW_INTERVAL: Duration = Duration::from_millis(25);
+
 /// The type of all events that writers append.
 pub const EVENT_TYPE: &str = "Written";
 
@@ -79,6 +86,7 @@ impl Writers {
 pub fn start_writers(client: &Client, ledger: &Arc<Ledger>, prefix: &str, count: usize) -> Writers {
     let stop = Arc::new(AtomicBool::new(false));
     let mut tasks = JoinSet::new();
+    let slow_pause = SLOW_INTERVAL * count as u32;
     for number in 0..count {
         let (client, ledger, stop) = (client.clone(), ledger.clone(), stop.clone());
         let stream = format!("{prefix}-{number}");
@@ -102,7 +110,8 @@ pub fn start_writers(client: &Client, ledger: &Arc<Ledger>, prefix: &str, count:
                 expected = Expect::Version(version);
                 cause = Some(id);
                 sequence += 1;
-                tokio::time::sleep(PAUSE).await;
+                let is_slow = ledger.since_awaited() > Some(FULL_RATE_FOR);
+                tokio::time::sleep(if is_slow { slow_pause } else { PAUSE }).await;
             }
             Ok(())
         });

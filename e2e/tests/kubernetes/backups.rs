@@ -29,9 +29,9 @@ const POINTS: &[&str] = &[
 ];
 
 pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) -> Result<()> {
-    fixture.local_cluster()?;
+    let cluster = fixture.local_cluster()?;
     enable_failpoints(&fixture, POINTS).await?;
-    let object_store = ObjectStore::start().await?;
+    let object_store = ObjectStore::start(cluster).await?;
     let literals: Vec<String> = object_store
         .environment()
         .into_iter()

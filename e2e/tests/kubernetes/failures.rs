@@ -200,6 +200,7 @@ pub fn report_append_gap(fixture: &Fixture, what: &str, ledger: &Ledger, since: 
 pub async fn wait_for_appends(ledger: &Ledger, more: u64) -> Result<()> {
     let goal = ledger.counts().acknowledged + more;
     wait_until("further appends are acknowledged", SOON + Duration::from_secs(30), || async {
+        ledger.mark_awaited();
         Ok((ledger.counts().acknowledged >= goal).then_some(()))
     })
     .await

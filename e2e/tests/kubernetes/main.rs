@@ -1,6 +1,6 @@
-//! Tests Reckon on a real Kubernetes cluster. The tests run one after the other in the same cluster, each in its own
-//! namespace. The first test that needs the cluster starts it. The last test removes it and checks that nothing of it
-//! is left on the machine.
+//! Tests Reckon on real Kubernetes clusters. Each test has its own namespace, and declares what else it needs.
+//! While processors are idle, several tests run at a time; `--test-threads` sets the maximum. The first test that needs
+//! a cluster starts it. The last test removes all clusters and checks that nothing of them is left on the machine.
 //!
 //! If no cluster can run, the tests are ignored with the reason; with `RECKON_E2E=require` they fail.
 //! `RECKON_E2E_CONTEXT=NAME` runs the tests on an existing cluster, except those that need to break a node.
@@ -19,6 +19,7 @@ mod memory;
 mod object_store;
 mod operations;
 mod plugin;
+mod releases;
 mod remediation;
 mod scaling;
 mod security;
@@ -26,19 +27,78 @@ mod serving;
 mod subscriptions;
 mod suite;
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::Arc};
 
-use libtest_mimic::{Arguments, Trial};
-use reckon_e2e::{cluster::roles, logging};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use reckon_e2e::{
+    cluster::roles,
+    logging,
+    schedule::{Needs, RUNNING_MAX},
+};
 
-use crate::suite::Suite;
+use crate::suite::{Suite, Test};
 
-/// Creates one trial for each function, with the name of the function.
-macro_rules! trials {
-    ($suite:expr, $($module:ident :: $test:ident),+ $(,)?) => {
-        vec![$($suite.trial(stringify!($test), |fixture| Box::pin($module::$test(fixture)))),+]
+const LAST_TEST: &str = "removed_cluster_leaves_nothing_on_the_machine";
+
+/// Runs only with `--ignored` or `--include-ignored`, because it needs the programs of an earlier release.
+const IGNORED_TEST: &str = "upgrade_from_earlier_release_loses_nothing";
+
+/// Creates one test for each function, with the name of the function.
+macro_rules! tests {
+    ($($needs:ident : $module:ident :: $test:ident),+ $(,)?) => {
+        &[$(Test {
+            name: stringify!($test),
+            needs: Needs::$needs,
+            body: |fixture| Box::pin($module::$test(fixture)),
+        }),+]
     };
 }
+
+/// Earlier tests start first. Long tests come early, so that all clusters finish at about the same time.
+const TESTS: &[Test] = tests![
+    // The first, because it measures operators that have not managed other stores.
+    Operator: serving::idle_nodes_and_operators_use_little_memory,
+    Namespace: releases::upgrade_from_earlier_release_loses_nothing,
+    Namespace: scaling::store_scales_up_and_down_under_load,
+    Namespace: subscriptions::sink_receives_all_events_despite_failures,
+    Namespace: charts::api_server_accepts_charts_with_every_value,
+    Namespace: subscriptions::rolling_upgrade_loses_no_append_or_delivery,
+    Namespace: security::plain_store_is_secured_without_refused_appends,
+    Namespace: operations::broken_image_stops_rollout_after_one_pod,
+    Namespace: memory::small_memory_limit_never_kills_a_node,
+    Namespace: failures::killing_leaders_loses_no_acknowledged_event,
+    Namespace: maintenance::member_with_lost_volume_is_replaced,
+    Namespace: maintenance::volumes_grow_without_pod_replacement,
+    Namespace: operations::hibernated_store_resumes_with_all_events,
+    Namespace: subscriptions::subscription_in_store_follows_its_resource,
+    Namespace: data::definitions_follow_the_specification,
+    Namespace: security::projected_token_has_only_granted_rights,
+    Namespace: plugin::kubectl_plugin_reaches_store_from_outside_the_cluster,
+    Namespace: operations::held_feature_level_rises_after_release,
+    Namespace: lifecycle::deleted_store_keeps_volumes_only_with_policy_retain,
+    Namespace: serving::every_pod_of_a_ready_store_serves_requests,
+    Namespace: operations::protected_store_cannot_be_deleted,
+    Namespace: serving::dev_container_accepts_clients,
+    Namespace: lifecycle::invalid_specifications_are_refused_with_a_reason,
+    Namespace: subscriptions::subscription_without_store_reports_it_and_is_deletable,
+    Namespace: charts::chart_sets_no_user_on_openshift,
+    Nodes: maintenance::member_on_deleted_node_is_replaced,
+    Operator: failpoints::operator_crashes_at_failpoints_do_no_harm,
+    Operator: backups::destroyed_store_is_restored_from_its_backup,
+    Operator: maintenance::store_scales_while_operators_are_killed,
+    Operator: manual::documented_store_commands_succeed,
+    Nodes: remediation::recovery_loses_only_events_named_in_plan,
+    Nodes: remediation::stale_volume_is_fenced_and_healed_after_approval,
+    Nodes: remediation::returning_quorum_withdraws_the_plan,
+    Nodes: maintenance::draining_every_node_loses_no_append,
+    Installation: manual::documented_installation_commands_succeed,
+    Operator: security::authority_rollover_loses_no_append,
+    Operator: operations::protected_volumes_survive_namespace_deletion,
+    Operator: lifecycle::operator_upgrade_and_uninstall_keep_stores_running,
+    Nodes: failures::isolated_leader_refuses_appends_and_majority_continues,
+    Nodes: failures::leader_that_cannot_send_is_replaced,
+    Nodes: failures::crashed_node_rejoins_with_its_data,
+];
 
 fn main() -> ExitCode {
     if let Some(code) = roles::run_role() {
@@ -46,55 +106,28 @@ fn main() -> ExitCode {
     }
     logging::start();
     let mut arguments = Arguments::from_args();
-    // The tests share one cluster, and the last test removes it.
-    arguments.test_threads = Some(1);
-    let suite = Suite::start();
-    let mut trials: Vec<Trial> = trials![
-        suite,
-        serving::every_pod_of_a_ready_store_serves_requests,
-        serving::dev_container_accepts_clients,
-        serving::idle_nodes_and_operators_use_little_memory,
-        security::projected_token_has_only_granted_rights,
-        security::authority_rollover_loses_no_append,
-        security::plain_store_is_secured_without_refused_appends,
-        memory::small_memory_limit_never_kills_a_node,
-        failures::killing_leaders_loses_no_acknowledged_event,
-        failures::isolated_leader_refuses_appends_and_majority_continues,
-        failures::leader_that_cannot_send_is_replaced,
-        failures::crashed_node_rejoins_with_its_data,
-        scaling::store_scales_up_and_down_under_load,
-        subscriptions::sink_receives_all_events_despite_failures,
-        subscriptions::rolling_upgrade_loses_no_append_or_delivery,
-        subscriptions::subscription_in_store_follows_its_resource,
-        subscriptions::subscription_without_store_reports_it_and_is_deletable,
-        backups::destroyed_store_is_restored_from_its_backup,
-        data::definitions_follow_the_specification,
-        charts::api_server_accepts_charts_with_every_value,
-        charts::chart_sets_no_user_on_openshift,
-        lifecycle::invalid_specifications_are_refused_with_a_reason,
-        lifecycle::deleted_store_keeps_volumes_only_with_policy_retain,
-        plugin::kubectl_plugin_reaches_store_from_outside_the_cluster,
-        manual::documented_store_commands_succeed,
-        operations::hibernated_store_resumes_with_all_events,
-        operations::protected_store_cannot_be_deleted,
-        operations::protected_volumes_survive_namespace_deletion,
-        operations::broken_image_stops_rollout_after_one_pod,
-        operations::held_feature_level_rises_after_release,
-        maintenance::draining_every_node_loses_no_append,
-        maintenance::volumes_grow_without_pod_replacement,
-        maintenance::member_with_lost_volume_is_replaced,
-        maintenance::member_on_deleted_node_is_replaced,
-        maintenance::store_scales_while_operators_are_killed,
-        failpoints::operator_crashes_at_failpoints_do_no_harm,
-        remediation::recovery_loses_only_events_named_in_plan,
-        remediation::returning_quorum_withdraws_the_plan,
-        remediation::stale_volume_is_fenced_and_healed_after_approval,
-        lifecycle::operator_upgrade_and_uninstall_keep_stores_running,
-        manual::documented_installation_commands_succeed,
-    ];
-    trials.push(suite.last_trial("removed_cluster_leaves_nothing_on_the_machine"));
+    let is_selected = |test: &Test| {
+        let trial = trial(test.name, || Ok(Completion::Completed));
+        !arguments.is_filtered_out(&trial) && !arguments.is_ignored(&trial)
+    };
+    let selected: Vec<Test> = TESTS.iter().copied().filter(is_selected).collect();
+    let suite =
+        Arc::new(Suite::new(&selected, arguments.test_threads.unwrap_or(RUNNING_MAX).max(1)));
+    let mut trials = Vec::new();
+    for &test in TESTS {
+        let suite = suite.clone();
+        trials.push(trial(test.name, move || suite.run(test)));
+    }
+    let last = suite.clone();
+    trials.push(trial(LAST_TEST, move || last.run_last(LAST_TEST)));
+    // Each test waits for its turn in its own thread.
+    arguments.test_threads = Some(trials.len());
     let conclusion = libtest_mimic::run(&arguments, trials);
-    // Remove the cluster if the last test did not run.
+    // Remove the clusters if the last test did not run.
     suite.end();
     conclusion.exit_code()
+}
+
+fn trial(name: &str, run: impl FnOnce() -> Result<Completion, Failed> + Send + 'static) -> Trial {
+    Trial::ignorable_test(name, run).with_ignored_flag(name == IGNORED_TEST)
 }

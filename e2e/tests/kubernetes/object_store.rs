@@ -1,9 +1,7 @@
 //! An S3 server on the machine's address in the cluster network, where pods of a local cluster can reach it.
 
-use std::net::IpAddr;
-
 use anyhow::Result;
-use reckon_e2e::cluster::MACHINE_ADDRESS;
+use reckon_e2e::cluster::Cluster;
 use reckon_testkit::S3Server;
 
 /// Starts an [`S3Server`] for pods.
@@ -11,8 +9,8 @@ use reckon_testkit::S3Server;
 pub struct ObjectStore;
 
 impl ObjectStore {
-    pub async fn start() -> Result<S3Server> {
-        Ok(S3Server::start_at(MACHINE_ADDRESS.parse::<IpAddr>()?).await)
+    pub async fn start(cluster: &Cluster) -> Result<S3Server> {
+        Ok(S3Server::start_at(cluster.machine_address().into()).await)
     }
 
     /// The URL for the backups of a store.

@@ -115,6 +115,7 @@ pub async fn broken_image_stops_rollout_after_one_pod(fixture: Arc<Fixture>) -> 
     let (client, _endpoint) = fixture.client("orders").await?;
     let ledger = Arc::new(Ledger::default());
     let writers = start_writers(&client, &ledger, "writer", 2);
+    wait_for_appends(&ledger, 100).await?;
     patch_store(&fixture, r#"{"spec":{"image":"reckon.invalid/node:none"}}"#).await?;
     wait_until("the rollout is paused", READY_LIMIT, || async {
         let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;

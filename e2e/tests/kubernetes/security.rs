@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use reckon_api::{Client, Reason, client::Options, connect::tls::Tls};
 use reckon_e2e::{
     command::run_async,
-    images::{EARLIER_VERSION, Programs, VERSION},
+    images::{Release, VERSION, VERSION_WITHOUT_TLS},
     login::read_authorities,
     wait::wait_until,
     workload::{Ledger, start_writers, verify},
@@ -134,10 +134,13 @@ pub async fn authority_rollover_loses_no_append(fixture: Arc<Fixture>) -> Result
     Ok(())
 }
 
-/// With `EARLIER_RECKON_NODE`, the store begins with release 0.1.0 and is upgraded while the writer runs.
 pub async fn plain_store_is_secured_without_refused_appends(fixture: Arc<Fixture>) -> Result<()> {
-    let earlier = Programs::of_earlier_release()?;
-    create_plain_store(&fixture, earlier.as_ref()).await?;
+    secure_plain_store(fixture, None).await
+}
+
+/// With an `earlier` release, the store begins with this release and is upgraded while the writer runs.
+pub async fn secure_plain_store(fixture: Arc<Fixture>, earlier: Option<&Release>) -> Result<()> {
+    create_plain_store(&fixture, earlier).await?;
     let endpoint = fixture.kubernetes.endpoint(&fixture.namespace, "orders").await?;
     let plain = Client::new(Options::new([endpoint.address()]))?;
     let ledger = Arc::new(Ledger::default());
@@ -164,8 +167,8 @@ pub async fn plain_store_is_secured_without_refused_appends(fixture: Arc<Fixture
     plain_writers.during(counted).await?;
     plain_writers.during(wait_for_appends(&ledger, APPENDS)).await?;
     plain_writers.finish().await?;
-    if let Some(programs) = &earlier {
-        let mut command = Command::new(programs.path("reckon")?);
+    if let Some(release) = earlier {
+        let mut command = Command::new(release.command_line()?);
         command.args(["--endpoint", endpoint.address(), "streams"]);
         let listed = run_async(&mut command).await?;
         ensure!(listed.contains("plain-0"), "the earlier command line lists: {listed}");
@@ -186,10 +189,10 @@ pub async fn plain_store_is_secured_without_refused_appends(fixture: Arc<Fixture
     Ok(())
 }
 
-/// Creates a ready store whose members connect in plain text, with the `earlier` programs if they are given.
-async fn create_plain_store(fixture: &Fixture, earlier: Option<&Programs>) -> Result<()> {
-    let image = if let Some(programs) = earlier {
-        let reference = fixture.load_node_image(programs, EARLIER_VERSION).await?;
+/// Creates a ready store whose members connect in plain text, with the `earlier` release if it is given.
+async fn create_plain_store(fixture: &Fixture, earlier: Option<&Release>) -> Result<()> {
+    let image = if let Some(release) = earlier {
+        let reference = fixture.load_image(|folder| release.node_image(folder)).await?;
         format!("  image: {reference}\n")
     } else {
         fixture.kubernetes.apply(&fixture.namespace, EARLIER_CLAIM)?;
@@ -211,7 +214,7 @@ async fn upgrade_store(fixture: &Fixture, ledger: &Ledger) -> Result<()> {
     wait_for_ready_members(fixture, 3).await?;
     wait_for_appends(ledger, APPENDS).await?;
     let seconds = from.elapsed().as_secs_f64();
-    let what = format!("upgraded from {EARLIER_VERSION} in {seconds:.0} s");
+    let what = format!("upgraded from {VERSION_WITHOUT_TLS} in {seconds:.0} s");
     report_append_gap(fixture, &what, ledger, from);
     Ok(())
 }

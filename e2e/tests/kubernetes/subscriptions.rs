@@ -32,7 +32,7 @@ use crate::{
     failures::{leader, report_append_gap, wait_for_appends, wait_for_new_leader},
     maintenance::pod_uids,
     operations::{patch_store, ready_reason},
-    suite::{Fixture, READY_LIMIT, SOON},
+    suite::{Fixture, READY_LIMIT, SOON, manifest},
 };
 
 /// The number of streams with concurrent writers.
@@ -133,9 +133,15 @@ pub async fn sink_receives_all_events_despite_failures(fixture: Arc<Fixture>) ->
 }
 
 pub async fn rolling_upgrade_loses_no_append_or_delivery(fixture: Arc<Fixture>) -> Result<()> {
+    upgrade_under_load(fixture, "").await
+}
+
+/// Creates a store with `more` lines in its `spec`, and upgrades it to the programs of this tree.
+pub async fn upgrade_under_load(fixture: Arc<Fixture>, more: &str) -> Result<()> {
     let receiver = Receiver::start(&fixture).await?;
-    let next = fixture.load_node_image(fixture.local_programs()?.1, &next_version()).await?;
-    fixture.apply_store("orders", 3)?;
+    let (_, programs) = fixture.local_programs()?;
+    let next = fixture.load_image(|folder| programs.node_image(folder, &next_version())).await?;
+    fixture.kubernetes.apply(&fixture.namespace, &manifest("orders", 3, more))?;
     let sink =
         "  maxRetries: 100\n  sink:\n    service:\n      name: receiver\n      path: /events\n";
     fixture.kubernetes.apply(&fixture.namespace, &subscription("billing", "orders", sink))?;
@@ -382,11 +388,9 @@ struct Received {
 
 impl<'a> Receiver<'a> {
     async fn start(fixture: &'a Fixture) -> Result<Self> {
-        let (cluster, programs) = fixture.local_programs()?;
-        let folder = tempfile::tempdir()?;
-        let image = programs.receiver_image(folder.path())?;
-        cluster.load(&image.archive).await?;
-        let manifest = include_str!("receiver.yaml").replace("IMAGE", &image.reference);
+        let (_, programs) = fixture.local_programs()?;
+        let image = fixture.load_image(|folder| programs.receiver_image(folder)).await?;
+        let manifest = include_str!("receiver.yaml").replace("IMAGE", &image);
         fixture.kubernetes.apply(&fixture.namespace, &manifest)?;
         Ok(Self { fixture })
     }

@@ -1,27 +1,33 @@
-//! The test suite: manages the cluster that all tests of a run share, and gives each test its own namespace.
+//! The test suite: manages the clusters of a run, and gives each test its own namespace.
 
 use std::{
     panic::AssertUnwindSafe,
+    path::Path,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, ensure};
 use futures::FutureExt;
-use libtest_mimic::{Completion, Failed, Trial};
+use k8s_openapi::api::core::v1::{Pod, ServiceAccount};
+use kube::{Api, ResourceExt, api::ListParams};
+use libtest_mimic::{Completion, Failed};
 use reckon_api::Client;
 use reckon_e2e::{
     cache::Cache,
-    cluster::{Binaries, Cluster, fingerprint::Fingerprint},
-    images::{Profile, Programs},
+    cluster::{Binaries, Cluster, Machine, fingerprint::Fingerprint, requirements},
+    images::{Built, Profile, Programs},
     kubernetes::{
-        Endpoint, Found, Kubernetes, REQUIRE_VARIABLE, context_from_environment,
-        install_requirements,
+        Endpoint, Kubernetes, OPERATOR_NAMESPACE, REQUIRE_VARIABLE, context_from_environment,
     },
     login::Login,
-    progress::Progress,
+    processors::Processors,
+    progress::{Progress, print_line},
+    schedule::{Needs, Schedule},
+    wait::wait_until,
 };
+use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 /// Limit for a store to become ready on a busy machine.
@@ -33,7 +39,19 @@ pub const SOON: Duration = Duration::from_mins(1);
 /// Limit for a whole test.
 const TEST_LIMIT: Duration = Duration::from_mins(10);
 
-type Test = fn(Arc<Fixture>) -> Pin<Box<dyn Future<Output = Result<()>> + Send>>;
+/// The names of the local clusters in the output. A test that breaks nodes or the operator needs a cluster for itself,
+/// and such tests take most of the time.
+const CLUSTERS: [&str; 3] = ["cluster 0", "cluster 1", "cluster 2"];
+
+type Body = fn(Arc<Fixture>) -> Pin<Box<dyn Future<Output = Result<()>> + Send>>;
+
+/// A test that runs in its own namespace.
+#[derive(Clone, Copy)]
+pub struct Test {
+    pub name: &'static str,
+    pub needs: Needs,
+    pub body: Body,
+}
 
 /// The reason why a test cannot run on this cluster.
 #[derive(Debug, thiserror::Error)]
@@ -54,132 +72,137 @@ pub struct Fixture {
 }
 
 /// The state that all tests of a run share.
-#[derive(Clone)]
 pub struct Suite {
-    shared: Arc<Shared>,
-}
-
-struct Shared {
-    runtime: Runtime,
-    progress: Progress,
+    schedule: Schedule,
+    processors: Processors,
     state: Mutex<State>,
+    progress: Progress,
+    runtime: Runtime,
 }
 
 enum State {
     /// No test has needed a cluster yet.
     NotStarted,
-    Up {
-        kubernetes: Arc<Kubernetes>,
-        programs: Option<Programs>,
-        before: Option<Fingerprint>,
-    },
+    Up(Arc<Clusters>),
     /// No cluster can run here, with the reason.
     Unavailable(String),
-    /// The start of the cluster failed, with the error.
+    /// The preparation failed, with the error.
     Failed(String),
     Ended,
 }
 
+/// The clusters of a run. The first test of each starts it.
+struct Clusters {
+    /// Each cluster, or the error of its start.
+    started: [OnceLock<Result<Arc<Kubernetes>, String>>; CLUSTERS.len()],
+    place: Place,
+}
+
+enum Place {
+    /// One existing cluster, with the name of its context.
+    Existing(String),
+    Local(Box<Local>),
+}
+
+/// What all local clusters share.
+struct Local {
+    machine: Arc<Machine>,
+    /// The state of the machine without clusters.
+    before: Fingerprint,
+    programs: Programs,
+    images: Vec<Built>,
+    _archives: TempDir,
+}
+
 impl Suite {
-    pub fn start() -> Self {
-        let runtime = Runtime::new().expect("the system can start threads");
-        let state = Mutex::new(State::NotStarted);
-        Self { shared: Arc::new(Shared { runtime, progress: Progress::start(), state }) }
+    /// Schedules these tests, at most `running_max` at a time. Each must be passed to [`Self::run`] in its own thread.
+    pub fn new(tests: &[Test], running_max: usize) -> Self {
+        let clusters = if context_from_environment().is_some() { 1 } else { CLUSTERS.len() };
+        let tests = tests.iter().map(|test| (test.name, test.needs)).collect();
+        Self {
+            schedule: Schedule::new(tests, clusters, running_max),
+            processors: Processors::default(),
+            state: Mutex::new(State::NotStarted),
+            progress: Progress::start(),
+            runtime: Runtime::new().expect("the system can start threads"),
+        }
     }
 
-    /// Creates a test that runs in its own namespace.
-    pub fn trial(&self, name: &'static str, test: Test) -> Trial {
-        let suite = self.clone();
-        Trial::ignorable_test(name, move || suite.run(name, test))
+    /// Waits for the turn of a test and runs it.
+    pub fn run(&self, test: Test) -> Result<Completion, Failed> {
+        let turn = self.schedule.wait_for_turn(test.name);
+        let clusters = match self.clusters()? {
+            Ok(clusters) => clusters,
+            Err(completion) => return Ok(completion),
+        };
+        let _processors = self.processors.reserve();
+        let kubernetes = self.start_cluster(&clusters, turn.cluster())?;
+        let programs = match &clusters.place {
+            Place::Existing(_) => None,
+            Place::Local(local) => Some(local.programs.clone()),
+        };
+        let progress = self.progress.labelled(test.name);
+        progress.print(format_args!("starts on {}", CLUSTERS[turn.cluster()]));
+        let namespace = test.name.replace('_', "-");
+        let namespace = namespace[..namespace.len().min(40)].trim_end_matches('-').to_owned();
+        let fixture = Arc::new(Fixture { kubernetes, programs, namespace, progress });
+        let Err(error) = timed(test.name, || self.runtime.block_on(fixture.run(test))) else {
+            return Ok(Completion::Completed);
+        };
+        if let Some(reason) = error.downcast_ref::<Unsupported>() {
+            return ignored(&reason.to_string());
+        }
+        if test.needs != Needs::Namespace {
+            // A node may still be disconnected, or the operator stopped.
+            turn.retire_cluster();
+        }
+        Err(failed(error))
     }
 
-    /// Creates the last test. It removes the cluster and checks that the machine is in the same state as before.
-    pub fn last_trial(&self, name: &'static str) -> Trial {
-        let suite = self.clone();
-        Trial::ignorable_test(name, move || suite.run_last())
+    /// Runs the last test. It removes the clusters and checks that the machine is in the same state as before.
+    pub fn run_last(&self, name: &str) -> Result<Completion, Failed> {
+        self.schedule.wait_for_end();
+        let clusters = match self.clusters()? {
+            Ok(clusters) => clusters,
+            Err(completion) => return Ok(completion),
+        };
+        self.start_cluster(&clusters, 0)?;
+        self.end();
+        let Clusters { started, place } =
+            Arc::into_inner(clusters).ok_or("a test still uses the clusters")?;
+        let Place::Local(local) = place else {
+            return ignored("an existing cluster is not removed");
+        };
+        timed(name, || {
+            drop(started);
+            drop(Arc::into_inner(local.machine).ok_or("a test still uses a cluster")?);
+            let cache = Cache::locate().map_err(failed)?;
+            let after = Fingerprint::take(cache.root()).map_err(failed)?;
+            let differences = local.before.differences(&after);
+            if differences.is_empty() && !Machine::has_clusters(&cache) {
+                return Ok(Completion::Completed);
+            }
+            let differences = differences.join("\n");
+            Err(format!("the clusters left changes on the machine:\n{differences}").into())
+        })
     }
 
-    /// Removes the cluster, if it is still running.
+    /// Removes the clusters, if they are still running.
     pub fn end(&self) {
         // A panic of a test cannot leave an incomplete state, because the state is only replaced as a whole.
         *self.state() = State::Ended;
     }
 
-    fn run(&self, name: &'static str, test: Test) -> Result<Completion, Failed> {
-        let (kubernetes, programs) = match self.cluster()? {
-            Ok(found) => found,
-            Err(completion) => return Ok(completion),
-        };
-        let progress = self.shared.progress;
-        progress.print(format_args!("test {name}"));
-        let namespace = name.replace('_', "-");
-        let namespace = namespace[..namespace.len().min(40)].trim_end_matches('-').to_owned();
-        let outcome = self.shared.runtime.block_on(async {
-            let fixture = Arc::new(Fixture { kubernetes, programs, namespace, progress });
-            fixture.kubernetes.kubectl(&["create", "namespace", &fixture.namespace]).await?;
-            let limited = tokio::time::timeout(
-                TEST_LIMIT,
-                AssertUnwindSafe(test(fixture.clone())).catch_unwind(),
-            );
-            let outcome = match limited.await {
-                Err(_) => bail!("the test has not finished after {} s", TEST_LIMIT.as_secs()),
-                Ok(Err(panic)) => {
-                    Err(anyhow::anyhow!("panicked: {}", panic_message(panic.as_ref())))
-                }
-                Ok(Ok(outcome)) => outcome,
-            };
-            if outcome.as_ref().is_err_and(|error| error.downcast_ref::<Unsupported>().is_none()) {
-                fixture.print_diagnostics().await;
-            }
-            outcome.and(fixture.clean_up().await.context("cannot remove the stores of the test"))
-        });
-        match outcome {
-            Ok(()) => Ok(Completion::Completed),
-            Err(error) => match error.downcast_ref::<Unsupported>() {
-                Some(reason) => ignored(&reason.to_string()),
-                None => Err(format!("{error:#}").into()),
-            },
-        }
-    }
-
-    fn run_last(&self) -> Result<Completion, Failed> {
-        if let Err(completion) = self.cluster()? {
-            return Ok(completion);
-        }
-        let State::Up { kubernetes, before, .. } =
-            std::mem::replace(&mut *self.state(), State::Ended)
-        else {
-            return Err("the cluster is not running".into());
-        };
-        let Some(before) = before else {
-            return ignored("an existing cluster is not removed");
-        };
-        if Arc::strong_count(&kubernetes) > 1 {
-            return Err("a test still uses the cluster".into());
-        }
-        drop(kubernetes);
-        let cache = Cache::locate().map_err(failed)?;
-        let differences = before.differences(&Fingerprint::take(cache.root()).map_err(failed)?);
-        if differences.is_empty() && !cache.cluster().exists() {
-            return Ok(Completion::Completed);
-        }
-        Err(format!("the cluster left changes on the machine:\n{}", differences.join("\n")).into())
-    }
-
-    /// Returns the cluster, and starts it for the first test. Without a cluster it returns the result of the test.
-    #[expect(clippy::type_complexity, reason = "only the two callers in this file use this type")]
-    fn cluster(&self) -> Result<Result<(Arc<Kubernetes>, Option<Programs>), Completion>, Failed> {
+    /// Returns the clusters, and prepares them for the first test. If none can run, it returns the result of the test.
+    fn clusters(&self) -> Result<Result<Arc<Clusters>, Completion>, Failed> {
         let mut state = self.state();
         if let State::NotStarted = *state {
-            *state =
-                self.shared.runtime.block_on(open(self.shared.progress)).unwrap_or_else(|error| {
-                    State::Failed(format!("the cluster did not start: {error:#}"))
-                });
+            *state = self.runtime.block_on(prepare(self.progress)).unwrap_or_else(|error| {
+                State::Failed(format!("the cluster did not start: {error:#}"))
+            });
         }
         match &*state {
-            State::Up { kubernetes, programs, .. } => {
-                Ok(Ok((kubernetes.clone(), programs.clone())))
-            }
+            State::Up(clusters) => Ok(Ok(clusters.clone())),
             State::Unavailable(reason) => {
                 ignored(&format!("no Kubernetes cluster: {reason}")).map(Err)
             }
@@ -188,44 +211,67 @@ impl Suite {
         }
     }
 
+    /// Returns one cluster. Starts it and installs Reckon, unless another test has done so.
+    fn start_cluster(&self, clusters: &Clusters, index: usize) -> Result<Arc<Kubernetes>, Failed> {
+        let progress = self.progress.labelled(CLUSTERS[index]);
+        let start = async {
+            let (kubernetes, images) = match &clusters.place {
+                Place::Existing(context) => (Kubernetes::connect_existing(context).await?, &[][..]),
+                Place::Local(local) => {
+                    let started = Kubernetes::start_local(local.machine.clone(), index, progress);
+                    (started.await?, &local.images[..])
+                }
+            };
+            kubernetes.load_images(images, progress).await?;
+            kubernetes.install(progress).await?;
+            anyhow::Ok(Arc::new(kubernetes))
+        };
+        let started = clusters.started[index].get_or_init(|| {
+            let started = self.runtime.block_on(start);
+            started.map_err(|error| format!("{} did not start: {error:#}", CLUSTERS[index]))
+        });
+        Ok(started.clone()?)
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
-        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-async fn open(progress: Progress) -> Result<State> {
+/// Builds the programs and images, and prepares the machine. An existing cluster needs none of this.
+async fn prepare(progress: Progress) -> Result<State> {
+    let up = |place| State::Up(Arc::new(Clusters { started: Default::default(), place }));
     let profile = Profile::of_tests()?;
-    let context = context_from_environment();
+    if let Some(context) = context_from_environment() {
+        return Ok(up(Place::Existing(context)));
+    }
     let cache = match Cache::locate() {
         Ok(cache) => cache,
         Err(error) => return Ok(State::Unavailable(format!("{error:#}"))),
     };
-    if context.is_none() && Cluster::down(&cache, progress)? {
+    if Machine::remove_clusters(&cache, progress)? {
         progress.print("removed the cluster of a demonstration or an earlier run");
     }
-    if let Some(reason) = install_requirements(context.as_deref(), progress)? {
+    if let Some(reason) = requirements::install(&cache, CLUSTERS.len(), progress)? {
         return Ok(State::Unavailable(reason));
     }
-    let before = match context {
-        None => Some(Fingerprint::take(cache.root())?),
-        Some(_) => None,
-    };
-    let programs = if context.is_none() {
-        // Build both at the same time: without caches each takes minutes and does not use all processors all the time.
-        let kubernetes = Binaries::ensure(&cache, progress);
-        let (_, programs) = tokio::try_join!(kubernetes, Programs::build(profile, progress))?;
-        Some(programs)
-    } else {
-        None
-    };
-    match Kubernetes::open(context.as_deref(), progress).await? {
-        Found::Unavailable(reason) => Ok(State::Unavailable(reason)),
-        Found::Kubernetes(kubernetes) => {
-            kubernetes.load_images(programs.as_ref(), progress).await?;
-            kubernetes.install(progress).await?;
-            Ok(State::Up { kubernetes: Arc::from(kubernetes), programs, before })
-        }
-    }
+    // Build both at the same time: without caches each takes minutes and does not use all processors all the time.
+    let kubernetes = Binaries::ensure(&cache, progress);
+    let (_, programs) = tokio::try_join!(kubernetes, Programs::build(profile, progress))?;
+    let archives = tempfile::tempdir()?;
+    let images = programs.images(archives.path())?;
+    // After the build, because the processes of a concurrent build would count as processes of a cluster.
+    let before = Fingerprint::take(cache.root())?;
+    let machine = Machine::prepare(&cache, progress).await?;
+    Ok(up(Place::Local(Box::new(Local { machine, before, programs, images, _archives: archives }))))
+}
+
+/// Runs a test and prints its duration. `.ci/run` reads these lines.
+fn timed<T>(name: &str, test: impl FnOnce() -> T) -> T {
+    let begun = Instant::now();
+    let outcome = test();
+    print_line(format_args!("test {name} took {:.1} s", begun.elapsed().as_secs_f64()));
+    outcome
 }
 
 /// The result of a test that cannot run: ignored, or failed if all tests are required.
@@ -316,13 +362,62 @@ impl Fixture {
         Ok(programs)
     }
 
-    /// Loads a node image of `programs`, with `version` as its tag, on every node. Returns the reference of the image.
-    pub async fn load_node_image(&self, programs: &Programs, version: &str) -> Result<String> {
+    /// Loads the image that `write` writes into a folder on every node. Returns the reference of the image.
+    pub async fn load_image(&self, write: impl FnOnce(&Path) -> Result<Built>) -> Result<String> {
         let (cluster, _) = self.local_programs()?;
         let folder = tempfile::tempdir()?;
-        let image = programs.node_image(folder.path(), version)?;
+        let image = write(folder.path())?;
         cluster.load(&image.archive).await?;
         Ok(image.reference)
+    }
+
+    /// Creates the namespace, runs the test and cleans up.
+    async fn run(self: Arc<Self>, test: Test) -> Result<()> {
+        self.create_namespace().await?;
+        if test.needs == Needs::Nodes && self.kubernetes.local().is_some() {
+            self.wait_for_unowned_pods().await?;
+        }
+        let body = AssertUnwindSafe((test.body)(self.clone())).catch_unwind();
+        let outcome = match tokio::time::timeout(TEST_LIMIT, body).await {
+            Err(_) => Err(anyhow!("the test has not finished after {} s", TEST_LIMIT.as_secs())),
+            Ok(Err(panic)) => Err(anyhow!("panicked: {}", panic_message(panic.as_ref()))),
+            Ok(Ok(outcome)) => outcome,
+        };
+        match &outcome {
+            Ok(()) => self.progress.print("passed"),
+            Err(error) if error.is::<Unsupported>() => {}
+            Err(error) => {
+                self.progress.print(format_args!("failed: {error:#}"));
+                self.print_diagnostics().await;
+            }
+        }
+        outcome.and(self.clean_up().await.context("cannot remove the stores of the test"))
+    }
+
+    async fn create_namespace(&self) -> Result<()> {
+        self.kubernetes.kubectl(&["create", "namespace", &self.namespace]).await?;
+        // Until then the API server refuses pods.
+        let accounts: Api<ServiceAccount> =
+            Api::namespaced(self.kubernetes.client(), &self.namespace);
+        wait_until("the default service account exists", SOON, || async {
+            Ok(accounts.get_opt("default").await?.map(drop))
+        })
+        .await
+    }
+
+    /// Waits until the pods without a controller, which earlier tests left, are deleted. They make `kubectl drain` fail.
+    async fn wait_for_unowned_pods(&self) -> Result<()> {
+        let pods: Api<Pod> = Api::all(self.kubernetes.client());
+        let others = format!("metadata.namespace!={OPERATOR_NAMESPACE}");
+        let others = ListParams::default().fields(&others);
+        wait_until("the pods of earlier tests are deleted", READY_LIMIT, || async {
+            let listed = pods.list_metadata(&others).await?.items;
+            let unowned = listed.iter().filter(|pod| pod.owner_references().is_empty());
+            let left: Vec<_> = unowned.map(ResourceExt::name_any).collect();
+            ensure!(left.is_empty(), "left: {left:?}");
+            Ok(Some(()))
+        })
+        .await
     }
 
     /// Deletes the subscriptions, the stores and the namespace of the test. The namespace comes last, because the

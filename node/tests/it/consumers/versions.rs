@@ -1,4 +1,4 @@
-//! A rolling upgrade from release 0.1.0 and a downgrade, while clients append, read and consume.
+//! A rolling upgrade from an earlier release and a downgrade, while clients append, read and consume.
 //!
 //! The *feature level* is a replicated number: members use a new command only when the store has reached the level of
 //! this command.
@@ -17,7 +17,7 @@ use reckon_testkit::{Store, eventually, read_all};
 
 use crate::client_calls::{all_events, create, event};
 
-/// The environment variable with the path of `reckon-node` of release 0.1.0.
+/// The environment variable with the path of `reckon-node` of an earlier release. `.ci/release` sets it.
 const EARLIER_PROGRAM_VARIABLE: &str = "EARLIER_RECKON_NODE";
 
 type Positions = Arc<Mutex<BTreeSet<u64>>>;
@@ -60,7 +60,7 @@ async fn feature_levels(store: &Store) -> BTreeSet<u32> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs EARLIER_RECKON_NODE, the path of reckon-node 0.1.0"]
+#[ignore = "needs EARLIER_RECKON_NODE, the path of reckon-node of an earlier release"]
 async fn rolling_upgrade_and_downgrade_interrupt_no_clients() {
     let earlier =
         PathBuf::from(std::env::var_os(EARLIER_PROGRAM_VARIABLE).expect(EARLIER_PROGRAM_VARIABLE));
@@ -71,6 +71,13 @@ async fn rolling_upgrade_and_downgrade_interrupt_no_clients() {
         node.start();
     }
     store.ready().await;
+    // Release 0.1.0 reports no level.
+    let status = store.nodes[0].status().await.expect("a status");
+    let earlier_level = BTreeSet::from([status.feature_level_max.max(1)]);
+    eventually("the store has the feature level of the earlier release", || async {
+        (feature_levels(&store).await == earlier_level).then_some(())
+    })
+    .await;
     let client = store.connect();
     create(&client, all_events("mail")).await.expect("a subscription");
 
@@ -112,7 +119,7 @@ async fn rolling_upgrade_and_downgrade_interrupt_no_clients() {
             replace_program(&mut store, index, program, progress).await;
             assert_eq!(
                 feature_levels(&store).await,
-                BTreeSet::from([1]),
+                earlier_level,
                 "the feature level is that of the oldest node"
             );
         }
