@@ -98,13 +98,6 @@ impl Ledger {
         self.entries().clone()
     }
 
-    /// Whether an event was acknowledged after `instant`.
-    #[must_use]
-    pub fn acknowledged_since(&self, instant: Instant) -> bool {
-        let entries = self.entries();
-        entries.iter().rev().any(|it| it.acknowledged.is_some_and(|answer| answer.at > instant))
-    }
-
     /// The longest time between two consecutive acknowledgements that overlaps the time between `from` and `to`.
     #[must_use]
     pub fn longest_append_gap(&self, from: Instant, to: Instant) -> Duration {

@@ -9,11 +9,11 @@ use reckon_e2e::{
     wait::wait_until,
     workload::{Ledger, read_everything, start_writers, verify},
 };
+use reckon_testkit::S3Server;
 
 use crate::{
     failpoints::{check_failpoints_reached, enable_failpoints},
     failures::wait_for_appends,
-    object_store::ObjectStore,
     suite::{Fixture, READY_LIMIT, manifest},
 };
 
@@ -31,7 +31,7 @@ const POINTS: &[&str] = &[
 pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) -> Result<()> {
     let cluster = fixture.local_cluster()?;
     enable_failpoints(&fixture, POINTS).await?;
-    let object_store = ObjectStore::start(cluster).await?;
+    let object_store = S3Server::start_at(cluster.machine_address()).await;
     let literals: Vec<String> = object_store
         .environment()
         .into_iter()
@@ -41,7 +41,7 @@ pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) 
     create.extend(literals.iter().map(String::as_str));
     fixture.kubectl(&create).await?;
 
-    let url = ObjectStore::url();
+    let url = S3Server::url();
     let backup = format!(
         "  backup:\n    url: {url}\n    schedule: \"* * * * *\"\n    keep: {{ last: 3 }}\n    credentials: backup-keys\n"
     );

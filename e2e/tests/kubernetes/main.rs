@@ -16,7 +16,6 @@ mod lifecycle;
 mod maintenance;
 mod manual;
 mod memory;
-mod object_store;
 mod operations;
 mod plugin;
 mod releases;

@@ -141,8 +141,7 @@ async fn find_newest(
     url: String,
 ) -> Result<Option<BackupMade>, Status> {
     let request = v1::ListBackupsRequest { url, ..v1::ListBackupsRequest::default() };
-    let list = |it| client.list(it);
-    let listed = match with_timeout(LIST_TIMEOUT, list, request).await {
+    let listed = match with_timeout(LIST_TIMEOUT, |it| client.list(it), request).await {
         Err(status) if Reason::of(&status) == Some(Reason::BackupNotFound) => return Ok(None),
         listed => listed?,
     };
