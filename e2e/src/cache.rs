@@ -87,16 +87,7 @@ impl Cache {
     /// Waits until no other process uses the cluster, and locks it until the returned value is dropped. Calls `waiting`
     /// once if another process holds the lock. If a process dies, the kernel releases its lock.
     pub fn lock(&self, waiting: impl FnOnce()) -> Result<Lock> {
-        self.lock_file("lock", waiting)
-    }
-
-    /// Like [`Self::lock`], but for the build of binaries.
-    pub fn lock_build(&self, waiting: impl FnOnce()) -> Result<Lock> {
-        self.lock_file("build-lock", waiting)
-    }
-
-    fn lock_file(&self, name: &str, waiting: impl FnOnce()) -> Result<Lock> {
-        let file = File::create(self.root.join(name))?;
+        let file = File::create(self.root.join("lock"))?;
         if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
             waiting();
             flock(&file, FlockOperation::LockExclusive)?;

@@ -2,7 +2,8 @@
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-/// The default for the maximum number of tests that run at a time. [`crate::processors`] may allow fewer.
+/// The maximum number of tests that run at a time by default, if the machine has as many processors.
+/// [`crate::processors`] may allow fewer.
 pub const RUNNING_MAX: usize = 3;
 
 /// The maximum number of tests that share a cluster at a time.
@@ -17,6 +18,8 @@ pub enum Needs {
     Nodes,
     /// The operator or other objects of the charts. The test is alone in its cluster, and restores them.
     Operator,
+    /// All processors, for many nodes or a flood of appends. No other test runs at the same time.
+    Machine,
     /// The whole installation, which the test does not restore. It is the last test of its cluster.
     Installation,
 }
@@ -129,6 +132,8 @@ impl State {
         let mixes = self.clusters.len() > 1
             && self.waiting.iter().any(|(_, needs)| *needs != Needs::Namespace);
         match needs {
+            _ if self.running.iter().any(|test| test.needs == Needs::Machine) => None,
+            Needs::Machine => idle.filter(|_| self.running.is_empty()),
             Needs::Namespace if sharing.len() >= if mixes { 1 } else { SHARING_MAX } => None,
             Needs::Namespace => sharing.first().map(|test| test.cluster).or(idle),
             Needs::Installation if self.clusters.len() == 1 && self.waiting.len() > 1 => None,
@@ -174,6 +179,7 @@ mod tests {
     #[test]
     fn running_tests_are_limited() {
         check(&[Namespace; 4], 2, 9, &["a0 b0", "b0 c0", "c0 d0", "d0"]);
+        check(&[Machine, Nodes, Machine, Namespace], 2, 9, &["a0", "b0 d1", "d1", "c0"]);
         check(&[Nodes, Namespace, Operator], 3, 1, &["a0", "b0", "c0"]);
     }
 

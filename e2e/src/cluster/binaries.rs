@@ -18,7 +18,7 @@ use tokio::{
 };
 
 use crate::{
-    cache::{Cache, Lock},
+    cache::Cache,
     command::{run, run_async},
     oci::sha256_hex,
     progress::{Progress, REMINDER_INTERVAL},
@@ -55,7 +55,7 @@ impl Binaries {
     /// Returns the binaries for this source tree, and builds them if they are not cached. A build takes minutes.
     pub async fn ensure(cache: &Cache, progress: Progress) -> Result<Self> {
         let folder = cluster_binaries_folder(cache)?;
-        if let Some(_lock) = lock_if_missing(cache, &folder, progress).await? {
+        if !folder.exists() {
             let partial = create_partial_folder(&folder)?;
             build_cluster(partial.path(), progress).await?;
             move_to_cache(partial.path(), &folder, progress)?;
@@ -68,7 +68,7 @@ impl Binaries {
         let module = module_folder("oldest");
         let flags = version_flags(OLDEST_KUBERNETES_VERSION, OLDEST_KUBERNETES_MINOR);
         let folder = cache.binaries(&digest_inputs(&module, &flags, &[])?);
-        if let Some(_lock) = lock_if_missing(cache, &folder, progress).await? {
+        if !folder.exists() {
             let partial = create_partial_folder(&folder)?;
             progress.print(format_args!(
                 "building the API server of Kubernetes {OLDEST_KUBERNETES_VERSION} from source (takes minutes, only once)"
@@ -107,17 +107,6 @@ fn cluster_binaries_folder(cache: &Cache) -> Result<PathBuf> {
     let flags = linker_flags() + RUNC_TAGS;
     let sources = ["cmd/coredns/main.go", "cmd/pause/main.go"];
     Ok(cache.binaries(&digest_inputs(&module_folder("cluster"), &flags, &sources)?))
-}
-
-/// Returns the lock for builds if `folder` must be built. Waits for the build of another process, which may create it.
-async fn lock_if_missing(cache: &Cache, folder: &Path, progress: Progress) -> Result<Option<Lock>> {
-    if folder.exists() {
-        return Ok(None);
-    }
-    let cache = cache.clone();
-    let waiting = move || progress.print("waiting for another process that builds Kubernetes");
-    let lock = tokio::task::spawn_blocking(move || cache.lock_build(waiting)).await??;
-    Ok((!folder.exists()).then_some(lock))
 }
 
 /// Creates a temporary folder beside `folder`. The programs are built in it and then published, so that an interrupted

@@ -41,7 +41,8 @@ pub fn install(cache: &Cache, clusters: usize, progress: Progress) -> Result<Opt
             "a cluster on this machine needs root (use --context for an existing cluster)".into(),
         ));
     }
-    if let Some(reason) = install_programs(cache, progress)? {
+    let cached = Binaries::are_cached(cache)?;
+    if let Some(reason) = install_packages(cached, progress).or_else(|| (!cached).then(check_go)?) {
         return Ok(Some(reason));
     }
     if let Err(error) =
@@ -53,12 +54,6 @@ pub fn install(cache: &Cache, clusters: usize, progress: Progress) -> Result<Opt
         return Ok(Some(reason));
     }
     network::conflict(clusters)
-}
-
-/// Installs missing Debian packages. Returns a reason if a program is missing that a cluster or its build needs.
-pub fn install_programs(cache: &Cache, progress: Progress) -> Result<Option<String>> {
-    let cached = Binaries::are_cached(cache)?;
-    Ok(install_packages(cached, progress).or_else(|| (!cached).then(check_go).flatten()))
 }
 
 fn install_packages(cached: bool, progress: Progress) -> Option<String> {

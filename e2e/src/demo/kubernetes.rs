@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{Arguments, Deployment, READY_LIMIT, loopback, verify_events, write_and_kill};
 use crate::{
     cache::Cache,
-    cluster::{Binaries, Machine, requirements},
+    cluster::Machine,
     images::{Programs, workspace},
     kubernetes::{Endpoint, Found, Kubernetes, OPERATOR_NAMESPACE, pod_is_ready},
     login::{Login, login_commands},
@@ -68,17 +68,6 @@ pub async fn remove(arguments: &Arguments, cache: &Cache, progress: Progress) ->
     let loopback = Loopback::remove(cache)?;
     let found = Machine::remove_clusters(cache, progress)?;
     progress.print(if found || loopback { "removed" } else { "there is nothing to remove" });
-    Ok(())
-}
-
-/// Builds the programs of a local cluster, unless they are cached.
-pub async fn build_cluster(cache: &Cache, progress: Progress) -> Result<()> {
-    if let Some(reason) = requirements::install_programs(cache, progress)? {
-        bail!("cannot build the programs of the cluster: {reason}");
-    }
-    let binaries = Binaries::ensure(cache, progress).await?;
-    progress
-        .print(format_args!("the programs of the cluster are in {}", binaries.folder().display()));
     Ok(())
 }
 

@@ -97,9 +97,6 @@ enum Action {
     /// Remove everything that earlier demonstrations left running, on this machine or in the cluster of `--context`.
     /// With `--loopback`: only the three processes and their data.
     Down,
-    /// Only build Kubernetes and the other programs of a cluster on this machine, unless they are cached.
-    #[cfg(feature = "kubernetes")]
-    BuildCluster,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -131,8 +128,6 @@ async fn perform(arguments: Arguments) -> Result<()> {
             return loopback::remove(&arguments, &cache, progress).await;
         }
         Some(Action::Down) => return default_place::remove(&arguments, &cache, progress).await,
-        #[cfg(feature = "kubernetes")]
-        Some(Action::BuildCluster) => return kubernetes::build_cluster(&cache, progress).await,
         None => {}
     }
     let report = if arguments.loopback {

@@ -58,13 +58,11 @@ const TESTS: &[Test] = tests![
     // The first, because it measures operators that have not managed other stores.
     Operator: serving::idle_nodes_and_operators_use_little_memory,
     Namespace: releases::upgrade_from_earlier_release_loses_nothing,
-    Namespace: scaling::store_scales_up_and_down_under_load,
     Namespace: subscriptions::sink_receives_all_events_despite_failures,
     Namespace: charts::api_server_accepts_charts_with_every_value,
     Namespace: subscriptions::rolling_upgrade_loses_no_append_or_delivery,
     Namespace: security::plain_store_is_secured_without_refused_appends,
     Namespace: operations::broken_image_stops_rollout_after_one_pod,
-    Namespace: memory::small_memory_limit_never_kills_a_node,
     Namespace: failures::killing_leaders_loses_no_acknowledged_event,
     Namespace: maintenance::member_with_lost_volume_is_replaced,
     Namespace: maintenance::volumes_grow_without_pod_replacement,
@@ -97,6 +95,8 @@ const TESTS: &[Test] = tests![
     Nodes: failures::isolated_leader_refuses_appends_and_majority_continues,
     Nodes: failures::leader_that_cannot_send_is_replaced,
     Nodes: failures::crashed_node_rejoins_with_its_data,
+    Machine: scaling::store_scales_up_and_down_under_load,
+    Machine: memory::small_memory_limit_never_kills_a_node,
 ];
 
 fn main() -> ExitCode {
@@ -110,8 +110,9 @@ fn main() -> ExitCode {
         !arguments.is_filtered_out(&trial) && !arguments.is_ignored(&trial)
     };
     let selected: Vec<Test> = TESTS.iter().copied().filter(is_selected).collect();
-    let suite =
-        Arc::new(Suite::new(&selected, arguments.test_threads.unwrap_or(RUNNING_MAX).max(1)));
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let running_max = arguments.test_threads.unwrap_or(processors.min(RUNNING_MAX));
+    let suite = Arc::new(Suite::new(&selected, running_max.max(1)));
     let mut trials = Vec::new();
     for &test in TESTS {
         let suite = suite.clone();
