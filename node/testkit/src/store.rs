@@ -67,10 +67,10 @@ impl Store {
         .await
     }
 
-    /// Waits until all nodes are ready and have the newest feature level. Returns the leader's index.
+    /// Waits until all running nodes are ready and have the newest feature level. Returns the leader's index.
     pub async fn at_newest_level(&self) -> usize {
         let leader = self.ready().await;
-        for node in &self.nodes {
+        for node in self.nodes.iter().filter(|node| node.is_started()) {
             node.at_newest_level().await;
         }
         leader

@@ -482,17 +482,16 @@ async fn deletion_frees_space_on_full_disks() {
     store.nodes.iter_mut().for_each(NodeProcess::start);
     let leader = store.ready().await;
     let node = &store.nodes[leader];
-    eventually("the disks are full of sealed events", || async {
+    // A seal frees the space of the log, so the first refusals do not last.
+    eventually("the store is degraded by disks full of sealed events", || async {
         let refused = append_large(node, "large").await.err()?;
         let status = node.status().await.ok()?;
         let is_full = Reason::of(&refused) == Some(Reason::DiskFull);
-        (is_full && status.bytes["overlay"] < 1 << 20).then_some(())
+        (is_full && status.bytes["overlay"] < 1 << 20).then_some(())?;
+        let checked = node.health().check_now(v1::CheckNowRequest::default()).await.ok()?;
+        (checked.into_inner().report?.result() == v1::ConsistencyResult::Degraded).then_some(())
     })
     .await;
-    let checks = v1::CheckNowRequest::default();
-    let report = node.health().check_now(checks).await.expect("a check").into_inner().report;
-    let report = report.expect("a report");
-    assert_eq!(report.result(), v1::ConsistencyResult::Degraded, "{report:?}");
 
     let request = v1::DeleteRequest { stream_id: "large".to_owned(), expectation: None };
     node.streams().delete(request).await.expect("a deletion succeeds on full disks");
