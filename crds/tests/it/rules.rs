@@ -34,7 +34,7 @@ fn check_update(
 }
 
 #[track_caller]
-fn check_result(result: Result<(), String>, expect: Option<&str>) {
+pub fn check_result(result: Result<(), String>, expect: Option<&str>) {
     match (result, expect) {
         (Ok(()), None) => {}
         (Err(message), Some(part)) if message.contains(part) => {}

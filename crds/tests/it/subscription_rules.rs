@@ -3,6 +3,8 @@
 use reckon_crds::{SUBSCRIPTION_NAME_LENGTH_MAX, Subscription};
 use serde_json::{Value, json};
 
+use crate::rules::check_result;
+
 /// A subscription whose specification has these fields in addition to, or instead of, the default ones. A null removes
 /// a field.
 fn subscription(fields: Value) -> Subscription {
@@ -38,15 +40,6 @@ fn check(fields: Value, expect: Option<&str>) {
 fn check_update(before: Value, after: Value, expect: Option<&str>) {
     let (old, new) = (subscription(before), subscription(after));
     check_result(new.validate_cel_update(&old).map_err(|errors| errors.to_string()), expect);
-}
-
-#[track_caller]
-fn check_result(result: Result<(), String>, expect: Option<&str>) {
-    match (result, expect) {
-        (Ok(()), None) => {}
-        (Err(message), Some(part)) if message.contains(part) => {}
-        (result, expect) => panic!("expected {expect:?}, got {result:?}"),
-    }
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! Restarts background tasks that panic. Each panic is logged and counted.
 
-use std::future::Future;
 use std::time::Duration;
 
 use crate::metrics::Metrics;

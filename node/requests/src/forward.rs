@@ -2,7 +2,6 @@
 //!
 //! The caller's token is not forwarded: this node has checked the caller's rights, and the leader trusts members.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,6 +1,5 @@
 //! Executes calls on the leader: here if this node is the leader, otherwise it forwards them.
 
-use std::future::Future;
 use std::sync::Arc;
 
 use reckon_api::Reason;

@@ -16,8 +16,7 @@ use crate::level;
 #[derive(Debug, Clone)]
 pub struct Upcasting {
     member: Arc<Member>,
-    registry: Registry,
-    metrics: UpcastMetrics,
+    upcasts: Upcasts,
 }
 
 /// The upcasts of one node.
@@ -43,18 +42,15 @@ impl Upcasts {
             return Ok(None);
         }
         level::require_confirmed(member, FeatureLevel::DATA, deadline).await?;
-        Ok(Some(Upcasting {
-            member: Arc::clone(member),
-            registry: self.registry.clone(),
-            metrics: self.metrics.clone(),
-        }))
+        Ok(Some(Upcasting { member: Arc::clone(member), upcasts: self.clone() }))
     }
 }
 
 impl Upcasting {
     /// Returns an upcaster that keeps the schemas of this moment.
     pub fn current(&self) -> Upcaster {
-        Upcaster::new(self.member.reader().schemas(), self.registry.clone(), self.metrics.clone())
+        let Upcasts { registry, metrics } = self.upcasts.clone();
+        Upcaster::new(self.member.reader().schemas(), registry, metrics)
     }
 
     /// Upcasts as many events as fit into a message, at least one, by the current schemas and on another thread.

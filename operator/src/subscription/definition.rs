@@ -261,4 +261,4 @@ pub fn filled(mut definition: v1::SubscriptionDefinition) -> v1::SubscriptionDef
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

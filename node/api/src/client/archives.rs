@@ -36,9 +36,7 @@ macro_rules! paged {
                     async move {
                         let request = v1::$request { page_token, ..request };
                         let page = client
-                            .$via(request, |channel, request| async move {
-                                archives(channel).$rpc(request).await
-                            })
+                            .$via(request, super::call::rpc!(archives.$rpc))
                             .await?;
                         Ok((page.archives, page.next_page_token))
                     }
@@ -88,11 +86,7 @@ impl Client {
     ) -> Result<v1::RestoreArchiveResponse, Error> {
         let mut total = v1::RestoreArchiveResponse::default();
         loop {
-            let page = self
-                .call_long(request.clone(), |channel, request| async move {
-                    archives(channel).restore(request).await
-                })
-                .await?;
+            let page = self.call_long(request.clone(), super::call::rpc!(archives.restore)).await?;
             total.restored += page.restored;
             total.skipped += page.skipped;
             if page.next_page_token.is_empty() {

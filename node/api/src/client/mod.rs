@@ -144,10 +144,7 @@ impl Client {
 
     /// Returns the committed membership from the leader.
     pub async fn members(&self) -> Result<v1::MembersResponse, Error> {
-        self.call(v1::MembersRequest {}, |channel, request| async move {
-            cluster(channel).members(request).await
-        })
-        .await
+        self.call(v1::MembersRequest {}, call::rpc!(cluster.members)).await
     }
 
     /// Transfers the leadership to a voter; with 0, to the voter with the most complete log. Returns when the new
@@ -171,9 +168,7 @@ impl Client {
     /// deadline.
     pub async fn raise_feature_level(&self) -> Result<v1::RaiseFeatureLevelResponse, Error> {
         let raised = self
-            .call_long(v1::RaiseFeatureLevelRequest {}, |channel, request| async move {
-                cluster(channel).raise_feature_level(request).await
-            });
+            .call_long(v1::RaiseFeatureLevelRequest {}, call::rpc!(cluster.raise_feature_level));
         raised.await.map_err(|error| match error {
             // A leader whose version has no feature levels does not implement the call, and returns no reason.
             Error::Refused { code: Code::Unimplemented, metadata, retry_after, .. } => {
@@ -193,10 +188,7 @@ impl Client {
     /// Writes a checkpoint on every member now. With `wait`, returns when the files of the leader are on stable
     /// storage. Safe to retry. One attempt may use the whole deadline.
     pub async fn checkpoint(&self, wait: bool) -> Result<v1::CheckpointResponse, Error> {
-        self.call_long(v1::CheckpointRequest { wait }, |channel, request| async move {
-            cluster(channel).checkpoint(request).await
-        })
-        .await
+        self.call_long(v1::CheckpointRequest { wait }, call::rpc!(cluster.checkpoint)).await
     }
 
     /// Handles an answer in which `server` names the leader. First checks in the background that this client can reach

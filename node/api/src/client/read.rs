@@ -252,6 +252,32 @@ trait Readable: Clone + Send + Sync + 'static {
     fn resume(&mut self, next: u64, limit: u64);
 }
 
+/// The methods of [`Readable`] that use only fields which both requests have.
+macro_rules! range_methods {
+    () => {
+        fn limit(&self) -> u64 {
+            self.limit
+        }
+
+        fn backward(&self) -> bool {
+            self.direction() == v1::Direction::Backward
+        }
+
+        fn begins_at_end(&self) -> bool {
+            is_end(self.from.as_ref())
+        }
+
+        fn consistency(&mut self) -> &mut Option<v1::Consistency> {
+            &mut self.consistency
+        }
+
+        fn resume(&mut self, next: u64, limit: u64) {
+            self.from = Some(v1::ReadFrom { kind: Some(read_from::Kind::At(next)) });
+            self.limit = limit;
+        }
+    };
+}
+
 impl Readable for v1::ReadRequest {
     type Message = v1::ReadResponse;
     type Header = v1::ReadHeader;
@@ -282,26 +308,7 @@ impl Readable for v1::ReadRequest {
         event.version
     }
 
-    fn limit(&self) -> u64 {
-        self.limit
-    }
-
-    fn backward(&self) -> bool {
-        self.direction() == v1::Direction::Backward
-    }
-
-    fn begins_at_end(&self) -> bool {
-        is_end(self.from.as_ref())
-    }
-
-    fn consistency(&mut self) -> &mut Option<v1::Consistency> {
-        &mut self.consistency
-    }
-
-    fn resume(&mut self, next: u64, limit: u64) {
-        self.from = Some(v1::ReadFrom { kind: Some(read_from::Kind::At(next)) });
-        self.limit = limit;
-    }
+    range_methods!();
 }
 
 impl Readable for v1::ReadAllRequest {
@@ -331,26 +338,7 @@ impl Readable for v1::ReadAllRequest {
         event.position
     }
 
-    fn limit(&self) -> u64 {
-        self.limit
-    }
-
-    fn backward(&self) -> bool {
-        self.direction() == v1::Direction::Backward
-    }
-
-    fn begins_at_end(&self) -> bool {
-        is_end(self.from.as_ref())
-    }
-
-    fn consistency(&mut self) -> &mut Option<v1::Consistency> {
-        &mut self.consistency
-    }
-
-    fn resume(&mut self, next: u64, limit: u64) {
-        self.from = Some(v1::ReadFrom { kind: Some(read_from::Kind::At(next)) });
-        self.limit = limit;
-    }
+    range_methods!();
 }
 
 fn is_end(from: Option<&v1::ReadFrom>) -> bool {

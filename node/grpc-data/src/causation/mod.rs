@@ -60,9 +60,7 @@ impl CausationService {
         observed.finish(&answer);
         answer.map(|(answer, _)| answer)
     }
-}
 
-impl CausationService {
     async fn effects(
         &self,
         request: Request<v1::EffectsRequest>,

@@ -10,7 +10,6 @@ mod operation;
 mod promises;
 mod suite;
 
-use std::future::Future;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;

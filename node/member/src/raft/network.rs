@@ -8,7 +8,6 @@
 //! is restored.
 
 use std::fmt::Display;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

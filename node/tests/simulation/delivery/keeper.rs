@@ -5,7 +5,6 @@
 //! it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::time::Duration;
 
 use rand::RngExt as _;

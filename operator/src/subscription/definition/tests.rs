@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 
 /// A resource with these fields in its specification, in addition to or instead of the usual ones.
-fn resource(fields: Value) -> Subscription {
+pub fn resource(fields: Value) -> Subscription {
     let mut spec =
         json!({ "storeRef": { "name": "orders" }, "selector": { "stream": "orders-1" } });
     let Value::Object(fields) = fields else { panic!("not fields: {fields}") };

@@ -5,23 +5,10 @@ use reckon_crds::{Subscription, SubscriptionStatus};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::subscription::definition::definition;
+use crate::subscription::definition::{definition, tests::resource};
 
 fn definition_of(fields: Value) -> v1::SubscriptionDefinition {
-    let mut spec =
-        json!({ "storeRef": { "name": "orders" }, "selector": { "stream": "orders-1" } });
-    let Value::Object(fields) = fields else { panic!("not fields: {fields}") };
-    for (name, value) in fields {
-        spec[name.as_str()] = value;
-    }
-    let whole = json!({
-        "apiVersion": "reckon.dev/v1alpha1",
-        "kind": "Subscription",
-        "metadata": { "name": "billing", "namespace": "shop" },
-        "spec": spec,
-    });
-    let subscription: Subscription = serde_json::from_value(whole).expect("a subscription");
-    definition(&subscription).expect("a definition")
+    definition(&resource(fields)).expect("a definition")
 }
 
 /// A specified subscription that its store does not have.

@@ -36,11 +36,7 @@ fn reference_of_rights_is_current() {
     for Method { name, right } in methods() {
         writeln!(text, "| `{name}` | `{right}` |").unwrap();
     }
-    if std::env::var_os("UPDATE").is_some_and(|update| update == "1") {
-        std::fs::write(&path, &text).unwrap();
-    } else {
-        assert!(found == text, "rights.md is stale: run this test again with UPDATE=1");
-    }
+    reckon_testkit::generated::check("docs/rights.md", &text);
 }
 
 async fn check_credentials(store: &SecureStore, index: usize) {
