@@ -1,7 +1,7 @@
 //! Tests of the planner.
 
 use reckon_api::v1;
-use reckon_crds::{Subscription, SubscriptionStatus};
+use reckon_crds::SubscriptionStatus;
 use serde_json::{Value, json};
 
 use super::*;

@@ -56,7 +56,7 @@ fn settings_table() -> String {
 #[test]
 fn reference_page_has_all_settings() {
     let file = "docs/subscriptions.md";
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file);
     let page = std::fs::read_to_string(page).expect("the page");
     let (before, rest) = page.split_once("\n| field |").expect("a table of fields");
     let (_, after) = rest.split_once("\n\n").expect("a text after the table");
