@@ -16,8 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::definition::DefinitionError;
 use crate::emitter::{Context, Emitter, EmitterError, EmitterHandle, Order};
-use crate::health;
-use crate::health::HealthError;
+use crate::health::{self, HealthError};
 use crate::interests::Interests;
 use crate::recorder::Recorder;
 

@@ -16,8 +16,7 @@ use reckon_member::raft::network::Connections;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::judgement;
-use crate::judgement::{CHECKS, CheckTiming, MemberAnswer, Observer};
+use crate::judgement::{self, CHECKS, CheckTiming, MemberAnswer, Observer};
 use crate::settings::Settings;
 
 /// The report of all checks.

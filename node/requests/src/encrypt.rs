@@ -9,8 +9,7 @@ use reckon_api::Reason;
 use reckon_engine::encryption::DataKey;
 use reckon_engine::engine::keys::Keys;
 use reckon_engine::engine::{Command, SnapshotCommand};
-use reckon_member::keys;
-use reckon_member::keys::KeyError;
+use reckon_member::keys::{self, KeyError};
 use reckon_member::node::Node;
 use reckon_member::raft::Member;
 use tokio::time::Instant;
@@ -18,8 +17,7 @@ use tonic::Status;
 
 use crate::leading::until;
 use crate::refusals::OrStatus as _;
-use crate::wire;
-use crate::wire::key_erased;
+use crate::wire::{self, key_erased};
 
 /// Encrypts commands with the keys of one node.
 #[derive(Debug)]

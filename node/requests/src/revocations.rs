@@ -9,9 +9,8 @@ use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use reckon_api::Reason;
 use reckon_base::limits;
-use reckon_engine::engine;
 use reckon_engine::engine::{
-    Command, Expectation, Group, ReadError, StateReader, StreamAppend, StreamRead,
+    self, Command, Expectation, Group, ReadError, StateReader, StreamAppend, StreamRead,
 };
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_log::LogStore;

@@ -2,8 +2,7 @@
 
 use super::decimal::Decimal;
 use super::error::{FieldProblem, Problem};
-use super::object;
-use super::object::Field;
+use super::object::{self, Field};
 
 /// The name of the tag that adds a number.
 pub(super) const SUM: &str = "$sum";

@@ -12,8 +12,7 @@ use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventDraft, EventView, encode_r
 use reckon_engine::filter::{Input, Rule, Transform};
 
 use super::error::{DefinitionError, JSON_SCHEMA, Violation, check_limit, check_memory};
-use super::json_schema;
-use super::json_schema::JsonSchema;
+use super::json_schema::{self, JsonSchema};
 use super::meter::Budget;
 
 const UPCASTS: &str = "definition.upcasts";

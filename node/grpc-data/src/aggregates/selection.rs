@@ -8,8 +8,7 @@ use reckon_data::aggregate::StreamSet;
 use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, Snapshot, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_requests::admission::Admission;
-use reckon_requests::wire;
-use reckon_requests::wire::{Positions, Start, Times, Versions};
+use reckon_requests::wire::{self, Positions, Start, Times, Versions};
 use tonic::Status;
 use v1::event_selection::Source;
 

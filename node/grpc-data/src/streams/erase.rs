@@ -3,9 +3,8 @@
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, ReadError, StateReader, StreamRead};
-use reckon_member::keys;
-use reckon_member::keys::reports;
 use reckon_member::keys::status::{LocationProblem, check_location};
+use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
 use reckon_member::raft::Member;
 use reckon_requests::admission::read_state;

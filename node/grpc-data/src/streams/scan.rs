@@ -5,8 +5,7 @@ use std::sync::Arc;
 use reckon_base::limits;
 use reckon_engine::engine::{AllRead, Direction, Page, ReadError, Select, StateReader};
 use reckon_engine::filter::Filter;
-use reckon_requests::wire;
-use reckon_requests::wire::{Positions, Start, Times};
+use reckon_requests::wire::{self, Positions, Start, Times};
 use tonic::Status;
 
 /// The events that a scan over all streams selects.

@@ -5,8 +5,7 @@ use reckon_base::limits;
 use reckon_engine::engine::{
     Direction, Page, ReadError, StateReader, StreamRead, StreamState, StreamSummary,
 };
-use reckon_requests::wire;
-use reckon_requests::wire::{Start, Times, Versions};
+use reckon_requests::wire::{self, Start, Times, Versions};
 use tonic::Status;
 
 /// A range of versions in an existing stream.

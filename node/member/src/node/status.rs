@@ -5,9 +5,8 @@ use reckon_api::v1;
 use reckon_engine::storage::FORMAT_VERSION;
 
 use super::Node;
-use crate::raft;
-use crate::raft::Member;
 use crate::raft::seals::Seal;
+use crate::raft::{self, Member};
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::new_epoch;
 

@@ -40,8 +40,7 @@ use super::intake::Intake;
 use super::offers::Offers;
 use super::sends::SnapshotSends;
 use super::snapshot::SnapshotData;
-use super::wire;
-use super::wire::{InvalidMessage, StreamAppendResult};
+use super::wire::{self, InvalidMessage, StreamAppendResult};
 
 /// An address to which no connection can be opened.
 #[derive(Debug, thiserror::Error)]

@@ -16,8 +16,7 @@ use openraft::type_config::alias::OneshotReceiverOf;
 use reckon_base::environment::Clock;
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, Outcome, encode_group, level_needed};
-use reckon_log::types;
-use reckon_log::types::TypeConfig;
+use reckon_log::types::{self, TypeConfig};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 

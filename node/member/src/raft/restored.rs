@@ -12,8 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
-use reckon_engine::engine;
-use reckon_engine::engine::CorruptState;
+use reckon_engine::engine::{self, CorruptState};
 use reckon_engine::storage::{Checkpoint, Identity, LogPosition, Store};
 use reckon_log::LogStore;
 use reckon_log::types::{Membership, PeerNode, StoredMembership, Vote};

@@ -20,8 +20,7 @@ use super::applier::Applier;
 use super::recent_misses::RecentMisses;
 use super::sealer::Frozen;
 use super::seals::Seals;
-use super::snapshot;
-use super::snapshot::{NotInstalled, SnapshotData, decode_membership, log_id};
+use super::snapshot::{self, NotInstalled, SnapshotData, decode_membership, log_id};
 
 /// The engine, shared with readers: apply writes, and reads fetch bounded pages.
 pub type SharedEngine = Arc<RwLock<Engine>>;

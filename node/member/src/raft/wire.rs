@@ -9,8 +9,7 @@ use openraft::type_config::alias::CommittedLeaderIdOf;
 use reckon_api::v1;
 use reckon_base::memory::Pressure;
 use reckon_engine::storage::Identity;
-use reckon_log::entry;
-use reckon_log::entry::EntryError;
+use reckon_log::entry::{self, EntryError};
 use reckon_log::types::{Entry, LogId, TypeConfig, Vote};
 
 /// A follower's answer to one request of the replication stream.

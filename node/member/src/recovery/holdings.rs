@@ -4,8 +4,7 @@ use std::io;
 
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
-use reckon_engine::engine;
-use reckon_engine::engine::ApplyError;
+use reckon_engine::engine::{self, ApplyError};
 use reckon_engine::storage::{LogPosition, Store};
 use reckon_log::LogStore;
 use reckon_log::types::Group;

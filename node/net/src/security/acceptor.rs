@@ -28,8 +28,7 @@ use tonic::transport::server::Connected;
 
 use super::socket::{Socket, buffer};
 use super::{Connection, Loaded, Peer, Security};
-use crate::port;
-use crate::port::Port;
+use crate::port::{self, Port};
 
 /// The callers that a port serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

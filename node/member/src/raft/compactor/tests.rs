@@ -5,8 +5,7 @@ use reckon_engine::engine::{
     Command, Engine, Expectation, LogPosition, StreamAppend, encode_group,
 };
 use reckon_engine::event::{EventDraft, encode_record};
-use reckon_engine::storage;
-use reckon_engine::storage::SealInput;
+use reckon_engine::storage::{self, SealInput};
 use reckon_log::files::Space;
 use uuid::Uuid;
 
