@@ -8,10 +8,10 @@ use std::{
 };
 
 /// The time over which the load is measured.
-const SAMPLE: Duration = Duration::from_secs(4);
+const SAMPLE: Duration = Duration::from_secs(3);
 
 /// The number of idle processors that a further test needs.
-const IDLE_MIN: f64 = 0.8;
+const IDLE_MIN: f64 = 0.5;
 
 /// The unit of the times in `/proc/stat`.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -55,11 +55,11 @@ impl Drop for Reservation<'_> {
     }
 }
 
-/// The sum of the times in which processors were idle or waited for a disk. `None` if the system does not report it.
+/// The time in which processors were idle, waited for a disk, or ran processes of low priority, such as the simulation.
 fn idle_seconds() -> Option<f64> {
     let statistics = fs::read_to_string("/proc/stat").ok()?;
-    // The line begins with `cpu` and the times `user`, `nice` and `system`.
-    let times = statistics.lines().next()?.split_whitespace().skip(4).take(2);
-    let ticks: Option<f64> = times.map(|ticks| ticks.parse::<f64>().ok()).sum();
+    // The line begins with `cpu` and the times `user`, `nice`, `system`, `idle` and `iowait`.
+    let time = |column| statistics.split_whitespace().nth(column)?.parse::<f64>().ok();
+    let ticks: Option<f64> = [2, 4, 5].into_iter().map(time).sum();
     Some(ticks? / TICKS_PER_SECOND)
 }
