@@ -11,6 +11,8 @@ use anyhow::{Result, bail};
 /// The pause after a check of a condition, as a multiple of the duration of this check. Without it, a check that starts
 /// `kubectl` would use half of a processor.
 const PAUSE_FACTOR: u32 = 9;
+/// A long wait checks less often: it may end late by this fraction of its duration.
+const LATENESS_DIVISOR: u32 = 30;
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -47,7 +49,8 @@ where
                 None => bail!("timed out after {seconds} s waiting for: {condition}"),
             }
         }
-        tokio::time::sleep((checked.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        let pause = (checked.elapsed() * PAUSE_FACTOR).max(begun.elapsed() / LATENESS_DIVISOR);
+        tokio::time::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }
 

@@ -222,6 +222,7 @@ sandbox = '{PAUSE_IMAGE}'
 [plugins.'io.containerd.cri.v1.runtime']
 disable_apparmor = true
 restrict_oom_score_adj = true
+stats_collect_period = '30s'
 [plugins.'io.containerd.cri.v1.runtime'.cni]
 bin_dirs = ['{binaries}']
 conf_dir = '{cni}'

@@ -69,12 +69,13 @@ pub async fn api_server_accepts_charts_with_every_value(fixture: Arc<Fixture>) -
     );
 
     // First without the types of the Prometheus operator, like all other tests, then with them.
-    check_chart(&fixture, &[]).await.context("default values")?;
+    let seen = &mut BTreeSet::new();
+    check_chart(&fixture, &[], seen).await.context("default values")?;
     let monitoring = Monitoring::install(&fixture).await?;
-    check_chart(&fixture, &[&monitoring.flag]).await.context("default values with monitors")?;
+    check_chart(&fixture, &[&monitoring.flag], seen).await.context("monitors")?;
     for (path, value) in VALUES.iter().chain(&MAPS) {
         let set = format!("--set-json={path}={value}");
-        check_chart(&fixture, &[&set, &monitoring.flag]).await.with_context(|| set.clone())?;
+        check_chart(&fixture, &[&set, &monitoring.flag], seen).await.context(set.clone())?;
     }
     monitoring.remove(&fixture).await?;
     let crds = fixture.kubernetes.helm(&["template", "reckon-crds", &chart("reckon-crds")]).await?;
@@ -115,12 +116,14 @@ pub async fn chart_sets_no_user_on_openshift(fixture: Arc<Fixture>) -> Result<()
     Ok(())
 }
 
-/// Checks that the API server accepts the manifests of the chart `reckon` with these flags of helm.
-async fn check_chart(fixture: &Fixture, flags: &[&str]) -> Result<()> {
+/// Checks that the API server accepts the objects of the chart `reckon` with these flags of helm. A dry run judges each
+/// object on its own, so it omits the objects that an earlier one has `seen`.
+async fn check_chart(fixture: &Fixture, flags: &[&str], seen: &mut BTreeSet<String>) -> Result<()> {
     let chart = chart("reckon");
     let template = ["template", "reckon", &chart, "--namespace=reckon-system"];
     let manifest = fixture.kubernetes.helm(&[&template[..], flags].concat()).await?;
-    dry_run(fixture, &manifest).await
+    let new: Vec<&str> = manifest.split("\n---").filter(|&it| seen.insert(it.into())).collect();
+    if new.is_empty() { Ok(()) } else { dry_run(fixture, &new.join("\n---")).await }
 }
 
 /// The custom resource definitions of the Prometheus operator, installed for a part of the test.
