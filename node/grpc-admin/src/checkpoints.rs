@@ -20,13 +20,17 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 /// The progress of a snapshot installation: the number of available bytes, and at the end this member's vote.
-pub type Progress = Pin<Box<dyn Stream<Item = Result<v1::InstallSnapshotResponse, Status>> + Send>>;
+pub type InstallAnswers =
+    Pin<Box<dyn Stream<Item = Result<v1::InstallSnapshotResponse, Status>> + Send>>;
 /// The contents of a file in chunks.
 pub type Chunks = Pin<Box<dyn Stream<Item = Result<v1::FetchFileResponse, Status>> + Send>>;
 
 /// Installs the checkpoint that the leader offers. If the leader ends the call, the installation stops; the files that
 /// were already fetched are kept for the next offer.
-pub fn install(member: Arc<Member>, offer: v1::InstallSnapshotRequest) -> Result<Progress, Status> {
+pub fn install(
+    member: Arc<Member>,
+    offer: v1::InstallSnapshotRequest,
+) -> Result<InstallAnswers, Status> {
     let vote = wire::vote_from_wire(offer.vote).or_status()?;
     let from = offer.envelope.as_ref().map_or(0, |envelope| envelope.from_node_id);
     let giver = SourceMember {

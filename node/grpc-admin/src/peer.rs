@@ -337,7 +337,7 @@ impl v1::peer_server::Peer for PeerService {
         Ok(Response::new(self.node.brief_status()))
     }
 
-    type InstallSnapshotStream = checkpoints::Progress;
+    type InstallSnapshotStream = checkpoints::InstallAnswers;
 
     async fn install_snapshot(
         &self,

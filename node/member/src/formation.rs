@@ -112,8 +112,8 @@ pub async fn form(
         let step =
             step(&node, discovery.as_ref(), &connections, expect, cluster_id.as_deref()).await;
         match step {
-            Ok(Progress::Formed) => return,
-            Ok(Progress::Again) => {}
+            Ok(RoundEnd::Formed) => return,
+            Ok(RoundEnd::Again) => {}
             Err(why) => {
                 // Logged once per reason, not once per round.
                 if why != last_reported {
@@ -128,7 +128,7 @@ pub async fn form(
 
 const ROUND_DELAY: Duration = Duration::from_millis(200);
 
-enum Progress {
+enum RoundEnd {
     Again,
     Formed,
 }
@@ -139,7 +139,7 @@ async fn step(
     connections: &Connections,
     expect: u32,
     cluster_id: Option<&str>,
-) -> Result<Progress, String> {
+) -> Result<RoundEnd, String> {
     node.check_not_fenced().map_err(|error| error.to_string())?;
     if let Some(member) = node.member() {
         return advance_member(node, &member, expect, discovery, connections).await;
@@ -167,7 +167,7 @@ async fn step(
         join(node, &formed.cluster_id, &node.volume_id(), &members)
             .await
             .map_err(|error| format!("cannot join the store: {error}"))?;
-        return Ok(Progress::Again);
+        return Ok(RoundEnd::Again);
     }
 
     let volumes: BTreeSet<&str> = answers.iter().map(|answer| answer.volume_id.as_str()).collect();
@@ -193,7 +193,7 @@ async fn step(
         .await
         .map_err(|error| format!("cannot found the store: {error}"))?;
     tracing::info!(cluster_id, "founded the store");
-    Ok(Progress::Again)
+    Ok(RoundEnd::Again)
 }
 
 /// Takes the next step of a member: to be added as a learner, to be promoted to a voter, and, if it is the leader, to
@@ -204,7 +204,7 @@ async fn advance_member(
     expect: u32,
     discovery: &dyn Discovery,
     connections: &Connections,
-) -> Result<Progress, String> {
+) -> Result<RoundEnd, String> {
     let own = member.identity().node_id;
     let membership = member.membership();
     let token =
@@ -218,10 +218,10 @@ async fn advance_member(
             if !member.leads() {
                 // The leader opens the store; this node waits until it is open.
                 let open = member.activated();
-                return if open { Ok(Progress::Formed) } else { Ok(Progress::Again) };
+                return if open { Ok(RoundEnd::Formed) } else { Ok(RoundEnd::Again) };
             }
             activate(member).await.map_err(|error| error.to_string())?;
-            Ok(Progress::Formed)
+            Ok(RoundEnd::Formed)
         }
         Some(_learner) if voters < expect as usize => {
             let request = v1::PromoteRequest { node_id: own, seen: Some(token) };
@@ -243,7 +243,7 @@ async fn advance_member(
                 node.initialise(cluster_id, &node.volume_id(), node.peer_node())
                     .await
                     .map_err(|error| format!("cannot found the store: {error}"))?;
-                return Ok(Progress::Again);
+                return Ok(RoundEnd::Again);
             }
             let peer = node.peer_node();
             // This node has not received a membership yet; the leader checks the request.
@@ -272,7 +272,7 @@ async fn send_to_first<T, F>(
     connections: &Connections,
     addresses: Vec<String>,
     ask: impl Fn(ClusterClient<Channel>) -> F,
-) -> Result<Progress, String>
+) -> Result<RoundEnd, String>
 where
     F: Future<Output = Result<tonic::Response<T>, Status>>,
 {
@@ -280,7 +280,7 @@ where
     for address in addresses {
         let channel = connections.open(&address).map_err(|error| error.to_string())?;
         match ask(ClusterClient::new(channel)).await {
-            Ok(_) => return Ok(Progress::Again),
+            Ok(_) => return Ok(RoundEnd::Again),
             Err(status) => status.message().clone_into(&mut refused),
         }
     }

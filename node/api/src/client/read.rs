@@ -56,7 +56,7 @@ impl Client {
     async fn first_message<R: Readable>(
         &self,
         request: &R,
-    ) -> Result<(R::Header, Source<R>), Error> {
+    ) -> Result<(R::Header, OpenCall<R>), Error> {
         self.until_answered(|target, timeout| {
             let request = request.clone();
             async move {
@@ -69,7 +69,7 @@ impl Client {
                 };
                 let (first, messages) = within(&target.address, timeout, opened).await?;
                 match first.map(R::split) {
-                    Some(Message::Header(header)) => Ok((header, Source { target, messages })),
+                    Some(Message::Header(header)) => Ok((header, OpenCall { target, messages })),
                     _ => Err(Error::Protocol {
                         message: "the first message of a read is not its header".to_owned(),
                     }),
@@ -126,7 +126,7 @@ impl<H: Unpin> Stream for Reading<H> {
 }
 
 /// An open call and its endpoint.
-struct Source<R: Readable> {
+struct OpenCall<R: Readable> {
     target: Target,
     messages: Streaming<R::Message>,
 }
@@ -140,7 +140,7 @@ struct State<R: Readable> {
     /// The end of the read, from the first header.
     bound: Bound,
     /// `None`: the call has broken and must be reopened.
-    source: Option<Source<R>>,
+    source: Option<OpenCall<R>>,
     delivered: u64,
     /// The version or position of the last event delivered.
     last: Option<u64>,

@@ -15,7 +15,7 @@ use crate::event_json::Printed;
 use crate::failure::Failure;
 use crate::input::lines::LINE_BYTES_MAX;
 use crate::output::Output;
-use crate::output::progress::Progress;
+use crate::output::progress::ProgressLine;
 
 /// The file name that means standard output.
 const STDOUT: &str = "-";
@@ -124,7 +124,7 @@ impl Export {
         if let Some(last) = last.as_ref().filter(|last| last.position >= next_position) {
             return Err(last.not_in_store());
         }
-        let (mut exported, mut progress) = (0_u64, Progress::start());
+        let (mut exported, mut progress) = (0_u64, ProgressLine::start());
         while let Some(event) = events.try_next().await? {
             let position = event.position;
             if let Some(last) = last.as_ref().filter(|last| last.position == position) {

@@ -10,7 +10,7 @@ use crate::event_json::Line;
 use crate::failure::Failure;
 use crate::input::lines::{NumberedLine, Parse, read_ahead};
 use crate::output::Output;
-use crate::output::progress::Progress;
+use crate::output::progress::ProgressLine;
 
 /// The most events in one request: the store's limit.
 const REQUEST_EVENTS_MAX: usize = 1_000;
@@ -47,7 +47,7 @@ impl Import {
             |line| Line::parse_recorded(line, false)
         };
         let mut input = read_ahead(&self.file, self.from_line, parse)?;
-        let (mut report, mut progress) = (Report::default(), Progress::start());
+        let (mut report, mut progress) = (Report::default(), ProgressLine::start());
         let (mut lines, mut bytes) = (Vec::new(), 0);
         let mut invalid = None;
         while let Some(next) = input.recv().await {

@@ -9,11 +9,11 @@ const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Limits how often a status line is printed.
 #[derive(Debug)]
-pub struct Progress {
+pub struct ProgressLine {
     shown: Instant,
 }
 
-impl Progress {
+impl ProgressLine {
     pub fn start() -> Self {
         Self { shown: Instant::now() }
     }

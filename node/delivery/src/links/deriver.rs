@@ -12,7 +12,7 @@ use reckon_engine::filter::{Input, Transformed};
 use uuid::Uuid;
 
 use super::definition::Definition;
-use super::metadata::{Origin, with_origin};
+use super::metadata::{SourceEvent, with_origin};
 use crate::source::{Source, Start};
 
 /// Collects the next advance of a link.
@@ -160,7 +160,7 @@ impl Deriver {
 impl<'a> Derived<'a> {
     fn new(creation: Uuid, source: &'a RecordedEvent, mut changes: Transformed) -> Self {
         let view = source.event();
-        let origin = Origin {
+        let origin = SourceEvent {
             event_id: view.event_id,
             stream_id: source.stream_id(),
             version: source.version,

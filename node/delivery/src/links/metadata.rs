@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 /// The source of a derived event.
 #[derive(Debug)]
-pub(super) struct Origin<'a> {
+pub(super) struct SourceEvent<'a> {
     pub event_id: Uuid,
     pub stream_id: &'a str,
     pub version: u64,
@@ -25,7 +25,11 @@ const ORIGIN_FIELDS: [&str; 4] =
 const ORIGIN_BYTES: usize = 160;
 
 /// Adds the origin to metadata. Values keep their text. Metadata that is no JSON object becomes a field.
-pub(super) fn with_origin(metadata: &[u8], content_type: &str, origin: &Origin<'_>) -> Vec<u8> {
+pub(super) fn with_origin(
+    metadata: &[u8],
+    content_type: &str,
+    origin: &SourceEvent<'_>,
+) -> Vec<u8> {
     let mut object = Vec::with_capacity(metadata.len() + origin.stream_id.len() + ORIGIN_BYTES);
     if !metadata.is_empty() {
         put_metadata(&mut object, metadata, content_type);

@@ -20,11 +20,11 @@ use uuid::Uuid;
 use super::definition::{Definition, decode, source_of};
 use super::deriver::Deriver;
 use super::lag::Lag;
-use super::metadata::{Origin, with_origin};
+use super::metadata::{SourceEvent, with_origin};
 
 const CREATION: Uuid = Uuid::from_u128(7);
-const ORIGIN: Origin<'static> =
-    Origin { event_id: Uuid::nil(), stream_id: "a\"b", version: 1, position: 2 };
+const ORIGIN: SourceEvent<'static> =
+    SourceEvent { event_id: Uuid::nil(), stream_id: "a\"b", version: 1, position: 2 };
 
 /// A store with the started link `paid` over the streams `orders-*`.
 struct Store {

@@ -30,7 +30,7 @@ const SALTS: [u32; WORDS] = [
 
 /// A part of a filter, for the keys from its first key up to the first key of the next page.
 #[derive(Debug)]
-pub(super) struct Page {
+pub(super) struct FilterPage {
     pub first_key: Vec<u8>,
     pub bits: Vec<u8>,
 }
@@ -81,7 +81,7 @@ pub(super) struct FilterBuilder {
 impl FilterBuilder {
     /// Adds a key and returns a page if one is full. Keys must be added in ascending order; equal keys are
     /// allowed.
-    pub fn push(&mut self, key: &[u8]) -> Option<Page> {
+    pub fn push(&mut self, key: &[u8]) -> Option<FilterPage> {
         if !self.hashes.is_empty() && self.last_key == key {
             return None;
         }
@@ -97,11 +97,11 @@ impl FilterBuilder {
     }
 
     /// The last page; `None` if there are no more keys.
-    pub fn finish(mut self) -> Option<Page> {
+    pub fn finish(mut self) -> Option<FilterPage> {
         (!self.hashes.is_empty()).then(|| self.take_page())
     }
 
-    fn take_page(&mut self) -> Page {
+    fn take_page(&mut self) -> FilterPage {
         let blocks = (self.hashes.len() * BITS_PER_KEY).div_ceil(BLOCK_BYTES * 8);
         let mut bits = vec![0; blocks * BLOCK_BYTES];
         for hash in self.hashes.drain(..) {
@@ -113,7 +113,7 @@ impl FilterBuilder {
                 }
             }
         }
-        Page { first_key: std::mem::take(&mut self.first_key), bits }
+        FilterPage { first_key: std::mem::take(&mut self.first_key), bits }
     }
 }
 

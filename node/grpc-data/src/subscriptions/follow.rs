@@ -107,7 +107,7 @@ struct Follower {
 enum SourceState {
     Idle(Source),
     /// The next page is being read while the previous one is sent.
-    ReadsAhead(JoinHandle<(Source, Result<Page, Status>)>),
+    ReadsAhead(JoinHandle<(Source, Result<WirePage, Status>)>),
 }
 
 /// The next step of a follower stream when it is polled.
@@ -121,7 +121,7 @@ enum Step {
 }
 
 /// Events in the form of the protocol.
-struct Page {
+struct WirePage {
     events: Vec<v1::Event>,
     /// Instead of `events`, if the stream upcasts them.
     to_upcast: Vec<RecordedEvent>,
@@ -170,7 +170,8 @@ impl Follower {
                     if self.node.draining() {
                         return Err(admission::stopping_status());
                     }
-                    let Page { events, to_upcast, caught_up, next_position } = self.page().await?;
+                    let WirePage { events, to_upcast, caught_up, next_position } =
+                        self.page().await?;
                     self.to_upcast = to_upcast;
                     if caught_up {
                         self.next = Step::TellCaughtUp { next_position };
@@ -198,13 +199,13 @@ impl Follower {
 
     /// Reads a page: new events in memory directly, everything else on another thread. In the second case it also
     /// starts to read the next page.
-    async fn page(&mut self) -> Result<Page, Status> {
+    async fn page(&mut self) -> Result<WirePage, Status> {
         let reading = match self.source.take().expect("every page puts the source back") {
             SourceState::ReadsAhead(reading) => reading,
             SourceState::Idle(mut source) => {
                 let reader = self.member.reader();
                 if !source.selector().is_costly() && source.is_short_and_in_memory(&reader) {
-                    let page = Page::read(
+                    let page = WirePage::read(
                         &mut source,
                         &reader,
                         limits::LIVE_PAGE_EVENTS_MAX,
@@ -236,13 +237,14 @@ impl Follower {
     }
 
     /// Starts to read a page on another thread.
-    fn read_elsewhere(&self, mut source: Source) -> JoinHandle<(Source, Result<Page, Status>)> {
+    fn read_elsewhere(&self, mut source: Source) -> JoinHandle<(Source, Result<WirePage, Status>)> {
         let member = Arc::clone(&self.member);
         let upcast = self.upcasts.is_some();
         tokio::spawn(async move {
             let reader = member.reader();
             let read = move || {
-                let page = Page::read(&mut source, &reader, limits::READ_PAGE_EVENTS_MAX, upcast);
+                let page =
+                    WirePage::read(&mut source, &reader, limits::READ_PAGE_EVENTS_MAX, upcast);
                 (source, page)
             };
             member.offload().run(read).await
@@ -259,7 +261,7 @@ async fn wait_for_memory(node: &Node, member: &Member) -> Result<(), Status> {
     }
 }
 
-impl Page {
+impl WirePage {
     fn read(
         source: &mut Source,
         reader: &StateReader,

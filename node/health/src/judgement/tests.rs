@@ -500,10 +500,10 @@ fn divergence_message_names_member_and_positions() {
 
 /// The state of a member in a correct store: its term, whether it has the term's leader, the number of membership
 /// changes that it has received, its first seal and the number of its seals, and whether it answers.
-type Progress = (u64, bool, u64, (u64, u64), bool);
+type MemberState = (u64, bool, u64, (u64, u64), bool);
 
 fn answer_of(
-    (term, follows, changes, (first, seals), answers): Progress,
+    (term, follows, changes, (first, seals), answers): MemberState,
     node_id: u64,
 ) -> MemberAnswer {
     let leader = term % 5 + 1;

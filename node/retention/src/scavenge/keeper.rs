@@ -67,7 +67,7 @@ pub struct Held {
 
 /// How far a pass has come. If each window began with the first stream, a long pass would never reach the last one.
 #[derive(Debug, Default)]
-struct Progress {
+struct PassProgress {
     /// The encoded rules of the pass.
     definition: Bytes,
     /// The pass continues after this stream; `None`: with the first one.
@@ -75,7 +75,7 @@ struct Progress {
     report: Report,
 }
 
-impl Progress {
+impl PassProgress {
     /// Begins again with the first stream if the pass had other rules.
     fn use_rules(&mut self, definition: &Bytes) {
         if self.definition != *definition {
@@ -118,7 +118,7 @@ impl Shared {
 impl Keeper {
     /// Applies the rules at each interval. Never returns.
     pub async fn run(self) {
-        let mut progress = Progress::default();
+        let mut progress = PassProgress::default();
         let mut wait = self.interval;
         loop {
             tokio::select! {
@@ -129,7 +129,7 @@ impl Keeper {
             if !self.member.leads() || self.member.levels().current() < FeatureLevel::SCAVENGES {
                 *self.shared.report.lock() = Report::default();
                 self.metrics.set_held_back(Duration::ZERO);
-                progress = Progress::default();
+                progress = PassProgress::default();
                 continue;
             }
             if self.pauses_for_memory() {
@@ -145,7 +145,7 @@ impl Keeper {
                     tracing::warn!(%error, "the retention rules are not applied");
                     self.metrics.count_failed_pass();
                     // A page that always fails must not block the streams before it.
-                    progress = Progress::default();
+                    progress = PassProgress::default();
                     self.shared.report.lock().error = Some(error.to_string());
                 }
             }
@@ -153,7 +153,7 @@ impl Keeper {
     }
 
     /// Applies all rules once, or continues an interrupted pass.
-    async fn pass(&self, progress: &mut Progress) -> Result<PassEnd, PassError> {
+    async fn pass(&self, progress: &mut PassProgress) -> Result<PassEnd, PassError> {
         let now_us = (self.clock)();
         let definition = self.member.reader().retention();
         progress.use_rules(&definition);
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn interrupted_pass_continues_only_with_same_rules() {
-        let mut progress = Progress::default();
+        let mut progress = PassProgress::default();
         progress.use_rules(&Bytes::from_static(b"old"));
         progress.after = Some("orders-7".to_owned());
         progress.use_rules(&Bytes::from_static(b"old"));

@@ -47,11 +47,11 @@ struct Rollover {
     old_certificates: String,
     /// Absent if its key is lost or no longer needed.
     old: Option<Authority>,
-    progress: Progress,
+    progress: RolloverProgress,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-struct Progress {
+struct RolloverProgress {
     step: Step,
     since: u64,
     /// The age of the old authority caused the rollover.
@@ -167,7 +167,7 @@ impl Rollover {
         Self {
             old_certificates: format!("{}\n", certificates.trim_end()),
             old,
-            progress: Progress { step: Step::Trust, since: now, scheduled },
+            progress: RolloverProgress { step: Step::Trust, since: now, scheduled },
         }
     }
 
@@ -189,7 +189,8 @@ impl Rollover {
         });
         match self.progress.step {
             Step::Trust if is_done || !is_usable => {
-                let progress = Progress { step: Step::Issue, since: facts.now, ..self.progress };
+                let progress =
+                    RolloverProgress { step: Step::Issue, since: facts.now, ..self.progress };
                 Some(Self { old: None, progress, ..self })
             }
             Step::Issue if is_done => None,

@@ -120,11 +120,11 @@ fn successor(name: &str) -> String {
 /// Returns each stream name once, in ascending order, with its current head.
 struct Merge<'a> {
     /// Newest layer first.
-    sources: Vec<Source<'a>>,
+    sources: Vec<LayerNames<'a>>,
 }
 
 /// The names of one layer, and the next one to return.
-struct Source<'a> {
+struct LayerNames<'a> {
     names: Names<'a>,
     next: Option<(String, Head)>,
 }
@@ -144,7 +144,7 @@ impl<'a> Merge<'a> {
         let names = [Names::Copied(active.into_iter())].into_iter();
         let names = names.chain(layers.map(Names::Layer));
         let sources =
-            names.map(|names| Source::starting_at(names, start)).collect::<Result<_, _>>()?;
+            names.map(|names| LayerNames::starting_at(names, start)).collect::<Result<_, _>>()?;
         Ok(Self { sources })
     }
 
@@ -167,7 +167,7 @@ impl<'a> Merge<'a> {
     }
 }
 
-impl<'a> Source<'a> {
+impl<'a> LayerNames<'a> {
     fn starting_at(mut names: Names<'a>, start: &str) -> Result<Self, ReadError> {
         let next = match &mut names {
             Names::Copied(copied) => copied.next(),

@@ -12,11 +12,11 @@ use super::reader::RunEntries;
 #[derive(Debug)]
 pub struct MergedEntries {
     /// The runs that have not ended, ordered by their current key. For equal keys, the newest run is first.
-    sources: Vec<Source>,
+    sources: Vec<RankedRun>,
 }
 
 #[derive(Debug)]
-struct Source {
+struct RankedRun {
     entries: RunEntries,
     /// The age of the run: newer runs have higher ranks.
     rank: usize,
@@ -29,10 +29,10 @@ impl MergedEntries {
         let mut sources = Vec::with_capacity(runs.len());
         for (rank, mut entries) in runs.into_iter().enumerate() {
             if entries.advance()? {
-                sources.push(Source { entries, rank });
+                sources.push(RankedRun { entries, rank });
             }
         }
-        sources.sort_by(Source::order);
+        sources.sort_by(RankedRun::order);
         Ok(Self { sources })
     }
 
@@ -60,13 +60,14 @@ impl MergedEntries {
             return Ok(());
         }
         let (moved, behind) = (&self.sources[index], &self.sources[index + 1..]);
-        let passed = behind.iter().take_while(|other| Source::order(other, moved).is_lt()).count();
+        let passed =
+            behind.iter().take_while(|other| RankedRun::order(other, moved).is_lt()).count();
         self.sources[index..=index + passed].rotate_left(1);
         Ok(())
     }
 }
 
-impl Source {
+impl RankedRun {
     fn key(&self) -> Option<&[u8]> {
         self.entries.entry().map(|(key, _)| key)
     }
