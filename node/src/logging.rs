@@ -13,8 +13,9 @@ const QUIET: &str = "openraft=warn,hickory_resolver=warn,hickory_net=warn,hickor
 /// The name under which `logging.level` addresses all crates of the node.
 const NODE: &str = "reckon_node";
 
-/// Where each crate or module is below [`NODE`]. So `reckon_node::raft` also selects `reckon_member::raft`.
-const MODULES: [(&str, &str); 16] = [
+/// Where each crate is below [`NODE`]. So `reckon_node::raft` also selects `reckon_member::raft`. A module that is not
+/// below the place of its crate names its target in each log line.
+const MODULES: [(&str, &str); 12] = [
     ("", "reckon_base"),
     ("", "reckon_net"),
     ("", "reckon_data"),
@@ -24,13 +25,9 @@ const MODULES: [(&str, &str); 16] = [
     ("::backup", "reckon_backup"),
     ("::health", "reckon_health"),
     ("::delivery", "reckon_delivery"),
-    ("::links", "reckon_delivery::links"),
     ("::service", "reckon_requests"),
     ("::service", "reckon_grpc_data"),
     ("::service", "reckon_grpc_admin"),
-    ("::security::audit", "reckon_requests::audit"),
-    ("::security::callers", "reckon_requests::callers"),
-    ("::security::revocations", "reckon_requests::revocations"),
 ];
 
 /// Why logging could not be set up.
@@ -113,7 +110,6 @@ mod tests {
             assert!(tracing::enabled!(target: "reckon_member::raft::proposer", Level::DEBUG));
             assert!(tracing::enabled!(target: "reckon_log::writer", Level::TRACE));
             assert!(tracing::enabled!(target: "reckon_net::security::reload", Level::INFO));
-            assert!(tracing::enabled!(target: "reckon_requests::callers", Level::INFO));
             assert!(tracing::enabled!(target: "reckon_grpc_data::streams", Level::WARN));
             assert!(!tracing::enabled!(target: "reckon_requests::forward", Level::INFO));
             assert!(!tracing::enabled!(target: "reckon_member::node", Level::INFO));

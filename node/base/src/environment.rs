@@ -1,6 +1,6 @@
 //! The clock, ids, connections, threads and memory of a node. A process uses those of the machine. A simulation
-//! replaces them, so that the same seed gives the same run. No other part of the node may read the clock or the memory
-//! usage for a decision, create an id or open a connection.
+//! replaces them, so that the same seed gives the same run. Other code must not read the clock or the memory usage for
+//! a decision, create an id or open a connection; `ARCHITECTURE.md` lists the exceptions, which are not simulated.
 //!
 //! Durations are measured with tokio's clock, which a simulation controls. openraft's random numbers are set per thread
 //! ([`reckon_log::runtime::Randomness`]), and disks in [`reckon_member::node::Options`].

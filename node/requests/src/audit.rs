@@ -206,7 +206,7 @@ impl Writer {
             drop(running);
         });
         if let Err(error) = started {
-            tracing::error!(%error, "cannot start the thread of the audit log; its lines are dropped");
+            tracing::error!(target: "reckon_node::security::audit", %error, "cannot start the thread of the audit log; its lines are dropped");
         }
         Self { lines, ended: Mutex::new(ended) }
     }

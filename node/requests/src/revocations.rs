@@ -194,7 +194,7 @@ impl Revocations {
         let reading = self.read_log(member.log(), next_index.max(1));
         // The applied revocations are needed in any case.
         let logged = reading.await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "the revocations in the log cannot be read");
+            tracing::warn!(target: "reckon_node::security::revocations", %error, "the revocations in the log cannot be read");
             Vec::new()
         });
         let loaded = self.load(member.reader(), logged, progress).await;
@@ -259,7 +259,7 @@ impl Revocations {
             return;
         }
         if let Err(error) = loaded {
-            tracing::error!(%error, "the revocations cannot be read");
+            tracing::error!(target: "reckon_node::security::revocations", %error, "the revocations cannot be read");
         }
         self.known.send_modify(|known| Arc::make_mut(known).progress = progress);
     }

@@ -1,7 +1,7 @@
 //! Aggregates events: folds their data into one state, adds up a field, or counts types and fields.
 //!
 //! Each aggregate takes one event after the other and has a limited size. This module does not depend on the store, the
-//! network or the clock: `service/aggregates` reads the events.
+//! network or the clock: `reckon-grpc-data` reads the events.
 //!
 //! Only the top level of an event's data is parsed. Values stay as the text that the event contains, and numbers are
 //! added exactly.

@@ -181,7 +181,7 @@ impl Runner {
     fn report(&self, error: String) {
         let mut shown = self.error.lock();
         if shown.is_none() {
-            tracing::warn!(link = %self.name, %error, "a link makes no progress");
+            tracing::warn!(target: "reckon_node::links::runner", link = %self.name, %error, "a link makes no progress");
         }
         *shown = Some(error);
     }

@@ -109,7 +109,7 @@ async fn keep_current(provider: Oidc, shared: Arc<Shared>, metrics: Metrics) {
                 shared.keys.send_replace(Some(Arc::new(keys)));
             }
             Err(error) => {
-                tracing::warn!(issuer = %provider.issuer, %error, "the keys of an OIDC issuer cannot be fetched");
+                tracing::warn!(target: "reckon_node::security::callers::keys", issuer = %provider.issuer, %error, "the keys of an OIDC issuer cannot be fetched");
                 metrics.security().count_failed_key_fetch();
                 shared.keys.send_modify(|_unchanged| {});
             }

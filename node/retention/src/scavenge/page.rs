@@ -48,7 +48,7 @@ pub struct Scavenged {
 }
 
 impl Page {
-    /// Adds the streams of a self.
+    /// Adds the streams of this page to a tally.
     pub fn add_to(&self, tally: &mut Tally) {
         for (number, stream) in (1..).zip(&self.streams) {
             let events = stream.cut.events(stream.versions);
