@@ -31,7 +31,8 @@ pub fn start_background_threads() {
     log_failure(BACKGROUND_THREAD, code);
 }
 
-/// Returns all freed memory to the system now. Takes some milliseconds for each 100 MiB.
+/// Returns freed memory to the system now. Takes some milliseconds for each 100 MiB. jemalloc skips an arena that a
+/// background thread is purging, so the monitor of memory repeats this call at each check while memory is short.
 pub fn release() {
     // SAFETY: this command has neither input nor output.
     let code = unsafe { mallctl(PURGE.as_ptr(), null_mut(), null_mut(), null_mut(), 0) };
@@ -57,7 +58,6 @@ mod tests {
             let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
             line.trim().trim_end_matches(" kB").parse::<usize>().unwrap() << 10
         };
-        start_background_threads();
         let parts: Vec<Vec<u8>> = (0..BYTES / 10_000).map(|_| vec![1; 10_000]).collect();
         let full = resident();
         drop(parts);
