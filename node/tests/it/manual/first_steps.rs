@@ -15,7 +15,7 @@ async fn first_commands_of_readme_succeed() {
     wait_until_ready(node).await;
     assert_contains(&page.run_until("reckon read-all --follow").await, &["ItemAdded"]);
     page.start_next("ItemAdded").await;
-    page.run_rest().await;
+    assert_eq!(page.rest(), "", "the test runs all commands that need no cluster");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -74,6 +74,11 @@ impl Page {
         line
     }
 
+    /// The commands that have not run yet.
+    pub fn rest(&self) -> &str {
+        &self.commands
+    }
+
     /// Runs the commands before `start`. Returns their standard output.
     pub async fn run_until(&mut self, start: &str) -> String {
         let script = self.take_until(start);
