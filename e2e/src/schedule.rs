@@ -2,8 +2,7 @@
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-/// The maximum number of tests that run at a time by default, if the machine has as many processors.
-/// [`crate::processors`] may allow fewer.
+/// The maximum number of tests that run at a time by default. [`crate::processors`] may allow fewer.
 pub const RUNNING_MAX: usize = 3;
 
 /// The maximum number of tests that share a cluster at a time.

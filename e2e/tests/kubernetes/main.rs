@@ -86,9 +86,9 @@ const TESTS: &[Test] = tests![
     Operator: manual::documented_store_commands_succeed,
     Nodes: remediation::recovery_loses_only_events_named_in_plan,
     Nodes: remediation::stale_volume_is_fenced_and_healed_after_approval,
+    Installation: manual::documented_installation_commands_succeed,
     Nodes: remediation::returning_quorum_withdraws_the_plan,
     Nodes: maintenance::draining_every_node_loses_no_append,
-    Installation: manual::documented_installation_commands_succeed,
     Operator: security::authority_rollover_loses_no_append,
     Operator: operations::protected_volumes_survive_namespace_deletion,
     Operator: lifecycle::operator_upgrade_and_uninstall_keep_stores_running,
@@ -110,8 +110,7 @@ fn main() -> ExitCode {
         !arguments.is_filtered_out(&trial) && !arguments.is_ignored(&trial)
     };
     let selected: Vec<Test> = TESTS.iter().copied().filter(is_selected).collect();
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let running_max = arguments.test_threads.unwrap_or(processors.min(RUNNING_MAX));
+    let running_max = arguments.test_threads.unwrap_or(RUNNING_MAX);
     let suite = Arc::new(Suite::new(&selected, running_max.max(1)));
     let mut trials = Vec::new();
     for &test in TESTS {
