@@ -1,15 +1,23 @@
 //! A client of `reckon.v1.Streams` that records the outcome of each call, for `coverage`.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor};
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::{Reason, v1};
 use reckon_testkit::NodeProcess;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
+use tonic_prost::ProstCodec;
+
+/// The methods of `reckon.v1.Streams` in the protocol's descriptor.
+pub static METHODS: LazyLock<Vec<MethodDescriptor>> = LazyLock::new(|| {
+    let pool = DescriptorPool::decode(v1::FILE_DESCRIPTOR_SET).unwrap();
+    pool.get_service_by_name("reckon.v1.Streams").unwrap().methods().collect()
+});
 
 /// Outcomes of all calls so far: the method, and the reason of the refusal (`None` for a success).
 static OUTCOMES: Mutex<BTreeSet<(&'static str, Option<&'static str>)>> =
@@ -18,6 +26,11 @@ static OUTCOMES: Mutex<BTreeSet<(&'static str, Option<&'static str>)>> =
 /// All outcomes that were recorded so far: method and reason, `None` for a success.
 pub fn recorded_outcomes() -> BTreeSet<(&'static str, Option<&'static str>)> {
     OUTCOMES.lock().unwrap().clone()
+}
+
+/// Whether a method reads events or streams. Only these have a consistency.
+pub fn is_read(method: &MethodDescriptor) -> bool {
+    method.input().get_field_by_name("consistency").is_some()
 }
 
 /// Whether the transport ended the call at its deadline before the store answered. This happens on a busy machine.
@@ -49,6 +62,7 @@ struct RequestOptions {
 /// A client of one node.
 #[derive(Debug, Clone)]
 pub struct Calls {
+    channel: Channel,
     client: StreamsClient<Channel>,
     address: String,
     options: RequestOptions,
@@ -89,11 +103,11 @@ impl From<&NodeProcess> for Calls {
     /// Must be called inside a Tokio runtime.
     fn from(node: &NodeProcess) -> Self {
         let address = node.endpoint();
-        let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
-        let client = StreamsClient::new(endpoint.connect_lazy())
+        let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect_lazy();
+        let client = StreamsClient::new(channel.clone())
             .max_decoding_message_size(16 << 20)
             .max_encoding_message_size(64 << 20);
-        Self { client, address, options: RequestOptions::default() }
+        Self { channel, client, address, options: RequestOptions::default() }
     }
 }
 
@@ -122,6 +136,23 @@ impl Calls {
             request.metadata_mut().insert("reckon-forwarded-by", "member".parse().unwrap());
         }
         request
+    }
+
+    /// Calls any method, and waits for two messages of the answer or its end: a read may still fail after its header.
+    pub async fn call(
+        &self,
+        method: &'static MethodDescriptor,
+        request: DynamicMessage,
+    ) -> Result<(), Status> {
+        let path = format!("/reckon.v1.Streams/{}", method.name()).parse().unwrap();
+        let mut client = tonic::client::Grpc::new(self.channel.clone());
+        client.ready().await.unwrap();
+        let calling = async {
+            let codec = ProstCodec::<_, ()>::default();
+            let answer = client.server_streaming(self.request(request), path, codec).await?;
+            answer.into_inner().take(2).try_collect().await
+        };
+        record_outcome(method.name(), calling.await)
     }
 
     /// Sends appends over one `AppendBatch` stream and returns one answer for each.

@@ -6,13 +6,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::future::join_all;
+use prost_reflect::{DynamicMessage, Value};
 use reckon_api::{Reason, v1};
 use reckon_node::limits;
 use reckon_testkit::{NodeProcess, Store, eventually};
 use tonic::Status;
 use uuid::Uuid;
 
-use super::calls::{Calls, ended_by_transport};
+use super::calls::{Calls, METHODS, ended_by_transport, is_read};
 use super::condition::proposed_starts;
 use super::erase::erasure_of;
 use crate::messages::{
@@ -57,41 +58,38 @@ async fn send_changes(calls: &Calls) -> Answers {
     ]
 }
 
-/// Sends one request of every call that reads.
+/// Sends one request of every call that reads. The calls come from the protocol, so a new one is tested too.
 async fn send_reads(
     calls: &Calls,
     stream_id: &str,
     event_id: &str,
     consistency: Option<v1::Consistency>,
 ) -> Answers {
-    let named = || stream_id.to_owned();
-    let read = v1::ReadRequest { stream_id: named(), consistency, ..Default::default() };
-    let read_all = v1::ReadAllRequest { consistency, ..Default::default() };
-    // With a filter, `Count` reads files. The total alone is in memory.
-    let filter = filter(vec![of_prefix(stream_id)]);
-    let count = v1::CountRequest { consistency, filter, ..Default::default() };
-    let any = v1::AnyRequest { consistency, ..Default::default() };
-    let get_stream = v1::GetStreamRequest { stream_id: named(), consistency };
-    let list = v1::ListStreamsRequest { consistency, ..Default::default() };
-    let at = v1::VersionAtRequest { stream_id: named(), time_us: u64::MAX, consistency };
-    let get = v1::GetEventRequest { event_id: event_id.to_owned(), consistency };
-    let watch = v1::WatchRequest { consistency, from_position: Some(0), ..Default::default() };
-    // An opened watch may still fail at the first page of its history.
-    let watching = async {
-        let (_, mut watch) = calls.watch(watch).await?;
-        watch.next().await.map(drop)
-    };
-    vec![
-        ("Read", calls.read(read).await.map(drop)),
-        ("ReadAll", calls.read_all(read_all).await.map(drop)),
-        ("Count", calls.count(count).await.map(drop)),
-        ("Any", calls.any(any).await.map(drop)),
-        ("GetStream", calls.get_stream(get_stream).await.map(drop)),
-        ("ListStreams", calls.list_streams(list).await.map(drop)),
-        ("VersionAt", calls.version_at(at).await.map(drop)),
-        ("GetEvent", calls.get_event(get).await.map(drop)),
-        ("Watch", watching.await),
-    ]
+    let mut answers = Vec::new();
+    for method in METHODS.iter().filter(|method| is_read(method)) {
+        let mut request = DynamicMessage::new(method.input());
+        if method.name() == "Count" {
+            // With a filter, `Count` reads files. The total alone is in memory.
+            let filter = filter(vec![of_prefix(stream_id)]);
+            request.transcode_from(&v1::CountRequest { filter, ..Default::default() }).unwrap();
+        }
+        for (name, value) in [
+            ("stream_id", Value::String(stream_id.to_owned())),
+            ("event_id", Value::String(event_id.to_owned())),
+            ("time_us", Value::U64(u64::MAX)),
+            ("from_position", Value::U64(0)),
+        ] {
+            if method.input().get_field_by_name(name).is_some() {
+                request.set_field_by_name(name, value);
+            }
+        }
+        if let Some(consistency) = &consistency {
+            let field = request.get_field_by_name_mut("consistency").unwrap();
+            field.as_message_mut().unwrap().transcode_from(consistency).unwrap();
+        }
+        answers.push((method.name(), calls.call(method, request).await));
+    }
+    answers
 }
 
 async fn has_events(calls: &Calls, consistency: Option<v1::Consistency>) -> Result<bool, Status> {
@@ -120,10 +118,7 @@ async fn expect_reads_refused(calls: &Calls, consistency: Option<v1::Consistency
 
 /// Sends one request of every call that reads, for a stream and an event that do not exist.
 async fn send_reads_of_missing(calls: &Calls, consistency: Option<v1::Consistency>) -> Answers {
-    let id = Uuid::now_v7().to_string();
-    let mut answers = send_reads(calls, "s", &id, consistency).await;
-    answers.push(("HasEvents", has_events(calls, consistency).await.map(drop)));
-    answers
+    send_reads(calls, "s", &Uuid::now_v7().to_string(), consistency).await
 }
 
 /// Asserts that every read is refused with `DEADLINE_EXCEEDED` when the caller's deadline ends.
@@ -321,14 +316,12 @@ pub async fn too_many_reads_at_once_are_refused() {
         (answer.err().as_ref().and_then(Reason::of) == Some(Reason::TooManyRequests)).then_some(())
     })
     .await;
-    let id = Uuid::now_v7().to_string();
-    for (call, answer) in send_reads(&calls, "s", &id, stale()).await {
+    for (call, answer) in send_reads_of_missing(&calls, stale()).await {
         // Watches have their own limit.
         if call != "Watch" {
             expect_refusal(answer.map(|()| call), Reason::TooManyRequests);
         }
     }
-    expect_refusal(has_events(&calls, stale()).await, Reason::TooManyRequests);
     held.abort();
 }
 
@@ -396,7 +389,10 @@ pub async fn reads_of_damaged_files_are_refused() {
     store.ready().await;
     let calls = Calls::from(&store.nodes[0]);
     for (call, answer) in send_reads(&calls, "s", &id, None).await {
-        expect_refusal(answer.map(|()| call), Reason::Damaged);
+        // Its answer is in memory.
+        if call != "HasEvents" {
+            expect_refusal(answer.map(|()| call), Reason::Damaged);
+        }
     }
 }
 
