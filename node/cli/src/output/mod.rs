@@ -98,6 +98,14 @@ impl Output {
         paint(text, style, self.colour)
     }
 
+    /// Says on standard error what an answer lacks, after the output so far.
+    pub fn notice(&mut self, text: &str) -> Result<(), Failure> {
+        self.flush()?;
+        // A notice that cannot be written must not end the command.
+        let _ = writeln!(io::stderr().lock(), "notice: {}", escape_control(text));
+        Ok(())
+    }
+
     /// Writes all buffered output.
     pub fn flush(&mut self) -> Result<(), Failure> {
         self.to.flush().map_err(Failure::Output)
