@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use reckon_api::v1;
-use reckon_backup::{BackupError, Repository};
+use reckon_backup::{BackupError, NewPlace, Repository};
 use reckon_base::environment::Environment;
 use reckon_base::limits;
 use reckon_base::memory::{MemorySource as _, SystemMemory, Thresholds};
@@ -112,6 +112,7 @@ async fn serve(
     let found = config::discovery::create(&config, secret.as_deref(), &environment, &metrics)?;
     let (store, disk) =
         open_volume(&config, memory_limit).await.context("the volume cannot be opened")?;
+    let new_place = detect_copy(&config, &store);
     let discovery = Arc::clone(&found.discovery);
     let options =
         node_options(&config, &metrics, environment, security, discovery, disk, memory_limit);
@@ -121,6 +122,8 @@ async fn serve(
         // No request was served yet; the next start replays the log again.
         () = signals.received() => return Ok(()),
     };
+
+    *node.keys().new_place.lock() = new_place;
 
     // `stop` ends the service of clients; `closed` ends that of peers and probes, once Raft has stopped.
     let stop = CancellationToken::new();
@@ -221,6 +224,22 @@ async fn open_volume(config: &Config, memory: u64) -> anyhow::Result<(Store, Arc
 }
 
 const VOLUME_RETRY: Duration = Duration::from_millis(100);
+
+/// Returns the place of the data folder if the folder is a copy.
+fn detect_copy(config: &Config, store: &Store) -> Option<NewPlace> {
+    // Addresses may change, and so may the default name.
+    let is_name = |peer: &&str| peer.parse::<SocketAddr>().is_err();
+    let host =
+        Some(config.advertise.peer.as_str()).filter(is_name).and_then(|peer| peer.rsplit_once(':'));
+    let host = host.map(|(host, _port)| host.to_owned());
+    match NewPlace::detect(&config.node.data_dir, store.volume_id().to_string(), host) {
+        Ok(place) => place.inspect(|_| tracing::warn!("the data folder is a copy, or was moved")),
+        Err(error) => {
+            tracing::warn!(%error, "the place of the data folder cannot be recorded");
+            None
+        }
+    }
+}
 
 /// Checks the archive URL. Does not connect yet.
 fn open_archives(config: &Config) -> anyhow::Result<Option<Repository>> {

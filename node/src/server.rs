@@ -104,7 +104,14 @@ fn routes(node: &Node, metrics: &Metrics, options: Options) -> Routes {
     let guard = Guard::new(node.options().name.clone(), callers.clone(), metrics.clone());
     let pipeline = &Pipeline::new(node, metrics, &options.requests);
     let mut routes = ClientRoutes::new(guard, metrics.clone());
-    reckon_grpc_admin::add_services(&mut routes, pipeline, monitors, callers, revocations);
-    reckon_grpc_data::add_services(&mut routes, pipeline, options.data);
+    let archiver = reckon_grpc_data::add_services(&mut routes, pipeline, options.data);
+    reckon_grpc_admin::add_services(
+        &mut routes,
+        pipeline,
+        monitors,
+        callers,
+        revocations,
+        archiver,
+    );
     routes.finish()
 }

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use object_store::{ObjectStoreExt as _, PutPayload};
 use reckon_base::limits;
-use reckon_engine::encryption::Keyring;
 use reckon_engine::engine::StateSummary;
 use reckon_engine::engine::keys::{Keys, split_keys};
 use reckon_engine::storage::{Checkpoint, Identity, Pin, SealedFile, Store};
@@ -13,6 +12,7 @@ use ring::digest::Context;
 use crate::digest;
 use crate::error::BackupError;
 use crate::job::{Job, Phase};
+use crate::keys::{KeySource, check_keys};
 use crate::lock::Lock;
 use crate::manifest::{FORMAT_VERSION, File, LastLog, Manifest};
 use crate::repository::Folder;
@@ -28,9 +28,8 @@ pub struct Source {
     /// The start time of the backup, in microseconds since 1970 UTC.
     pub created_us: u64,
     pub thoroughness: Thoroughness,
-    /// At least as new as the checkpoint. If there is a key, the location must be registered in the log.
-    pub keys: Keys,
-    pub keyring: Keyring,
+    /// If there is a key, the location must be registered in the log.
+    pub keys: KeySource,
 }
 
 /// A completed backup.
@@ -43,7 +42,7 @@ pub struct Created {
     pub uploaded_files: u64,
 }
 
-/// Backs up the checkpoint that `pin` keeps.
+/// Backs up the checkpoint that `pin` keeps, to a folder that the store has [claimed](Folder::claim).
 pub async fn create(
     folder: &Folder,
     source: &Source,
@@ -51,7 +50,6 @@ pub async fn create(
     job: &mut Job,
 ) -> Result<Created, BackupError> {
     let checkpoint = pin.checkpoint().cloned().ok_or(BackupError::Empty)?;
-    folder.claim().await?;
     let volume_id = source.store.volume_id().to_string();
     let lock = Lock::acquire(folder, &volume_id, "backup", job).await?;
     let created = write(folder, source, &checkpoint, &lock, job).await;
@@ -67,11 +65,19 @@ async fn write(
     lock: &Lock,
     job: &mut Job,
 ) -> Result<Created, BackupError> {
-    let needs_keys = source.keys.has_keys();
-    let encoded = if needs_keys { encode_without_keys(checkpoint)? } else { checkpoint.encode() };
-    let manifest = create_manifest(source, checkpoint, &encoded, needs_keys)?;
-    if needs_keys {
-        folder.write_keys(source.identity.epoch, &source.keys, &source.keyring).await?;
+    let keys = Keys::of_state(&checkpoint.state).map_err(unreadable)?;
+    let (state, _table) = split_keys(&checkpoint.state).map_err(unreadable)?;
+    let checkpoint = &Checkpoint { state, key_runs: Vec::new(), ..checkpoint.clone() };
+    let encoded = checkpoint.encode();
+    let manifest = create_manifest(source, checkpoint, &encoded, &keys)?;
+    if manifest.has_key_pages {
+        folder.write_pages(&source.keys, job).await?;
+    } else if manifest.needs_keys {
+        let KeySource { reader, keyring, .. } = &source.keys;
+        let needed = folder.write_single_table(&source.keys).await?;
+        // A node that lacks the master keys of its store can still back it up.
+        let keyring = (!needed.iter().eq(reader.keys().masters().keys())).then_some(keyring);
+        check_keys(folder, &manifest, &checkpoint.state, keyring, Some(reader), job).await?;
     }
     let existing = folder.files().await?;
     let is_missing = |file: &File| existing.get(&file.digest) != Some(&file.bytes);
@@ -120,11 +126,6 @@ async fn write(
     Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })
 }
 
-fn encode_without_keys(checkpoint: &Checkpoint) -> Result<Bytes, BackupError> {
-    let (state, _table) = split_keys(&checkpoint.state).map_err(unreadable)?;
-    Ok(Checkpoint { state, ..checkpoint.clone() }.encode())
-}
-
 fn unreadable(error: impl std::fmt::Display) -> BackupError {
     BackupError::damaged("the checkpoint of this node", error.to_string())
 }
@@ -133,7 +134,7 @@ fn create_manifest(
     source: &Source,
     checkpoint: &Checkpoint,
     encoded: &[u8],
-    needs_keys: bool,
+    keys: &Keys,
 ) -> Result<Manifest, BackupError> {
     let summary = StateSummary::of(&checkpoint.state).map_err(unreadable)?;
     let Identity { cluster_id, epoch, node_id, .. } = source.identity.clone();
@@ -148,7 +149,9 @@ fn create_manifest(
         position: checkpoint.end_position,
         events: summary.events,
         streams: summary.streams,
-        needs_keys,
+        needs_keys: keys.has_keys(),
+        has_key_pages: keys.has_keys() && keys.are_sealed(),
+        generation: source.keys.lineage.generation,
         last_log: LastLog { term: checkpoint.applied.term, index: checkpoint.applied.index },
         created_us: source.created_us,
         last_event_us: checkpoint.records.last().map_or(0, |last| *last.epochs_us.end()),

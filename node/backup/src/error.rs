@@ -6,7 +6,7 @@ use std::error::Error;
 use std::io;
 
 use reckon_engine::encryption::KeyUnavailable;
-use reckon_engine::engine::FeatureLevel;
+use reckon_engine::engine::{FeatureLevel, ReadError};
 use reckon_engine::storage::{CorruptCheckpoint, StoreError};
 
 /// Why a backup job failed. The state of the store is unchanged, and the existing backups are intact.
@@ -29,9 +29,11 @@ pub enum BackupError {
     /// The repository has backups of several stores, and the request does not name one.
     #[error("the repository has backups of several stores ({}): name one of them", .0.join(", "))]
     Ambiguous(Vec<String>),
-    /// A restored store must not have the id of the backed up store, because members of that store may still
-    /// run.
-    #[error("{0} is the id of the store that was backed up: a restored store needs another id")]
+    /// A restored store must not have the id of an earlier store. Members of that store may still run, and the backups
+    /// of both would be in one folder.
+    #[error(
+        "a store with the id {0} has backups at this location: a restored store needs another id"
+    )]
     SameStore(String),
     /// The data in the repository differs from the data that was written.
     #[error("{object} is damaged: {what}")]
@@ -51,6 +53,19 @@ pub enum BackupError {
         /// The store that the job is for.
         own: String,
     },
+    /// The folder belongs to the original of this store, or to another store with its cluster id.
+    #[error(
+        "{folder} {what}; use another location, or `reckon backup take-over` if this store has replaced that one"
+    )]
+    OtherHistory {
+        /// The folder in the repository.
+        folder: String,
+        /// What is wrong with it.
+        what: String,
+    },
+    /// The keys of this node's store cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
     /// Another job holds the lock on these backups, or held it shortly before.
     #[error("another {0} is running for these backups")]
     Busy(String),
@@ -121,6 +136,7 @@ impl BackupError {
             | Self::Busy(_)
             | Self::LockLost
             | Self::OwnFile { .. }
+            | Self::Read(_)
             | Self::Empty
             | Self::MasterKey(_)
             | Self::NoSpace { .. }
@@ -133,6 +149,7 @@ impl BackupError {
             | Self::SameStore(_)
             | Self::Damaged { .. }
             | Self::Foreign { .. }
+            | Self::OtherHistory { .. }
             | Self::Level { .. }
             | Self::Version { .. } => false,
         }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest;
 use crate::error::BackupError;
+use crate::owner::Lineage;
 
 /// The version of manifests that this program writes and reads.
 pub const FORMAT_VERSION: u32 = 1;
@@ -35,6 +36,12 @@ pub struct Manifest {
     /// Whether a restore needs the key table.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_keys: bool,
+    /// Whether that table is in pages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_key_pages: bool,
+    /// How often the folder was taken over before the backup.
+    #[serde(default)]
+    pub generation: u64,
     /// The last log entry that the backup includes.
     pub last_log: LastLog,
     /// The start time of the backup, in microseconds since 1970 UTC.
@@ -78,6 +85,15 @@ impl Manifest {
         self.files.iter().chain([&self.checkpoint])
     }
 
+    pub const fn lineage(&self) -> Lineage {
+        Lineage { generation: self.generation, epoch: self.epoch }
+    }
+
+    /// The lineage whose pages have the keys of the backup; `None`: they are in the single table.
+    pub fn key_pages(&self) -> Option<Lineage> {
+        self.has_key_pages.then_some(self.lineage())
+    }
+
     /// The total size of all files.
     pub fn bytes(&self) -> u64 {
         self.objects().map(|file| file.bytes).sum()
@@ -89,7 +105,10 @@ impl Manifest {
         let object = serde_json::to_vec_pretty(self).expect("a manifest is plain data");
         let Self { epoch, seal, created_us, .. } = self;
         let check = name_digest(&object);
-        (format!("{epoch:06}-{seal:010}-{created_us:016}-{check}"), object)
+        // A letter sorts after the ids of the first generation.
+        let generation =
+            if self.generation == 0 { String::new() } else { format!("f{:04}-", self.generation) };
+        (format!("{generation}{epoch:06}-{seal:010}-{created_us:016}-{check}"), object)
     }
 
     /// Decodes a manifest. Fails if its digest does not match the id.
@@ -115,6 +134,16 @@ impl Manifest {
         }
         Ok(manifest)
     }
+}
+
+/// The lineage and the seal of the backup with an id.
+pub fn state_of(id: &str) -> Option<(Lineage, u64)> {
+    let first = (!id.starts_with('f')).then_some("0");
+    let mut numbers = first
+        .into_iter()
+        .chain(id.trim_start_matches('f').split('-'))
+        .map_while(|it| it.parse().ok());
+    Some((Lineage { generation: numbers.next()?, epoch: numbers.next()? }, numbers.next()?))
 }
 
 /// Whether a text can be the id of a backup. Only valid ids are used in the names of objects.
@@ -147,6 +176,8 @@ mod tests {
             events: 6,
             streams: 1,
             needs_keys: false,
+            has_key_pages: false,
+            generation: 0,
             last_log: LastLog { term: 3, index: 9 },
             created_us,
             last_event_us: 5,

@@ -98,18 +98,26 @@ async fn remove(
         folder.delete_manifest(id).await?;
     }
     let mut removed = Removed { kept: remaining.len() as u64, ..Removed::default() };
+    let mut failure = None;
     for (digest, bytes) in folder.files().await? {
         if needed.contains(digest.as_str()) {
             continue;
         }
         job.check()?;
         lock.check().await?;
-        folder.delete_file(&digest).await?;
+        // An object lock may protect one file, and not the others.
+        if let Err(error) = folder.delete_file(&digest).await {
+            failure.get_or_insert(error);
+            continue;
+        }
         removed.files += 1;
         removed.bytes += bytes;
     }
+    folder
+        .delete_unused_keys(&remaining.iter().map(|(_, manifest)| manifest).collect::<Vec<_>>())
+        .await?;
     removed.ids = ids;
-    Ok(removed)
+    failure.map_or(Ok(removed), Err)
 }
 
 /// The manifests of all backups except `without`, oldest first.
@@ -134,7 +142,11 @@ fn expired(backups: &[(String, Manifest)], keep: Keep, now_us: u64) -> Vec<Strin
     let counted = usize::try_from(keep.last.max(1)).unwrap_or(usize::MAX);
     let old = backups.len().saturating_sub(counted);
     let too_old = |manifest: &Manifest| now_us.saturating_sub(manifest.created_us) > keep.within_us;
-    let removing = backups[..old].iter().filter(|(_, manifest)| too_old(manifest));
+    // In a folder that two stores have shared, the backup that was made last may have the lower seal.
+    let last_made =
+        backups.iter().max_by_key(|(_, manifest)| manifest.created_us).map(|(id, _)| id);
+    let removing =
+        backups[..old].iter().filter(|(id, manifest)| too_old(manifest) && Some(id) != last_made);
     removing.map(|(id, _)| id.clone()).collect()
 }
 
@@ -157,6 +169,8 @@ mod tests {
             events: 0,
             streams: 0,
             needs_keys: false,
+            has_key_pages: false,
+            generation: 0,
             last_log: LastLog { term: 1, index: 1 },
             created_us,
             last_event_us: 0,
@@ -165,6 +179,12 @@ mod tests {
             files: Vec::new(),
         };
         (created_us.to_string(), manifest)
+    }
+
+    #[test]
+    fn last_made_backup_stays_despite_its_seal() {
+        let backups: Vec<_> = [10, 40, 20, 30].map(backup).into();
+        assert_eq!(expired(&backups, Keep { last: 1, within_us: 0 }, 50), ["10", "20"]);
     }
 
     #[test]

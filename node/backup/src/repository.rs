@@ -1,12 +1,12 @@
 //! The repository of backups: objects with a common prefix.
 //!
 //! ```text
-//! {prefix}/{cluster id}/owner.json               the store that the folder belongs to; created once, never changed
+//! {prefix}/{cluster id}/owner.json               the store that the folder belongs to; see `owner.rs`
 //! {prefix}/{cluster id}/lock.json                the lock of the job that changes these backups
 //! {prefix}/{cluster id}/manifests/{id}.json      one manifest for each backup; the backup exists once it does
 //! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
-//! {prefix}/{cluster id}/keys/{epoch}-{revision}  the key table; see `keys.rs`
+//! {prefix}/{cluster id}/keys, key-pages          the key tables; see `keys`
 //! ```
 //!
 //! This module does not depend on the sealed state of a store.
@@ -27,14 +27,13 @@ use object_store::{
     ClientConfigKey, ObjectStore, ObjectStoreExt as _, ObjectStoreScheme, PutPayload, RetryConfig,
 };
 use reckon_base::limits;
-use serde::{Deserialize, Serialize};
 use url::Url;
 
 use crate::environment;
 use crate::error::{BackupError, full_message};
 use crate::manifest::Manifest;
+use crate::owner::owner_of;
 
-const OWNER: &str = "owner.json";
 const LOCK: &str = "lock.json";
 const MANIFESTS: &str = "manifests";
 const FILES: &str = "files";
@@ -56,12 +55,6 @@ pub struct Folder {
     cluster_id: String,
     /// Whether the repository has turned out to have no conditional writes.
     pub(super) lacks_conditions: Arc<AtomicBool>,
-}
-
-/// The store that a folder belongs to.
-#[derive(Debug, Serialize, Deserialize)]
-struct Owner {
-    cluster_id: String,
 }
 
 impl Repository {
@@ -121,7 +114,7 @@ impl Repository {
         let mut cluster_ids = Vec::new();
         for path in listed.common_prefixes {
             if let Some(owner) = owner_of(&*self.objects, &path).await? {
-                cluster_ids.push(owner);
+                cluster_ids.push(owner.cluster_id);
             }
         }
         Ok(cluster_ids)
@@ -147,29 +140,6 @@ impl Repository {
 impl Folder {
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
-    }
-
-    /// Ensures that the folder belongs to this store. The first backup writes the owner, which is never
-    /// changed.
-    pub async fn claim(&self) -> Result<(), BackupError> {
-        let owner = Owner { cluster_id: self.cluster_id.clone() };
-        let owner = serde_json::to_vec(&owner).expect("an owner is plain data");
-        if self.create(&self.path.clone().join(OWNER), owner).await? {
-            return Ok(());
-        }
-        self.check_owner().await
-    }
-
-    /// Fails if the folder belongs to another store. A folder without an owner has no backups.
-    pub async fn check_owner(&self) -> Result<(), BackupError> {
-        match owner_of(&*self.objects, &self.path).await? {
-            Some(owner) if owner != self.cluster_id => Err(BackupError::Foreign {
-                folder: self.path.to_string(),
-                owner,
-                own: self.cluster_id.clone(),
-            }),
-            _ => Ok(()),
-        }
     }
 
     /// The ids of all backups, oldest first.
@@ -227,6 +197,14 @@ impl Folder {
     /// The path of an object with archived events.
     pub fn archive_path(&self, epoch: u64, id: &str) -> Path {
         self.path.clone().join(ARCHIVES).join(epoch.to_string()).join(id)
+    }
+
+    /// Whether the place for archived events exists. If not, the URL or a mount may be wrong.
+    pub async fn has_archives(&self) -> Result<bool, BackupError> {
+        let listed =
+            self.objects.list_with_delimiter(Some(&self.path.clone().join(ARCHIVES))).await;
+        let listed = listed.map_err(BackupError::repository("the archives cannot be listed"))?;
+        Ok(!listed.common_prefixes.is_empty())
     }
 
     pub fn lock_path(&self) -> Path {
@@ -289,24 +267,16 @@ impl Folder {
     }
 }
 
-async fn get(objects: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>, BackupError> {
+pub(super) async fn get(
+    objects: &dyn ObjectStore,
+    path: &Path,
+) -> Result<Option<Bytes>, BackupError> {
     let failed = || BackupError::repository(format!("{path} cannot be read"));
     match objects.get(path).await {
         Ok(found) => found.bytes().await.map(Some).map_err(failed()),
         Err(object_store::Error::NotFound { .. }) => Ok(None),
         Err(error) => Err(failed()(error)),
     }
-}
-
-pub(super) async fn owner_of(
-    objects: &dyn ObjectStore,
-    folder: &Path,
-) -> Result<Option<String>, BackupError> {
-    let path = folder.clone().join(OWNER);
-    let Some(object) = get(objects, &path).await? else { return Ok(None) };
-    let owner: Owner = serde_json::from_slice(&object)
-        .map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))?;
-    Ok(Some(owner.cluster_id))
 }
 
 /// Backups inside the data folder would be lost together with it, and could overwrite its files.

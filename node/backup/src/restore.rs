@@ -2,14 +2,13 @@
 
 use bytes::Bytes;
 use reckon_base::limits;
-use reckon_engine::encryption::{KeyUnavailable, Keyring};
-use reckon_engine::engine::keys::Keys;
+use reckon_engine::encryption::Keyring;
 use reckon_engine::engine::{CheckpointState, CorruptState, OpenError};
 use reckon_engine::storage::{Checkpoint, FileMeta, Store, StoreError};
 
 use crate::error::BackupError;
 use crate::job::{Job, Phase};
-use crate::keys::TABLE;
+use crate::keys::{check_keys, restore_keys};
 use crate::manifest::{File, Manifest};
 use crate::repository::Folder;
 use crate::verify::{label, read};
@@ -66,7 +65,7 @@ pub async fn fetch(
     job.begin_phase(Phase::Fetching, manifest.bytes());
     let mut checkpoint = fetch_checkpoint(folder, manifest, job).await?;
     if manifest.needs_keys {
-        add_keys(folder, &checkpoint.state, keyring).await?;
+        check_keys(folder, manifest, &checkpoint.state, Some(keyring), None, job).await?;
     }
     let missing = store.missing_files(&checkpoint);
     let missing_bytes: u64 = missing.iter().map(|file| file.bytes).sum();
@@ -78,21 +77,9 @@ pub async fn fetch(
     store.check_received(&checkpoint)?;
     // The table is read again: keys may have been erased while the files were fetched.
     if manifest.needs_keys {
-        checkpoint.state = add_keys(folder, &checkpoint.state, keyring).await?;
+        restore_keys(folder, manifest, &mut checkpoint, store, keyring, job).await?;
     }
     Ok(checkpoint)
-}
-
-/// Returns the state with the keys of the newest table. Fails if this node lacks one of their master keys.
-async fn add_keys(folder: &Folder, state: &[u8], keyring: &Keyring) -> Result<Bytes, BackupError> {
-    let state = folder.complete_state(state).await?;
-    let keys =
-        Keys::of_state(&state).map_err(|error| BackupError::damaged(TABLE, error.to_string()))?;
-    let own = keyring.master_keys();
-    match keys.masters().keys().find(|id| own.get(**id).is_none()) {
-        Some(id) => Err(BackupError::MasterKey(KeyUnavailable::MasterKeyMissing(*id))),
-        None => Ok(state),
-    }
 }
 
 /// Fetches the checkpoint in pieces, since its state may be large.

@@ -1,10 +1,13 @@
 //! Verifies the files of backups in the repository.
 
 use reckon_base::limits;
+use reckon_engine::encryption::Keyring;
+use reckon_engine::engine::StateReader;
 
 use crate::digest;
 use crate::error::BackupError;
 use crate::job::{Job, Phase};
+use crate::keys::check_keys;
 use crate::manifest::{File, Manifest};
 use crate::repository::Folder;
 use crate::restore::fetch_checkpoint;
@@ -19,11 +22,14 @@ pub enum Thoroughness {
     Sizes,
 }
 
-/// Verifies a backup: its manifest, all its files, and that the key table has its keys.
+/// Verifies a backup: its manifest, all its files, and that this node can restore each of its live keys. `store`: the
+/// store that was backed up, if this node is its member.
 pub async fn verify(
     folder: &Folder,
     id: &str,
     thoroughness: Thoroughness,
+    keyring: &Keyring,
+    store: Option<&StateReader>,
     job: &mut Job,
 ) -> Result<Manifest, BackupError> {
     folder.check_owner().await?;
@@ -33,7 +39,7 @@ pub async fn verify(
     if manifest.needs_keys {
         job.begin_phase(Phase::Verifying, manifest.checkpoint.bytes);
         let checkpoint = fetch_checkpoint(folder, &manifest, job).await?;
-        folder.complete_state(&checkpoint.state).await?;
+        check_keys(folder, &manifest, &checkpoint.state, Some(keyring), store, job).await?;
     }
     Ok(manifest)
 }

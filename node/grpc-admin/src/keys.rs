@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_base::limits;
-use reckon_engine::engine::keys::{KeyCommand, Keys, RuleTarget};
-use reckon_engine::engine::{FeatureLevel, Listing, ReadError, StateReader, StreamRead};
+use reckon_engine::engine::FeatureLevel;
+use reckon_engine::engine::keys::{KeyCommand, KeyLookUp as _, Keys};
 use reckon_member::keys::{self, reports};
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::leading::{Leading, Router, until};
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::{leader_handlers, serve, wire};
+use reckon_retention::archive::Archiver;
+use reckon_retention::uncovered::{Search, Wanted};
+use tokio::time::Instant;
 use tonic::Status;
 use v1::keys_client::KeysClient;
 
@@ -19,6 +22,7 @@ use v1::keys_client::KeysClient;
 pub struct KeysService {
     admission: Arc<Admission>,
     router: Arc<Router>,
+    archiver: Archiver,
 }
 
 serve!(Keys for KeysService, control);
@@ -34,8 +38,8 @@ leader_handlers! {
     };
     list_rules(ListEncryptionRulesRequest) -> ListEncryptionRulesResponse
         => wire::key_rules_page(&request, &keys_of(&leading)?);
-    get(GetKeyRequest) -> GetKeyResponse => wire::requested_key(&request, &keys_of(&leading)?);
-    list(ListKeysRequest) -> ListKeysResponse => wire::keys_page(&request, &keys_of(&leading)?);
+    get(GetKeyRequest) -> GetKeyResponse => get_key(&leading, &request).await;
+    list(ListKeysRequest) -> ListKeysResponse => list_keys(&leading, request).await;
     renew(RenewKeyRequest) -> RenewKeyResponse => {
         wire::check_key_name(&request.key)?;
         let command = KeyCommand::Renew { name: request.key };
@@ -55,10 +59,10 @@ leader_handlers! {
 
 impl KeysService {
     /// Creates the service, and starts the background tasks for keys on the current runtime.
-    pub fn new(pipeline: &Pipeline) -> Self {
+    pub fn new(pipeline: &Pipeline, archiver: Archiver) -> Self {
         let admission = &pipeline.admission;
         keys::start(admission.node(), admission.metrics());
-        Self { admission: pipeline.admission.clone(), router: pipeline.router.clone() }
+        Self { admission: pipeline.admission.clone(), router: pipeline.router.clone(), archiver }
     }
 
     async fn set_rule(
@@ -71,9 +75,16 @@ impl KeysService {
         let (member, deadline, target) = (&leading.member, leading.deadline, rule.target.clone());
         until(deadline, keys::require_master(self.admission.node(), member)).await?;
         let changed = self.change(&leading, KeyCommand::SetRule(rule)).await?;
-        let plain_events =
-            read_state(member, deadline, move |reader| has_plain_events(reader, target)).await?;
-        Ok(v1::EncryptResponse { changed, plain_events })
+        let now = Instant::now();
+        let search = Search::new(
+            member,
+            &self.archiver,
+            Wanted::Plain,
+            now + deadline.saturating_duration_since(now) / 2,
+        );
+        let uncovered = search.run(vec![target], |_| true).await;
+        let plain_events = uncovered.iter().any(|data| !data.unexamined);
+        Ok(v1::EncryptResponse { changed, plain_events, uncovered })
     }
 
     /// Executes a command, and returns whether it changed anything.
@@ -88,27 +99,29 @@ fn keys_of(leading: &Leading) -> Result<Keys, Status> {
     leading.require_level(FeatureLevel::DATA).map(|()| leading.member.reader().keys())
 }
 
-/// Whether one of the first streams of a rule begins with a plain event.
-fn has_plain_events(reader: &StateReader, target: RuleTarget) -> Result<bool, ReadError> {
-    let reader = reader.without_decryption();
-    let streams = match target {
-        RuleTarget::Stream(stream_id) => vec![stream_id],
-        RuleTarget::Prefix(prefix) => {
-            let streams_max = limits::KEY_RULE_EXAMINED_STREAMS_MAX;
-            let page = reader.list_streams(&Listing {
-                prefix: &prefix,
-                streams_max,
-                ..Listing::default()
-            })?;
-            page.streams.into_iter().map(|stream| stream.stream_id).collect()
-        }
-    };
-    for stream_id in &streams {
-        let page =
-            reader.read_stream(&StreamRead { events_max: 1, ..StreamRead::of(stream_id) })?;
-        if page.events.iter().any(|event| event.event().key_id.is_none()) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+async fn get_key(
+    leading: &Leading,
+    request: &v1::GetKeyRequest,
+) -> Result<v1::GetKeyResponse, Status> {
+    let name = wire::requested_key(request, &keys_of(leading)?)?;
+    let asked = name.clone();
+    let key = read_state(&leading.member, leading.deadline, move |reader| reader.key_named(&asked))
+        .await?;
+    Ok(v1::GetKeyResponse {
+        key: Some(wire::encryption_key(&key.ok_or_else(|| wire::key_not_found(&name))?)),
+    })
+}
+
+async fn list_keys(
+    leading: &Leading,
+    request: v1::ListKeysRequest,
+) -> Result<v1::ListKeysResponse, Status> {
+    leading.require_level(FeatureLevel::DATA)?;
+    wire::check_keys_page(&request)?;
+    let listing = read_state(&leading.member, leading.deadline, move |reader| {
+        reader.keys_by_name(&request.prefix, &request.page_token, limits::KEYS_PAGE_MAX)
+    });
+    let (keys, last) = listing.await?;
+    let keys = keys.iter().map(wire::encryption_key).collect();
+    Ok(v1::ListKeysResponse { keys, next_page_token: last.unwrap_or_default() })
 }

@@ -17,6 +17,7 @@ use reckon_requests::callers::Callers;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::revocations::Revocations;
 use reckon_requests::routes::ClientRoutes;
+use reckon_retention::archive::Archiver;
 use tonic::service::Routes;
 
 /// Creates the services of the client port, and starts their tasks on the current runtime.
@@ -26,6 +27,7 @@ pub fn add_services(
     monitors: Health,
     callers: Callers,
     revocations: Revocations,
+    archiver: Archiver,
 ) {
     let (node, metrics) = (pipeline.admission.node(), pipeline.admission.metrics());
     let (forwarder, memory) = (pipeline.router.forwarder(), monitors.memory.clone());
@@ -33,7 +35,7 @@ pub fn add_services(
     backups::BackupsService::new(node.clone(), forwarder.clone(), metrics.clone()).add_to(routes);
     health::HealthService::new(monitors, node.clone()).add_to(routes);
     security::SecurityService::new(pipeline, callers, revocations).add_to(routes);
-    keys::KeysService::new(pipeline).add_to(routes);
+    keys::KeysService::new(pipeline, archiver).add_to(routes);
 }
 
 /// Creates the service of the peer port.

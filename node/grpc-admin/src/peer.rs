@@ -12,8 +12,10 @@ use openraft::metrics::RaftMetrics;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
+use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::KeyCommand;
 use reckon_log::types::{TypeConfig, Vote};
+use reckon_member::incarnation;
 use reckon_member::keys;
 use reckon_member::node::Node;
 use reckon_member::raft::offers::Offer;
@@ -318,6 +320,20 @@ impl v1::peer_server::Peer for PeerService {
             .await
             .or_status()?;
         Ok(Response::new(v1::Empty {}))
+    }
+
+    async fn get_incarnation(
+        &self,
+        request: Request<v1::GetIncarnationRequest>,
+    ) -> Result<Response<v1::GetIncarnationResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        if !member.leads() {
+            return Err(Reason::NotLeader.plain("this node is not the leader"));
+        }
+        let settled = incarnation::settle(&self.node, &member, request.get_ref().take_over).await;
+        let lags = || Reason::NotReady.plain("this node has not applied the feature level yet");
+        let Incarnation { id, is_copy } = settled.or_status()?.ok_or_else(lags)?;
+        Ok(Response::new(v1::GetIncarnationResponse { id, is_copy }))
     }
 
     async fn probe(

@@ -30,21 +30,22 @@ pub struct Options {
     pub archives: Option<Repository>,
 }
 
-/// Creates the services, and starts their tasks on the current runtime.
-pub fn add_services(routes: &mut ClientRoutes, pipeline: &Pipeline, options: Options) {
+/// Creates the services, and starts their tasks on the current runtime. Returns their access to the archives.
+pub fn add_services(routes: &mut ClientRoutes, pipeline: &Pipeline, options: Options) -> Archiver {
     let Options { subscription_health_interval, retention_interval, archives } = options;
     let (node, metrics) = (pipeline.admission.node(), pipeline.admission.metrics());
     let archiver = Archiver::new(node.environment().clone(), archives, metrics.archives().clone());
     scavenge::ScavengeService::new(pipeline, archiver.clone(), retention_interval).add_to(routes);
-    archives::ArchivesService::new(pipeline, archiver, retention_interval).add_to(routes);
+    archives::ArchivesService::new(pipeline, archiver.clone(), retention_interval).add_to(routes);
     aggregates::AggregatesService::new(pipeline).add_to(routes);
     causation::CausationService::new(pipeline).add_to(routes);
     schemas::SchemasService::new(pipeline).add_to(routes);
     snapshots::SnapshotsService::new(pipeline).add_to(routes);
     transfer::TransferService::new(pipeline).add_to(routes);
-    streams::StreamsService::new(pipeline).add_to(routes);
+    streams::StreamsService::new(pipeline, archiver.clone()).add_to(routes);
     let subscriptions =
         subscriptions::SubscriptionsService::new(pipeline, subscription_health_interval);
     links::LinksService::new(pipeline, subscriptions.interests()).add_to(routes);
     subscriptions.add_to(routes);
+    archiver
 }

@@ -3,6 +3,7 @@
 //! This crate does not depend on delivery or on gRPC services.
 
 pub mod formation;
+pub mod incarnation;
 pub mod keys;
 pub mod node;
 pub mod raft;

@@ -1,13 +1,15 @@
-//! Encrypts appends and snapshots on the leader, and creates their keys. Apply refuses a command as outdated if a rule or
-//! a key has changed meanwhile.
+//! Encrypts appends and snapshots on the leader, and gets their keys. Apply refuses a command as outdated if a rule or a
+//! key has changed meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quick_cache::sync::Cache;
 use reckon_api::Reason;
+use reckon_base::limits;
 use reckon_engine::encryption::DataKey;
-use reckon_engine::engine::keys::Keys;
+use reckon_engine::engine::keys::{Key, KeyLookUp as _, Keys};
 use reckon_engine::engine::{Command, SnapshotCommand};
 use reckon_member::keys::{self, KeyError};
 use reckon_member::node::Node;
@@ -15,141 +17,162 @@ use reckon_member::raft::Member;
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::admission::read_state;
 use crate::leading::until;
 use crate::refusals::OrStatus as _;
-use crate::wire::{self, key_erased};
+use crate::wire::key_erased;
+
+/// The key of each name, or why the name cannot be used.
+pub type DataKeys = BTreeMap<String, Result<Arc<DataKey>, Status>>;
 
 /// Encrypts commands with the keys of one node.
 #[derive(Debug)]
 pub struct Encrypter {
     node: Node,
+    /// Live keys by name, each with the revision of the last erasure before it was read.
+    cache: Cache<String, (Key, u64)>,
 }
 
 impl Encrypter {
-    pub const fn new(node: Node) -> Self {
-        Self { node }
+    pub fn new(node: Node) -> Self {
+        Self { node, cache: Cache::new(limits::CACHED_KEYS_MAX) }
     }
 
-    /// Encrypts a plain append or snapshot that has no stamp, as the rules demand. Other commands stay unchanged. `None`:
-    /// a key must be created first.
-    pub fn encrypt(
+    /// Encrypts plain appends and snapshots that have no stamp, as the rules demand. Other commands and refusals stay
+    /// unchanged. All missing keys are created together.
+    pub async fn encrypt(
         &self,
         member: &Member,
-        recent: &Keys,
-        command: &Bytes,
-    ) -> Result<Option<Bytes>, Status> {
-        // Apply does not check a refusal, so only that waits for the current keys.
-        self.encrypt_with(recent, command)
-            .or_else(|_outdated| self.encrypt_with(&self.node.keys().current(member), command))
-    }
-
-    /// Creates the keys that these commands lack.
-    pub async fn create_keys(
-        &self,
-        member: &Member,
-        commands: &[Bytes],
+        prepared: &mut [Result<Bytes, Status>],
         deadline: Instant,
-    ) -> Result<(), Status> {
-        let missing = missing_names(&self.node.keys().current(member), commands)?;
-        until(deadline, keys::create(&self.node, member, &missing)).await
-    }
-
-    /// Like [`Self::encrypt`], but creates missing keys.
-    pub async fn encrypt_or_create(
-        &self,
-        member: &Member,
-        command: &Bytes,
-        deadline: Instant,
-    ) -> Result<Bytes, Status> {
-        loop {
-            let recent = self.node.keys().recent(member);
-            if let Some(encrypted) = self.encrypt(member, &recent, command)? {
-                return Ok(encrypted);
+    ) {
+        let rules = self.node.keys().recent(member);
+        if !rules.has_rules() {
+            return;
+        }
+        let (mut names, mut commands) = (BTreeSet::new(), Vec::new());
+        for result in prepared {
+            let Ok(plain) = result else { continue };
+            match Command::decode_checked(plain) {
+                Ok(command) => {
+                    let own = key_names(&command, &rules);
+                    if !own.is_empty() {
+                        names.extend(own);
+                        commands.push((command, result));
+                    }
+                }
+                Err(error) => *result = Err(Reason::Internal.plain(error.to_string())),
             }
-            self.create_keys(member, std::slice::from_ref(command), deadline).await?;
+        }
+        let keys = self.data_keys(member, names, deadline).await;
+        for (command, result) in commands {
+            *result = encrypted(command, &rules, &keys);
         }
     }
 
-    /// Returns the keys with these names, and creates missing ones. `None`: the key is erased.
+    /// Returns the keys with these names, and creates missing ones.
     pub async fn data_keys(
         &self,
         member: &Member,
-        names: &BTreeSet<String>,
+        names: BTreeSet<String>,
         deadline: Instant,
-    ) -> Result<BTreeMap<String, Option<Arc<DataKey>>>, Status> {
-        loop {
-            let (current, reader) = (self.node.keys().current(member), member.reader());
-            let (mut found, mut missing) = (BTreeMap::new(), Vec::new());
-            for name in names {
-                if let Some(key) = current.get(name) {
-                    found.insert(name.clone(), reader.unwrap_key(key).map_err(wire::read_failed)?);
-                } else {
-                    missing.push(name.clone());
+    ) -> DataKeys {
+        let (summary, mut found, mut missing) =
+            (self.node.keys().recent(member), DataKeys::new(), Vec::new());
+        let is_current = |(key, erasure): &(Key, u64)| {
+            *erasure >= summary.erasure_revision()
+                && key.wrapped.as_ref().map(|it| it.master) == summary.master()
+        };
+        for name in names {
+            match self.cache.get(&name).filter(is_current) {
+                Some((key, _)) => drop(found.insert(name, self.unwrap(&key))),
+                None => missing.push(name),
+            }
+        }
+        if missing.is_empty() {
+            return found;
+        }
+        let unknown = Box::pin(self.read_keys(member, missing.clone(), &mut found, deadline)).await;
+        let created = async { until(deadline, keys::create(&self.node, member, &unknown?)).await };
+        match Box::pin(created).await {
+            Ok(keys) => {
+                found.extend(keys.into_iter().map(|key| (key.name.clone(), self.unwrap(&key))));
+            }
+            Err(status) => {
+                for name in missing {
+                    found.entry(name).or_insert_with(|| Err(status.clone()));
                 }
             }
-            if missing.is_empty() {
-                return Ok(found);
-            }
-            until(deadline, keys::create(&self.node, member, &missing)).await?;
         }
+        found
     }
 
-    fn encrypt_with(&self, keys: &Keys, plain: &Bytes) -> Result<Option<Bytes>, Status> {
-        if !keys.has_rules() {
-            return Ok(Some(plain.clone()));
+    /// Adds the stored keys of these names to `found`. Returns the other names.
+    async fn read_keys(
+        &self,
+        member: &Member,
+        names: Vec<String>,
+        found: &mut DataKeys,
+        deadline: Instant,
+    ) -> Result<Vec<String>, Status> {
+        let reading = read_state(member, deadline, move |reader| {
+            let erasure = reader.keys().erasure_revision();
+            let keys: Result<Vec<_>, _> = names.iter().map(|name| reader.key_named(name)).collect();
+            Ok((erasure, names.into_iter().zip(keys?)))
+        });
+        let ((erasure, keys), mut unknown) = (reading.await?, Vec::new());
+        for (name, key) in keys {
+            let Some(key) = key else {
+                unknown.push(name);
+                continue;
+            };
+            found.insert(name.clone(), self.unwrap(&key));
+            if !key.is_erased() {
+                self.cache.insert(name, (key, erasure));
+            }
         }
-        let (mut command, mut changed) = (decode(plain)?, false);
-        match &mut command {
-            Command::Append { appends, .. } => {
-                for append in appends {
-                    let Some(name) = keys.key_name_of(append.record.stream_id()) else { continue };
-                    let Some(key) = self.live_key(keys, name)? else { return Ok(None) };
+        Ok(unknown)
+    }
+
+    fn unwrap(&self, key: &Key) -> Result<Arc<DataKey>, Status> {
+        let wrapped = key.wrapped.as_ref().ok_or_else(|| key_erased(&key.name))?;
+        self.node
+            .environment()
+            .keyring
+            .data_key(key.id, wrapped)
+            .map_err(KeyError::from)
+            .or_status()
+    }
+}
+
+fn key_names(command: &Command, rules: &Keys) -> Vec<String> {
+    let name_of = |stream_id: &str| rules.key_name_of(stream_id).map(str::to_owned);
+    match command {
+        Command::Append { appends, .. } => {
+            appends.iter().filter_map(|it| name_of(it.record.stream_id())).collect()
+        }
+        Command::Snapshot(SnapshotCommand::Save(save)) => Vec::from_iter(name_of(save.stream_id())),
+        _ => Vec::new(),
+    }
+}
+
+fn encrypted(mut command: Command, rules: &Keys, keys: &DataKeys) -> Result<Bytes, Status> {
+    let key_of =
+        |stream_id: &str| rules.key_name_of(stream_id).map(|name| keys[name].clone()).transpose();
+    match &mut command {
+        Command::Append { appends, .. } => {
+            for append in appends {
+                if let Some(key) = key_of(append.record.stream_id())? {
                     append.record = key.encrypt_record(&append.record);
-                    changed = true;
                 }
             }
-            Command::Snapshot(SnapshotCommand::Save(save)) => {
-                if let Some(name) = keys.key_name_of(save.stream_id()) {
-                    let Some(key) = self.live_key(keys, name)? else { return Ok(None) };
-                    *save = save.encrypted(&key);
-                    changed = true;
-                }
-            }
-            _ => {}
         }
-        Ok(Some(if changed { command.encode() } else { plain.clone() }))
-    }
-
-    /// `None`: the name has no key yet.
-    fn live_key(&self, keys: &Keys, name: &str) -> Result<Option<Arc<DataKey>>, Status> {
-        let Some(key) = keys.get(name) else { return Ok(None) };
-        let wrapped = key.wrapped.as_ref().ok_or_else(|| key_erased(name))?;
-        let unwrapped = self.node.environment().keyring.data_key(key.id, wrapped);
-        Ok(Some(unwrapped.map_err(KeyError::from).or_status()?))
-    }
-}
-
-fn missing_names(keys: &Keys, commands: &[Bytes]) -> Result<Vec<String>, Status> {
-    let mut names = BTreeSet::new();
-    let mut add = |stream_id: &str| {
-        names.extend(
-            keys.key_name_of(stream_id).filter(|name| keys.get(name).is_none()).map(str::to_owned),
-        );
-    };
-    for command in commands {
-        match decode(command)? {
-            Command::Append { appends, .. } => {
-                for append in &appends {
-                    add(append.record.stream_id());
-                }
+        Command::Snapshot(SnapshotCommand::Save(save)) => {
+            if let Some(key) = key_of(save.stream_id())? {
+                *save = save.encrypted(&key);
             }
-            Command::Snapshot(SnapshotCommand::Save(save)) => add(save.stream_id()),
-            _ => {}
         }
+        _ => {}
     }
-    Ok(names.into_iter().collect())
-}
-
-fn decode(command: &Bytes) -> Result<Command, Status> {
-    Command::decode_checked(command).map_err(|error| Reason::Internal.plain(error.to_string()))
+    Ok(command.encode())
 }

@@ -286,48 +286,13 @@ impl Preparer {
                 prepared[index] = Err(violation_status(&field, rejected));
             }
         }
-        self.encrypt_prepared(member, &mut prepared, deadline).await;
+        self.encrypter.encrypt(member, &mut prepared, deadline).await;
         for (index, stream) in origins {
             if let (0, Ok(command)) = (stream, &mut prepared[index]) {
                 *command = with_schema_revision(command, schemas.revision());
             }
         }
         Ok(prepared)
-    }
-
-    /// Encrypts the commands that are not refused. All missing keys are created together.
-    async fn encrypt_prepared(
-        &self,
-        member: &Member,
-        prepared: &mut [Result<Bytes, Status>],
-        deadline: Instant,
-    ) {
-        let recent = self.node.keys().recent(member);
-        if !recent.has_rules() {
-            return;
-        }
-        let (mut indexes, mut keyless) = (Vec::new(), Vec::new());
-        for (index, result) in prepared.iter_mut().enumerate() {
-            let Ok(command) = result else { continue };
-            if let Some(encrypted) = self.encrypter.encrypt(member, &recent, command).transpose() {
-                *result = encrypted;
-            } else {
-                indexes.push(index);
-                keyless.push(command.clone());
-            }
-        }
-        if keyless.is_empty() {
-            return;
-        }
-        let created = Box::pin(self.encrypter.create_keys(member, &keyless, deadline)).await;
-        for (index, command) in indexes.into_iter().zip(keyless) {
-            prepared[index] = match &created {
-                Ok(()) => {
-                    Box::pin(self.encrypter.encrypt_or_create(member, &command, deadline)).await
-                }
-                Err(status) => Err(status.clone()),
-            };
-        }
     }
 }
 

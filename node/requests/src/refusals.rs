@@ -168,6 +168,7 @@ impl IntoStatus for KeyError {
         match self {
             Self::Propose(error) => not_decided(&error),
             Self::Refused(refusal) => refusal_status(&refusal),
+            Self::Read(error) => read_failed(error),
             Self::Unavailable(_) | Self::NoCommonMaster(_) => {
                 Reason::KeyUnavailable.plain(self.to_string())
             }
@@ -184,7 +185,9 @@ impl IntoStatus for ArchiveError {
             Self::Damaged { object, .. } => {
                 Reason::ArchiveDamaged.status(message, [("object", object)])
             }
+            Self::Copy => Reason::BackupForeign.plain(message),
             Self::ObjectStore(_)
+            | Self::NoLocation
             | Self::Timeout
             | Self::Unverified { .. }
             | Self::Compress(_)

@@ -140,6 +140,13 @@ impl Peer for OldNode {
         unanswered()
     }
 
+    async fn get_incarnation(
+        &self,
+        _request: Request<v1::GetIncarnationRequest>,
+    ) -> Result<Response<v1::GetIncarnationResponse>, Status> {
+        unanswered()
+    }
+
     async fn read_index(
         &self,
         _request: Request<v1::ReadIndexRequest>,

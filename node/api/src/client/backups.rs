@@ -30,6 +30,8 @@ calls! { backups;
     /// Deletes the backups that the request does not keep, and the files that no other backup uses. If the first answer
     /// is lost, the retry reports only what was left to delete.
     call_long prune_backups = prune(PruneBackupsRequest) -> PruneBackupsResponse;
+    /// Declares that this store has replaced the one that it was copied from, and makes it the owner of its backups.
+    call_long take_over_backups = take_over(TakeOverRequest) -> TakeOverResponse;
     /// Deletes one backup, and the files that no other backup uses. If the first answer is lost, the retry may fail
     /// because the backup does not exist any more.
     call_long delete_backup = delete(DeleteBackupRequest) -> DeleteBackupResponse;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reckon_engine::engine::keys::{KEY_BATCH_MAX, KEY_LOCATION_BYTES_MAX};
+use reckon_engine::engine::keys::{KEY_BATCH_MAX, KEY_LOCATION_BYTES_MAX, KEY_PAGE_KEYS};
 
 /// Most files in the folder of master keys. A rotation needs two.
 pub const MASTER_KEY_FILES_MAX: usize = 64;
@@ -26,10 +26,22 @@ pub const KEY_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 pub const KEY_COMMAND_KEYS_MAX: usize = 1_000;
 /// Keys or rules on one page of a list: about 1 MiB at most.
 pub const KEYS_PAGE_MAX: usize = 1_000;
-/// Streams of a new rule that are examined for plain events.
-pub const KEY_RULE_EXAMINED_STREAMS_MAX: usize = 100;
+/// Pages of a key table that are read or written at the same time.
+pub const KEY_PAGES_IN_FLIGHT_MAX: usize = 8;
+/// Pages of a key table that a restore keeps in memory, and writes as one key run.
+pub const RESTORED_RUN_KEY_PAGES: usize = 32;
+/// Longest wait for a member to apply a change of keys that another member has written to a backup location.
+pub const KEY_CATCH_UP_MAX: Duration = Duration::from_secs(3);
+/// Keys that the leader keeps in memory for appends.
+pub const CACHED_KEYS_MAX: usize = 10_000;
+/// Streams that are examined for data that a rule or an erasure does not cover.
+pub const EXAMINED_STREAMS_MAX: usize = 1_000;
+/// Events that are examined for the same purpose, in these streams and in links.
+pub const EXAMINED_EVENTS_MAX: usize = 500_000;
+/// Places with such data that an answer names.
+pub const UNCOVERED_PLACES_MAX: usize = 20;
 
 const _: () = {
-    assert!(KEY_COMMAND_KEYS_MAX <= KEY_BATCH_MAX);
+    assert!(KEY_COMMAND_KEYS_MAX <= KEY_BATCH_MAX && KEY_PAGE_KEYS <= KEY_BATCH_MAX as u64);
     assert!(super::BACKUP_URL_BYTES_MAX <= KEY_LOCATION_BYTES_MAX);
 };

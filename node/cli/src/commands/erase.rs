@@ -4,7 +4,10 @@ use reckon_api::{Client, v1};
 use serde_json::json;
 
 use crate::failure::Failure;
+use crate::output::uncovered::{print_uncovered, uncovered_json};
 use crate::output::{Output, escape_control};
+
+const READABLE: &str = "still readable";
 
 /// Erase a key: the data that it encrypts can never be read again.
 #[derive(Debug, clap::Args)]
@@ -40,14 +43,16 @@ impl Erase {
         let answer = client.erase(v1::EraseRequest { target }).await?;
         let key = answer.key.unwrap_or_default();
         if output.is_json() {
-            return output.json(&json!({
+            output.json(&json!({
                 "key": key.name,
                 "erased_at_us": key.erased_at_us,
                 "changed": answer.changed,
                 "readable_events": answer.readable_events,
                 "backup_locations": answer.backup_locations,
                 "restored": answer.restored,
-            }));
+                "uncovered": uncovered_json(&answer.uncovered),
+            }))?;
+            return print_uncovered(&answer.uncovered, READABLE, output);
         }
         let backups = match answer.backup_locations {
             0 => String::new(),
@@ -55,7 +60,10 @@ impl Erase {
             count => format!(", also at {count} backup locations"),
         };
         output.line(&format!("the key {} is erased{backups}", escape_control(&key.name)))?;
+        print_uncovered(&answer.uncovered, READABLE, output)?;
         match answer.readable_events {
+            _ if !answer.uncovered.is_empty() => {}
+            // An older node names no places.
             Some(true) => output.line(
                 "the stream still has readable events: they are not encrypted, or have another key",
             )?,

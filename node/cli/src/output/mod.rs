@@ -7,6 +7,7 @@ pub mod member_health;
 pub mod memory;
 pub mod progress;
 pub mod report;
+pub mod uncovered;
 pub mod words;
 
 use std::io::{self, BufWriter, IsTerminal as _, Write};

@@ -75,6 +75,7 @@ mod tests {
                     epochs_us: *epoch_us..=*epoch_us,
                 })
                 .collect(),
+            key_runs: Vec::new(),
             runs: runs
                 .iter()
                 .enumerate()

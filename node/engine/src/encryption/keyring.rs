@@ -78,6 +78,11 @@ impl Keyring {
         Ok(master.wrap(id, &secret_of(&self.master_keys(), id, wrapped)?))
     }
 
+    /// Checks that a data key can be unwrapped. Does not use the cache.
+    pub fn check(&self, id: KeyId, wrapped: &WrappedKey) -> Result<(), KeyUnavailable> {
+        secret_of(&self.0.masters.read(), id, wrapped).map(drop)
+    }
+
     /// Drops an unwrapped key from the cache.
     pub fn forget(&self, id: KeyId) {
         self.0.unwrapped.remove(&id);

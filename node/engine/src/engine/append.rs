@@ -48,7 +48,7 @@ pub(super) fn decide(
         }
         KnownIds::Some(event_id) => return Ok(reused_id(&event_id).into()),
     }
-    if is_outdated(engine, appends, schema_revision) {
+    if is_outdated(engine, appends, schema_revision)? {
         return Ok(Refusal::Outdated.into());
     }
     let mut heads = Vec::with_capacity(appends.len());
@@ -77,12 +77,20 @@ pub(super) fn decide(
 }
 
 /// Whether the leader validated the append by other schemas, or encrypted it by other rules or keys.
-fn is_outdated(engine: &Engine, appends: &[StreamAppend], schema_revision: u64) -> bool {
-    let keys = engine.keys();
-    appends.iter().map(|append| &append.record).filter(|record| !record.is_system()).any(|record| {
-        schema_revision != engine.schemas().revision()
-            || (keys.revision() > 0 && !keys.follows_rule(record.stream_id(), record))
-    })
+fn is_outdated(
+    engine: &Engine,
+    appends: &[StreamAppend],
+    schema_revision: u64,
+) -> Result<bool, ReadError> {
+    for record in appends.iter().map(|append| &append.record).filter(|record| !record.is_system()) {
+        if schema_revision != engine.schemas().revision()
+            || (engine.keys().revision() > 0
+                && !engine.follows_key_rule(record.stream_id(), record)?)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Refuses an append that is invalid in every state of the store.

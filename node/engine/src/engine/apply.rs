@@ -9,6 +9,7 @@ use super::error::{ApplyError, ReadError};
 use super::group::{CorruptGroup, Group};
 use super::head::{Head, StreamStatus};
 use super::layer::record_at;
+use super::level::FeatureLevel;
 use super::outcome::{Appended, Outcome};
 use super::stamp::split_stamp;
 use crate::event::{RecordView, StoredRecord};
@@ -94,7 +95,12 @@ impl Engine {
             Command::Link(command) => self.apply_link(command)?,
             Command::Archive(command) => self.apply_archive(command)?,
             Command::Import(command) => self.apply_import(command, schema_revision)?,
-            Command::Key(command) => self.apply_key(command),
+            Command::Key(command) => self.apply_key(command)?,
+            Command::Incarnation(command) => {
+                let incarnation = command.apply(self.state.incarnation);
+                self.state.incarnation = Some(incarnation);
+                Outcome::Incarnation(incarnation)
+            }
             Command::SetRetention { definition } => {
                 let changed = self.state.retention != definition;
                 if changed {
@@ -106,6 +112,9 @@ impl Engine {
             Command::AllocateNodeId { volume_id } => self.state.allocate_node_id(&volume_id),
             Command::RaiseLevel(level) => {
                 self.state.level = self.state.level.max(level);
+                if self.state.level >= FeatureLevel::SEALED_KEYS {
+                    self.state.keys.begin_sealing();
+                }
                 Outcome::Level(self.state.level)
             }
         })
@@ -124,6 +133,7 @@ impl Engine {
 
     /// Appends a record to its stream, whose current head is `head`. Returns the version of the record's last event.
     pub(super) fn push(&mut self, record: RecordView, head: Option<Head>) -> u64 {
+        self.create_offered_key(record.stream_id(), &record);
         let mut head = head.unwrap_or(Head::unused());
         let creates = head.next_version == 0 || head.status == StreamStatus::Deleted;
         let stored = StoredRecord {

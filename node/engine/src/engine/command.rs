@@ -15,7 +15,7 @@
 //!                               | scavenge:         see `scavenging/command.rs`
 //!                               | set retention:    definition
 //!                               | stamped:          see `stamp.rs`
-//!                               | schema, link, archive, import, key: see their modules
+//!                               | schema, link, archive, import, key, incarnation: see their modules
 //! ```
 //!
 //! Decoding copies no event: records are slices of the command's bytes.
@@ -28,6 +28,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use super::archives::ArchiveCommand;
 use super::expectation::Expectation;
 use super::import::ImportCommand;
+use super::incarnation::IncarnationCommand;
 use super::keys::KeyCommand;
 use super::level::FeatureLevel;
 use super::links::LinkCommand;
@@ -67,6 +68,8 @@ const KIND_LINK: u8 = 16;
 const KIND_ARCHIVE: u8 = 17;
 const KIND_IMPORT: u8 = 18;
 const KIND_KEY: u8 = 19;
+/// Needs [`FeatureLevel::SEALED_KEYS`].
+const KIND_INCARNATION: u8 = 20;
 
 /// A change to the store, as proposed to the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,6 +110,8 @@ pub enum Command {
     Import(ImportCommand),
     /// Changes encryption rules or keys.
     Key(KeyCommand),
+    /// Sets the incarnation of the store. Only the leader proposes it.
+    Incarnation(IncarnationCommand),
 }
 
 /// The part of an append for one stream. The record contains the stream id.
@@ -154,7 +159,8 @@ pub enum CorruptCommand {
 pub fn level_needed(command: &[u8]) -> FeatureLevel {
     // A stamp needs no check, which could wait for apply: only a store with schemas has a revision to stamp.
     match split_stamp(command).1.get(1) {
-        Some(KIND_STAMPED..) => FeatureLevel::DATA,
+        Some(KIND_INCARNATION..) => FeatureLevel::SEALED_KEYS,
+        Some(KIND_STAMPED..KIND_INCARNATION) => FeatureLevel::DATA,
         Some(&(KIND_SCAVENGE | KIND_SET_RETENTION)) => FeatureLevel::SCAVENGES,
         Some(&KIND_SNAPSHOT) => FeatureLevel::SNAPSHOTS,
         Some(&KIND_RAISE_LEVEL) => FeatureLevel::LEVELS,
@@ -245,6 +251,7 @@ impl Command {
             Self::Archive(command) => command.put(with_kind(&mut buf, KIND_ARCHIVE)),
             Self::Import(command) => command.put(with_kind(&mut buf, KIND_IMPORT)),
             Self::Key(command) => command.put(with_kind(&mut buf, KIND_KEY)),
+            Self::Incarnation(command) => command.put(with_kind(&mut buf, KIND_INCARNATION)),
         }
         debug_assert!(
             !matches!(self, Self::Append { .. }) || buf.len() == self.capacity(),
@@ -310,6 +317,7 @@ impl Command {
             KIND_ARCHIVE => Self::Archive(ArchiveCommand::read(bytes, &mut reader)?),
             KIND_IMPORT => Self::Import(ImportCommand::read(bytes, &mut reader)?),
             KIND_KEY => Self::Key(KeyCommand::read(&mut reader)?),
+            KIND_INCARNATION => Self::Incarnation(IncarnationCommand::read(&mut reader)?),
             KIND_STAMPED => return Err(CorruptCommand::Invalid("malformed or repeated stamp")),
             unknown => return Err(CorruptCommand::UnknownKind(unknown)),
         };
@@ -344,7 +352,8 @@ impl Command {
             | Self::Link(_)
             | Self::Archive(_)
             | Self::Import(_)
-            | Self::Key(_) => 0,
+            | Self::Key(_)
+            | Self::Incarnation(_) => 0,
             Self::Snapshot(command) => command.size(),
             Self::AllocateNodeId { volume_id } => prefixed_len(volume_id.len()),
             Self::RaiseLevel(level) => varint_len(u64::from(level.number())),

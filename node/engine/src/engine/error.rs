@@ -18,6 +18,9 @@ pub enum ReadError {
     /// An index entry is invalid although the checksum of its block is correct.
     #[error("{file}: invalid index entry ({what})")]
     Index { file: String, what: &'static str },
+    /// The entries about keys contradict each other although the checksums of their blocks are correct.
+    #[error("the index of the encryption keys has an invalid entry")]
+    KeyIndex,
     /// The read's filter cannot evaluate an event.
     #[error(transparent)]
     Select(#[from] SelectError),

@@ -55,7 +55,7 @@ impl Engine {
     /// removals that could not be read before: see [`Engine::unread_removals`].
     pub fn replace_files(&mut self, sealed: Arc<Sealed>) {
         // The files belong to an installed checkpoint that is newer than this state, which is about to be replaced.
-        if sealed_end(&sealed) > self.active.start() {
+        if sealed_end(&sealed) > self.active.start() || sealed.seal > self.state.seals {
             return;
         }
         self.layers.seal(sealed);

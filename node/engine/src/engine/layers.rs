@@ -11,19 +11,29 @@ use super::layer::Layer;
 use super::overlay::Overlay;
 use super::page::Direction;
 use super::snapshots::SnapshotList;
-use crate::storage::Sealed;
+use crate::storage::{KeyEntries, Sealed};
 
 /// Layers in the order of positions: the sealed layers, then the frozen overlays. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Layers {
     sealed: Arc<Sealed>,
     frozen: Arc<[Arc<Overlay>]>,
+    frozen_keys: Arc<[FrozenKeys]>,
+}
+
+/// The entries of a key run that is not written yet.
+#[derive(Debug, Clone)]
+pub(super) struct FrozenKeys {
+    pub seal: u64,
+    pub entries: Arc<KeyEntries>,
+    /// Their memory.
+    pub bytes: u64,
 }
 
 impl Layers {
     /// Only sealed layers.
     pub fn sealed(sealed: Arc<Sealed>) -> Self {
-        Self { sealed, frozen: Arc::default() }
+        Self { sealed, ..Self::default() }
     }
 
     /// Adds a frozen overlay as the newest layer.
@@ -31,10 +41,22 @@ impl Layers {
         self.frozen = self.frozen.iter().cloned().chain([frozen]).collect();
     }
 
+    /// Adds the newest changes of keys.
+    pub fn freeze_keys(&mut self, frozen: FrozenKeys) {
+        self.frozen_keys = self.frozen_keys.iter().cloned().chain([frozen]).collect();
+    }
+
+    /// The changes of keys that are not in key runs yet, oldest first.
+    pub fn frozen_keys(&self) -> impl DoubleEndedIterator<Item = &KeyEntries> {
+        self.frozen_keys.iter().map(|frozen| &*frozen.entries)
+    }
+
     /// Replaces the sealed layers, and drops the frozen overlays that they contain.
     pub fn seal(&mut self, sealed: Arc<Sealed>) {
         let end = sealed_end(&sealed);
         self.frozen = self.frozen.iter().filter(|frozen| frozen.end() > end).cloned().collect();
+        self.frozen_keys =
+            self.frozen_keys.iter().filter(|it| it.seal > sealed.seal).cloned().collect();
         self.sealed = sealed;
     }
 
@@ -60,7 +82,8 @@ impl Layers {
 
     /// Memory of the frozen overlays, in bytes.
     pub fn frozen_bytes(&self) -> u64 {
-        self.frozen.iter().map(|frozen| frozen.bytes()).sum()
+        let keys = self.frozen_keys.iter().map(|frozen| frozen.bytes);
+        self.frozen.iter().map(|frozen| frozen.bytes()).chain(keys).sum()
     }
 
     /// The sealed layers, in descending order of positions.

@@ -47,8 +47,10 @@ impl FeatureLevel {
     pub const DATA: Self = Self(5);
     /// Adds notices about links and schemas.
     pub const DEFINITION_NOTICES: Self = Self(6);
+    /// Moves the keys from the small state to key runs. Adds offered keys, retired master keys, and the incarnation.
+    pub const SEALED_KEYS: Self = Self(7);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self::DEFINITION_NOTICES;
+    pub const NEWEST: Self = Self::SEALED_KEYS;
 
     /// The level with this number. A member that is older than feature levels reports 0, which means the first level.
     pub fn from_number(number: u32) -> Self {

@@ -2,7 +2,7 @@
 //!
 //! The state is a pure function of the applied groups. The engine uses no clock (the proposer stamps the time), no
 //! randomness, no `async` and no network, so all nodes that applied the same log have the same state. Apply changes
-//! only the active overlay and the small state (counters, node ids, subscriptions, schemas, links and keys). It only
+//! only the active overlay and the small state (counters, node ids, subscriptions, schemas, links and new keys). It only
 //! reads frozen overlays and sealed files.
 //!
 //! The overlay is the part of the state that is still in memory. A seal writes it to immutable
@@ -23,6 +23,7 @@ mod files;
 mod group;
 mod head;
 pub mod import;
+mod incarnation;
 pub mod keys;
 mod layer;
 mod layers;
@@ -68,6 +69,7 @@ pub use expectation::Expectation;
 pub use files::{CheckpointState, OpenError};
 pub use group::{CorruptGroup, Group, commands_in, encode_group, has_scavenge};
 pub use head::{Head, StreamStatus};
+pub use incarnation::{Incarnation, IncarnationCommand};
 pub use keys::{split_keys, with_keys};
 pub use layer::{EventLocation, Layer, Posting};
 use layers::Layers;
@@ -189,9 +191,14 @@ impl Engine {
         &self.state.links
     }
 
-    /// The encryption rules and keys of the store.
+    /// The encryption rules of the store, and the summary of its keys.
     pub const fn keys(&self) -> &keys::Keys {
-        &self.state.keys
+        &self.state.keys.summary
+    }
+
+    /// The incarnation of the store; `None` until the store needs one.
+    pub const fn incarnation(&self) -> Option<Incarnation> {
+        self.state.incarnation
     }
 
     /// The retention rules in the encoding of the service; empty: there are none.
@@ -217,7 +224,7 @@ impl Engine {
 
     /// Memory of the active overlay, which the next seal freezes, in bytes.
     pub const fn active_bytes(&self) -> u64 {
-        self.active.bytes()
+        self.active.bytes() + self.state.keys.unsealed_bytes()
     }
 
     /// All layers, in ascending order of positions.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::archives::ArchiveOutcome;
 use super::import::ImportOutcome;
+use super::incarnation::Incarnation;
 use super::keys::KeyOutcome;
 use super::level::FeatureLevel;
 use super::links::LinkOutcome;
@@ -50,6 +51,8 @@ pub enum Outcome {
     Import(ImportOutcome),
     /// The result of a command about keys.
     Key(KeyOutcome),
+    /// The incarnation of the store after the command.
+    Incarnation(Incarnation),
     /// The command was refused and changed nothing.
     Refused(Refusal),
     /// The store is open to clients.

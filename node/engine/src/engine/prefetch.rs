@@ -9,6 +9,7 @@ use super::archives::{self, ArchiveCommand};
 use super::command::Command;
 use super::condition::{self, Scan};
 use super::error::ReadError;
+use super::keys::{KeyCommand, KeyLookUp as _};
 use super::layer::record_at;
 use super::layers::Layers;
 use super::links::{LinkCommand, link_stream};
@@ -62,11 +63,19 @@ fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
         Command::Link(command) => {
             command.records().iter().try_for_each(|record| read_for_record(record, layers))
         }
+        Command::Key(KeyCommand::Create(keys)) => keys.iter().try_for_each(|key| {
+            layers.key_named(&key.name)?;
+            layers.key_with_id(key.id).map(drop)
+        }),
+        Command::Key(KeyCommand::Rewrap(keys)) => {
+            keys.iter().try_for_each(|key| layers.key_with_id(key.id).map(drop))
+        }
         // Commands of subscriptions and schemas read only the heads of system streams. These mostly changed
         // recently and are in memory.
         Command::Subscription(_)
         | Command::Schema(_)
         | Command::Key(_)
+        | Command::Incarnation(_)
         | Command::Seal
         | Command::Activate
         | Command::AllocateNodeId { .. }
@@ -114,7 +123,11 @@ fn read_for_snapshot(command: &SnapshotCommand, layers: &Layers) -> Result<(), R
 }
 
 fn read_for_record(record: &RecordView, layers: &Layers) -> Result<(), ReadError> {
-    layers.head(record.stream_id())?;
+    let head = layers.head(record.stream_id())?;
+    // Most keys have the name of their stream. The key of a new stream is offered, and so in memory.
+    if head.is_some() && record.key_id(record.first_span()).is_some() {
+        layers.key_named(record.stream_id())?;
+    }
     for event_id in event_ids(record) {
         for layer in layers.sealed_newest_first() {
             if let Some(location) = layer.event_location(&event_id)? {

@@ -10,10 +10,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Engine;
+use super::layers::FrozenKeys;
 use super::overlay::{IndexEntry, Overlay};
 use super::small_state::SmallState;
 use crate::event::StoredRecord;
-use crate::storage::LogPosition;
+use crate::storage::{KeyEntries, LogPosition};
 
 /// A frozen overlay that must be written to files, and the small state at that moment. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -22,6 +23,8 @@ pub struct Sealing {
     pub seal: u64,
     /// The records and the indexes over them.
     pub overlay: Arc<Overlay>,
+    /// The entries of the key run.
+    pub keys: Arc<KeyEntries>,
     /// Shares unchanged parts with the current state. It is encoded when the seal is written, so that apply does not
     /// wait.
     state: Arc<SmallState>,
@@ -68,8 +71,13 @@ impl Engine {
         self.state.seals += 1;
         let next = self.active.empty_with_same_capacity(self.state.next_position);
         let overlay = Arc::new(std::mem::replace(&mut self.active, next));
+        let (seal, (keys, bytes)) = (self.state.seals, self.state.keys.freeze(self.state.seals));
+        if !keys.is_empty() {
+            self.layers.freeze_keys(FrozenKeys { seal, entries: Arc::clone(&keys), bytes });
+        }
         self.sealings.push_back(Sealing {
-            seal: self.state.seals,
+            seal,
+            keys,
             positions: overlay.start()..overlay.end(),
             overlay: Arc::clone(&overlay),
             state: Arc::new(self.state.clone()),

@@ -7,6 +7,7 @@
 //! | node id count, per node id: volume id, node id | since version 2: subscriptions
 //! | since the feature level of scavenges: retention rules, and in a restored store the time of the restore
 //! | since feature level 5: the time of the restore in every store, schemas, links, imports, keys
+//! | since feature level 7: incarnation
 //! ```
 
 use std::collections::BTreeMap;
@@ -14,7 +15,8 @@ use std::collections::BTreeMap;
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::import::Imported;
-use super::keys::Keys;
+use super::incarnation::Incarnation;
+use super::keys::KeyState;
 use super::level::FeatureLevel;
 use super::links::Links;
 use super::outcome::Outcome;
@@ -76,7 +78,8 @@ pub(super) struct SmallState {
     pub schemas: Schemas,
     pub links: Links,
     pub imported: Imported,
-    pub keys: Keys,
+    pub keys: KeyState,
+    pub incarnation: Option<Incarnation>,
     next_node_id: u64,
     node_ids: BTreeMap<String, u64>,
 }
@@ -106,8 +109,8 @@ impl StateSummary {
 /// subscriptions. New node ids continue after the last one, and only volumes of the new store have any. The terms of
 /// the new store restart. Therefore the terms in which old leaders reported delivery results are removed;
 /// otherwise the reports of new leaders would be ignored. The retention rules are removed too: they could delete the
-/// old events for which the backup is restored. So are the locations of copies of the keys, which belong to the old
-/// store. `activated`: whether the new store is open to clients.
+/// old events for which the backup is restored. So are the incarnation and the locations of copies of the keys, which
+/// belong to the old store. `activated`: whether the new store is open to clients.
 pub fn restored_state(state: &[u8], activated: bool) -> Result<Bytes, CorruptState> {
     let mut state = SmallState::decode(state)?;
     state.activated = activated;
@@ -115,6 +118,7 @@ pub fn restored_state(state: &[u8], activated: bool) -> Result<Bytes, CorruptSta
     state.subscriptions.clear_terms();
     state.retention = Bytes::new();
     state.keys.forget_locations();
+    state.incarnation = None;
     Ok(state.encode())
 }
 
@@ -141,7 +145,8 @@ impl Default for SmallState {
             schemas: Schemas::default(),
             links: Links::default(),
             imported: Imported::default(),
-            keys: Keys::default(),
+            keys: KeyState::default(),
+            incarnation: None,
             next_node_id: FIRST_ALLOCATED_NODE_ID,
             node_ids: BTreeMap::new(),
         }
@@ -227,6 +232,9 @@ impl SmallState {
             self.imported.put(&mut buf);
             self.keys.put(&mut buf);
         }
+        if self.level >= FeatureLevel::SEALED_KEYS {
+            Incarnation::put(self.incarnation, &mut buf);
+        }
         buf.freeze()
     }
 
@@ -261,7 +269,8 @@ impl SmallState {
             schemas: Schemas::default(),
             links: Links::default(),
             imported: Imported::default(),
-            keys: Keys::default(),
+            keys: KeyState::default(),
+            incarnation: None,
             next_node_id: reader.varint()?,
             node_ids: BTreeMap::new(),
         };
@@ -283,7 +292,10 @@ impl SmallState {
             state.schemas = Schemas::read(&mut reader)?;
             state.links = Links::read(&mut reader)?;
             state.imported = Imported::read(&mut reader)?;
-            state.keys = Keys::read(&mut reader)?;
+            state.keys = KeyState::read(&mut reader, level >= FeatureLevel::SEALED_KEYS)?;
+        }
+        if level >= FeatureLevel::SEALED_KEYS {
+            state.incarnation = Incarnation::read(&mut reader)?;
         }
         reader.finish()?;
         Ok(state)

@@ -15,6 +15,8 @@ use crate::event::Malformed;
 use crate::event::codec::{Reader, put_prefixed, put_varint};
 
 const FORMAT_VERSION: u8 = 1;
+/// The same format, followed by the key runs.
+const FORMAT_VERSION_KEY_RUNS: u8 = 2;
 /// Bytes of the checksum at the end of an encoded checkpoint.
 const CHECKSUM_BYTES: usize = 4;
 /// Approximate size of one file's entry in an encoded checkpoint.
@@ -81,19 +83,23 @@ pub struct Checkpoint {
     pub state: Bytes,
     /// Additional state of the engine. It may differ between replicas, and the digest does not cover it.
     pub local_state: Bytes,
-    /// SHA-256 over the previous digest, the decoded records of the seal and the small state. It is the same
+    /// SHA-256 over the previous digest, the decoded records and keys of the seal, and the small state. It is the same
     /// on all replicas, even if their files are split differently.
     pub digest: [u8; 32],
     /// The record files, in ascending order of positions.
     pub records: Vec<RecordsMeta>,
     /// The runs, in ascending order of positions and without gaps.
     pub runs: Vec<RunMeta>,
+    /// The runs with the encryption keys, oldest first. Backups do not contain them.
+    pub key_runs: Vec<FileMeta>,
 }
 
 /// Why bytes cannot be decoded as a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CorruptCheckpoint {
-    #[error("the checkpoint has format version {0}, must be {FORMAT_VERSION}")]
+    #[error(
+        "the checkpoint has format version {0}, this build supports versions up to {FORMAT_VERSION_KEY_RUNS}"
+    )]
     UnknownVersion(u8),
     #[error("the checkpoint does not match its checksum")]
     Checksum,
@@ -109,7 +115,7 @@ impl Checkpoint {
     /// All sealed files of the state.
     pub fn files(&self) -> impl Iterator<Item = &FileMeta> {
         let records = self.records.iter().map(|records| &records.file);
-        records.chain(self.runs.iter().map(|run| &run.file))
+        records.chain(self.runs.iter().map(|run| &run.file)).chain(&self.key_runs)
     }
 
     /// The total size of all files.
@@ -140,8 +146,8 @@ impl Checkpoint {
     pub(super) fn put(&self, buf: &mut Vec<u8>) {
         let start = buf.len();
         let texts = self.membership.len() + self.state.len() + self.local_state.len();
-        buf.reserve(texts + FILE_BYTES * (self.records.len() + self.runs.len() + 1));
-        buf.push(FORMAT_VERSION);
+        buf.reserve(texts + FILE_BYTES * (self.files().count() + 1));
+        buf.push(if self.key_runs.is_empty() { FORMAT_VERSION } else { FORMAT_VERSION_KEY_RUNS });
         for number in [self.seal, self.end_position, self.applied.term, self.applied.index] {
             put_varint(buf, number);
         }
@@ -164,6 +170,12 @@ impl Checkpoint {
             put_varint(buf, *run.seals.end());
             put_range(buf, &run.positions);
         }
+        if !self.key_runs.is_empty() {
+            put_varint(buf, self.key_runs.len() as u64);
+            for file in &self.key_runs {
+                put_file(buf, file);
+            }
+        }
         let crc = crc32c::crc32c(&buf[start..]);
         buf.put_u32_le(crc);
     }
@@ -177,10 +189,11 @@ impl Checkpoint {
             return Err(CorruptCheckpoint::Checksum);
         }
         let mut reader = Reader::new(body);
-        match reader.u8()? {
-            FORMAT_VERSION => {}
+        let has_key_runs = match reader.u8()? {
+            FORMAT_VERSION => false,
+            FORMAT_VERSION_KEY_RUNS => true,
             unknown => return Err(CorruptCheckpoint::UnknownVersion(unknown)),
-        }
+        };
         let (seal, end_position) = (reader.varint()?, reader.varint()?);
         let applied = LogPosition { term: reader.varint()?, index: reader.varint()? };
         let membership = Bytes::copy_from_slice(reader.prefixed()?);
@@ -204,6 +217,10 @@ impl Checkpoint {
                 positions: reader.varint()?..reader.varint()?,
             });
         }
+        let mut key_runs = Vec::new();
+        for _ in 0..if has_key_runs { reader.varint()? } else { 0 } {
+            key_runs.push(read_file(&mut reader, names::RUNS_FOLDER)?);
+        }
         reader.finish()?;
         let checkpoint = Self {
             seal,
@@ -215,6 +232,7 @@ impl Checkpoint {
             digest,
             records,
             runs,
+            key_runs,
         };
         if checkpoint.is_in_order() { Ok(checkpoint) } else { Err(CorruptCheckpoint::OutOfOrder) }
     }

@@ -14,6 +14,15 @@
 //! | `S` stream `00` | encoded by the engine | the snapshots of a stream |
 //! | `X` `00` position | encoded by the engine | the snapshot whose first record is at the position, if it is removed |
 //!
+//! A key run has other keys. They describe the encryption keys of the store, each of which has a number.
+//!
+//! | key | value | finds |
+//! |---|---|---|
+//! | `J` id | number | the encryption key with an id |
+//! | `K` number | encoded by the engine | an encryption key |
+//! | `N` name | number | the newest encryption key with a name |
+//! | `Q` revision page | | the pages in which an encryption key was erased or rewrapped at a revision |
+//!
 //! A position is always that of the record's first event, even if that event was removed. Positions and
 //! versions are big-endian in keys, so that they sort as numbers, and variable-length in values. Texts
 //! contain no control characters: a zero byte ends them, so the keys of one text are never between those of
@@ -30,6 +39,10 @@ const CREATED: u8 = b'L';
 const REMOVED: u8 = b'D';
 const SNAPSHOTS: u8 = b'S';
 const REMOVED_SNAPSHOT: u8 = b'X';
+const KEY_OF_ID: u8 = b'J';
+const KEY: u8 = b'K';
+const KEY_OF_NAME: u8 = b'N';
+const KEY_CHANGE: u8 = b'Q';
 const TYPE: u8 = Posting::Type as u8;
 const TAG: u8 = Posting::Tag as u8;
 const CAUSATION: u8 = Posting::Causation as u8;
@@ -120,11 +133,44 @@ pub fn created(position: u64) -> Vec<u8> {
     with_number(text_key(CREATED, ""), position)
 }
 
+/// The key of the encryption key with a number.
+pub fn encryption_key(number: u64) -> Vec<u8> {
+    with_number(vec![KEY], number)
+}
+
+/// The key that leads from the id of an encryption key to its number.
+pub fn encryption_key_id(id: [u8; 8]) -> Vec<u8> {
+    with_number(vec![KEY_OF_ID], u64::from_be_bytes(id))
+}
+
+/// The key that leads from the name of an encryption key to its number.
+pub fn encryption_key_name(name: &str) -> Vec<u8> {
+    text_key(KEY_OF_NAME, name)
+}
+
+/// The name in such a key; `None` for other keys.
+pub fn named_encryption_key(key: &[u8]) -> Option<&str> {
+    stream_of(KEY_OF_NAME, key)
+}
+
+/// The key of an erasure or a rewrap in a page of encryption keys.
+pub fn encryption_key_change(revision: u64, page: u64) -> Vec<u8> {
+    with_number(with_number(vec![KEY_CHANGE], revision), page)
+}
+
+/// The revision and the page of such a key; `None` for other keys.
+pub fn read_encryption_key_change(key: &[u8]) -> Option<(u64, u64)> {
+    let (revision, page) = key.strip_prefix(&[KEY_CHANGE])?.split_first_chunk()?;
+    Some((u64::from_be_bytes(*revision), u64::from_be_bytes(page.try_into().ok()?)))
+}
+
 /// The part of a key that the filter contains: the key without its trailing number. Keys without a number are
 /// unchanged.
 pub fn filter_key(key: &[u8]) -> &[u8] {
     match key.first() {
-        None | Some(&(HEAD | EVENT_ID | REMOVED | SNAPSHOTS)) => key,
+        None | Some(&(HEAD | EVENT_ID | REMOVED | SNAPSHOTS | KEY_OF_ID | KEY | KEY_OF_NAME)) => {
+            key
+        }
         Some(_) => &key[..key.len().saturating_sub(NUMBER_BYTES)],
     }
 }

@@ -29,6 +29,11 @@ pub(super) fn run_prefix(level: u32, seals: &RangeInclusive<u64>) -> String {
     format!("{RUNS_FOLDER}/{level}-{:010}-{:010}", seals.start(), seals.end())
 }
 
+/// The prefix of a key run's name. `origin` separates the files that are written at the same time.
+pub(super) fn key_run_prefix(origin: &str) -> String {
+    format!("{RUNS_FOLDER}/keys-{origin}")
+}
+
 /// The name of a file while it is written.
 pub(super) fn unfinished_name(prefix: &str) -> String {
     format!("{prefix}{UNFINISHED}")

@@ -36,6 +36,22 @@ pub struct SealedRecords {
 pub struct Sealed {
     /// In ascending order of positions and without gaps.
     pub layers: Vec<SealedLayer>,
+    /// The runs with the encryption keys, oldest first.
+    pub key_runs: Vec<Arc<RunReader>>,
+    /// The number of the last seal in these files.
+    pub seal: u64,
+}
+
+impl Sealed {
+    /// All runs, including key runs.
+    pub(super) fn runs(&self) -> impl Iterator<Item = &Arc<RunReader>> {
+        self.layers.iter().map(|layer| &layer.run).chain(&self.key_runs)
+    }
+
+    /// All record files.
+    pub(super) fn records(&self) -> impl Iterator<Item = &Arc<RecordsReader>> {
+        self.layers.iter().flat_map(|layer| &layer.records).map(|file| &file.reader)
+    }
 }
 
 impl SealedLayer {

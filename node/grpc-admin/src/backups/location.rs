@@ -1,24 +1,87 @@
-//! Registers backup locations with the leader, so that erasures reach them.
+//! Checks that a backup location belongs to this store, and registers it with the leader, so that erasures reach it.
 
 use reckon_api::{Reason, v1};
+use reckon_backup::{Lineage, manifest};
 use reckon_base::limits;
-use reckon_engine::engine::keys::{KeyCommand, Keys};
-use reckon_member::keys;
+use reckon_engine::engine::FeatureLevel;
+use reckon_engine::engine::keys::KeyCommand;
 use reckon_member::node::Node;
 use reckon_member::raft::{Member, wire as peer_wire};
-use reckon_requests::consistency;
+use reckon_member::{incarnation, keys};
 use reckon_requests::leading::until;
 use reckon_requests::refusals::OrStatus as _;
+use reckon_requests::{consistency, level};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
-/// Registers a backup location. Returns the keys to copy there: they include every erasure that does not reach the
-/// location by itself.
+use super::{BackupsService, job_error_status};
+
+impl BackupsService {
+    /// The lineage in which this store changes a location. Refuses the location of another incarnation, and one with a
+    /// backup that is newer than the store. With `claim`, a location without an owner becomes that of this store.
+    pub(super) async fn own_lineage(
+        &self,
+        member: &Member,
+        url: &str,
+        claim: bool,
+    ) -> Result<Lineage, Status> {
+        let own = incarnation::settle(&self.node, member, false).await.or_status()?;
+        let (cluster_id, epoch) = (member.identity().cluster_id.clone(), member.identity().epoch);
+        let examining = self.run_job(
+            url.to_owned(),
+            watch::Sender::default(),
+            move |repository, _job| async move {
+                let folder = repository.folder(&cluster_id);
+                let generation = if claim {
+                    Some(folder.claim(own).await?)
+                } else {
+                    folder.generation_for(own).await?
+                };
+                let newest =
+                    folder.ids().await?.iter().filter_map(|id| manifest::state_of(id)).max();
+                let newer = folder.other_history("a backup that is newer than the store");
+                Ok((Lineage { generation: generation.unwrap_or_default(), epoch }, newest, newer))
+            },
+        );
+        let (lineage, newest, newer) = examining.await?;
+        let is_newer = || newest > Some((lineage, member.engine().read().seals()));
+        if is_newer() {
+            consistency::ensure(member, None, Instant::now() + limits::BACKUP_SEAL_TIMEOUT).await?;
+        }
+        if is_newer() { Err(job_error_status(&newer)) } else { Ok(lineage) }
+    }
+
+    pub(super) async fn take_location(&self, url: String) -> Result<(), Status> {
+        let member = self.member()?;
+        level::require(&member, FeatureLevel::SEALED_KEYS)?;
+        if !url.is_empty() {
+            let own = incarnation::settle(&self.node, &member, false).await.or_status()?;
+            let own = own.expect("the feature level never falls");
+            let cluster_id = member.identity().cluster_id.clone();
+            let taking = self.run_job(
+                url.clone(),
+                watch::Sender::default(),
+                move |repository, _job| async move {
+                    repository.folder(&cluster_id).take_over(own).await
+                },
+            );
+            taking.await?;
+            if member.reader().keys().has_keys() {
+                register_location(&self.node, &member, &url).await?;
+            }
+        }
+        incarnation::settle(&self.node, &member, true).await.or_status().map(drop)
+    }
+}
+
+/// Registers a backup location. Afterwards this member has applied every erasure that does not reach the location by
+/// itself.
 pub(super) async fn register_location(
     node: &Node,
     member: &Member,
     url: &str,
-) -> Result<Keys, Status> {
+) -> Result<(), Status> {
     let deadline = Instant::now() + limits::BACKUP_SEAL_TIMEOUT;
     if let Some((leader, peer)) = member.other_leader() {
         let envelope = Some(peer_wire::envelope(member.identity(), leader));
@@ -37,6 +100,5 @@ pub(super) async fn register_location(
         until(deadline, keys::propose(node, member, KeyCommand::AddLocation(url.to_owned())))
             .await?;
     }
-    consistency::ensure(member, None, deadline).await?;
-    Ok(member.reader().keys())
+    consistency::ensure(member, None, deadline).await
 }

@@ -12,12 +12,11 @@ use location::register_location;
 use reckon_api::{Reason, v1};
 use reckon_backup as backup;
 use reckon_backup::{
-    BackupError, Created, Folder, Job, Keep, Manifest, Phase, Point, Progress, Removed, Repository,
-    Source, Thoroughness, manifest,
+    BackupError, Created, Folder, Job, Keep, KeySource, Manifest, Phase, Point, Progress, Removed,
+    Repository, Source, Thoroughness, manifest,
 };
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
-use reckon_engine::engine::keys::Keys;
 use reckon_engine::engine::{Command, Outcome};
 use reckon_engine::storage::{Origin, Pin};
 use reckon_member::node::{Node, NodeError, Restored};
@@ -141,18 +140,6 @@ impl BackupsService {
         }
     }
 
-    /// Registers a location for the key table, and returns the keys to write. The folder is created first: a location
-    /// that cannot be written would make every erasure fail.
-    async fn prepare_location(&self, member: &Member, url: &str) -> Result<Keys, Status> {
-        let cluster_id = member.identity().cluster_id.clone();
-        let claiming =
-            self.run_job(url.to_owned(), watch::Sender::default(), |repository, _job| async move {
-                repository.folder(&cluster_id).claim().await
-            });
-        claiming.await?;
-        register_location(&self.node, member, url).await
-    }
-
     async fn create_backup(
         &self,
         request: v1::CreateBackupRequest,
@@ -161,25 +148,25 @@ impl BackupsService {
         let member = self.member()?;
         self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
         let begun = Instant::now();
-        let options = self.node.options();
-        let mut source = Source {
-            store: member.store().clone(),
-            identity: member.identity().clone(),
-            store_name: self.metrics.store_name().to_owned(),
-            node_name: options.name.clone(),
-            created_us: (self.node.environment().clock)(),
-            thoroughness: thoroughness(request.verification()),
-            keys: Keys::default(),
-            keyring: self.node.environment().keyring.clone(),
-        };
-        let created_us = source.created_us;
+        let created_us = (self.node.environment().clock)();
         let created = async {
-            // Check before the seal, so that a refused request does not cause one.
-            drop(self.start_job()?);
+            // Before the seal, so that a refused request does not cause one. Before the registration, because a
+            // location that cannot be written would make every erasure fail.
+            let lineage = self.own_lineage(&member, &request.url, true).await?;
             let pin = self.seal_here(&member).await?;
             if member.reader().keys().has_keys() {
-                source.keys = self.prepare_location(&member, &request.url).await?;
+                register_location(&self.node, &member, &request.url).await?;
             }
+            let keyring = self.node.environment().keyring.clone();
+            let source = Source {
+                store: member.store().clone(),
+                identity: member.identity().clone(),
+                store_name: self.metrics.store_name().to_owned(),
+                node_name: self.node.options().name.clone(),
+                created_us,
+                thoroughness: thoroughness(request.verification()),
+                keys: KeySource { reader: member.reader(), keyring, lineage },
+            };
             self.run_job(request.url, told, |repository, mut job| async move {
                 let folder = repository.folder(&source.identity.cluster_id);
                 backup::create(&folder, &source, pin, &mut job).await
@@ -215,6 +202,9 @@ impl BackupsService {
         let thoroughness = thoroughness(request.verification());
         let cluster_id = self.cluster_id(request.cluster_id);
         let point = id_or_latest(request.backup_id)?;
+        let member = self.node.member().filter(|member| member.identity().cluster_id == cluster_id);
+        let (store, keyring) =
+            (member.map(|it| it.reader()), self.node.environment().keyring.clone());
         self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = repository.folder_of(&cluster_id).await?;
             let id = match point {
@@ -222,7 +212,9 @@ impl BackupsService {
                 Point::Id(id) => id,
                 _ => newest_backup(&folder).await?,
             };
-            let manifest = backup::verify(&folder, &id, thoroughness, &mut job).await?;
+            let manifest =
+                backup::verify(&folder, &id, thoroughness, &keyring, store.as_ref(), &mut job)
+                    .await?;
             Ok((id, manifest))
         })
         .await
@@ -252,7 +244,9 @@ impl BackupsService {
         let new_cluster_id = request.cluster_id.clone();
         let fetched = self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = repository.folder_of(&from).await?;
-            if folder.cluster_id() == new_cluster_id {
+            if folder.cluster_id() == new_cluster_id
+                || repository.folder(&new_cluster_id).check_owner().await?
+            {
                 return Err(BackupError::SameStore(new_cluster_id));
             }
             let (id, manifest) = backup::choose(&folder, &point).await?;
@@ -337,15 +331,19 @@ impl BackupsService {
                 cluster_id: folder.cluster_id().to_owned(),
                 ..v1::ListBackupsResponse::default()
             };
+            let mut failure = None;
             for id in folder.ids().await? {
                 job.check()?;
                 match folder.manifest(&id).await {
                     Ok(manifest) => listed.backups.push(describe_backup(id, &manifest)),
-                    Err(error) if error.retryable() => return Err(error),
-                    Err(error) => drop(listed.unreadable.insert(id, error.to_string())),
+                    Err(error) => {
+                        listed.unreadable.insert(id, error.to_string());
+                        failure = failure.or(error.retryable().then_some(error));
+                    }
                 }
             }
-            Ok(listed)
+            // If no manifest can be read, the location has failed and not a backup.
+            failure.filter(|_| listed.backups.is_empty()).map_or(Ok(listed), Err)
         });
         listing.await
     }
@@ -372,8 +370,9 @@ impl BackupsService {
     ) -> Result<v1::DeleteBackupResponse, Status> {
         let v1::DeleteBackupRequest { url, backup_id } = request.into_inner();
         check_id(&backup_id)?;
-        let (cluster_id, volume_id) =
-            (self.member()?.identity().cluster_id.clone(), self.node.volume_id());
+        let member = self.member()?;
+        self.own_lineage(&member, &url, false).await?;
+        let (cluster_id, volume_id) = (member.identity().cluster_id.clone(), self.node.volume_id());
         let removing = self.run_job(url, watch::Sender::default(), |repository, job| async move {
             let folder = repository.folder(&cluster_id);
             backup::delete(&folder, &volume_id, &backup_id, &job).await
@@ -392,8 +391,9 @@ impl BackupsService {
             return Err(invalid("keep_last", "and keep_within_ms are 0; set at least one of them"));
         }
         let keep = Keep { last: keep_last, within_us: keep_within_ms.saturating_mul(1_000) };
-        let (cluster_id, volume_id) =
-            (self.member()?.identity().cluster_id.clone(), self.node.volume_id());
+        let member = self.member()?;
+        self.own_lineage(&member, &url, false).await?;
+        let (cluster_id, volume_id) = (member.identity().cluster_id.clone(), self.node.volume_id());
         let now_us = (self.node.environment().clock)();
         let pruning =
             self.run_job(url, watch::Sender::default(), move |repository, job| async move {
@@ -407,6 +407,13 @@ impl BackupsService {
             removed_files: files,
             removed_bytes: bytes,
         })
+    }
+
+    async fn take_over(
+        &self,
+        request: Request<v1::TakeOverRequest>,
+    ) -> Result<v1::TakeOverResponse, Status> {
+        self.take_location(request.into_inner().url).await.map(|()| v1::TakeOverResponse {})
     }
 
     async fn restore(
@@ -538,6 +545,8 @@ fn job_error_status(error: &BackupError) -> Status {
         BackupError::Foreign { owner, own, .. } => {
             Reason::BackupForeign.status(message, [("value", owner), ("own", own)])
         }
+        BackupError::OtherHistory { .. } => Reason::BackupForeign.plain(message),
+        BackupError::Read(error) => reckon_requests::wire::read_failed(error),
         BackupError::MasterKey(_) => Reason::KeyUnavailable.plain(message),
         BackupError::Busy(_) => Reason::BackupBusy.plain(message),
         BackupError::OwnFile { file } => Reason::Damaged.status(message, [("file", file)]),

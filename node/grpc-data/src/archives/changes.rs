@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use reckon_api::v1;
+use reckon_member::raft::Member;
 use reckon_requests::leading::Leading;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::wire;
+use reckon_retention::archive::ArchiveError;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -22,6 +24,7 @@ impl ArchivesService {
         let v1::DeleteArchivesRequest { stream_id, before_version } = request;
         let Leading { member, deadline, .. } = leading;
         self.archiver.check_configured().or_status()?;
+        self.check_not_copy(&member)?;
         let deleted = self
             .archiver
             .delete(&member, &stream_id, before_version, deadline)
@@ -68,6 +71,13 @@ impl ArchivesService {
         Ok(page)
     }
 
+    /// A copy of a store shares the objects of its original, so it deletes none.
+    fn check_not_copy(&self, member: &Member) -> Result<(), Status> {
+        let is_copy = self.admission.node().keys().new_place.lock().is_some()
+            || member.engine().read().incarnation().is_some_and(|it| it.is_copy);
+        if is_copy { Err(ArchiveError::Copy).or_status() } else { Ok(()) }
+    }
+
     /// Sweeps at each interval and after deletions, while this node is the leader. Ends when the node stops.
     pub(super) async fn sweep(self, interval: Duration) {
         let node = self.admission.node();
@@ -79,6 +89,9 @@ impl ArchivesService {
                 () = tokio::time::sleep(interval) => {}
             }
             let Some(member) = node.member().filter(|member| member.leads()) else { continue };
+            if self.check_not_copy(&member).is_err() {
+                continue;
+            }
             match self.archiver.sweep(&member).await {
                 Ok(true) => self.deleted.notify_one(),
                 Ok(false) => {}

@@ -2,7 +2,8 @@
 
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
-use reckon_engine::engine::{FeatureLevel, ReadError, StateReader, StreamRead};
+use reckon_engine::engine::FeatureLevel;
+use reckon_engine::engine::keys::{KeyLookUp as _, Keys, RuleTarget};
 use reckon_member::keys::status::{LocationProblem, check_location};
 use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
@@ -10,6 +11,7 @@ use reckon_member::raft::Member;
 use reckon_requests::admission::read_state;
 use reckon_requests::leading::{Leading, until};
 use reckon_requests::{leader_handlers, wire};
+use reckon_retention::uncovered::{Search, Wanted};
 use tokio::time::Instant;
 use tonic::Status;
 use v1::streams_client::StreamsClient;
@@ -18,32 +20,40 @@ use super::StreamsService;
 
 leader_handlers! {
     StreamsService, via StreamsClient::new, since FeatureLevel::DATA, |this, leading, request|;
-    erase(EraseRequest) -> EraseResponse => erase_here(this.admission.node(), leading, request).await;
+    erase(EraseRequest) -> EraseResponse => erase_here(this, leading, request).await;
 }
 
 async fn erase_here(
-    node: &Node,
+    service: &StreamsService,
     leading: Leading,
     request: v1::EraseRequest,
 ) -> Result<v1::EraseResponse, Status> {
     leading.require_level(FeatureLevel::DATA)?;
     let Leading { member, deadline, .. } = leading;
-    let name = wire::key_to_erase(&request, &member.reader().keys())?;
+    let (node, rules) = (service.admission.node(), member.reader().keys());
+    let name = wire::key_to_erase(&request, &rules)?;
+    let asked = name.clone();
+    let is_known = read_state(&member, deadline, move |reader| {
+        Ok(reader.key_named(&asked)?.is_some() || reader.stream(&asked)?.summary().is_some())
+    });
+    if !is_known.await? {
+        return Err(wire::key_not_found(&name));
+    }
     let outcome = until(deadline, keys::erase(node, &member, name.clone())).await?;
     // The rest of the time is for the answer, which must say that the key is erased.
-    let now = Instant::now();
-    let give_up = now + deadline.saturating_duration_since(now) / 2;
-    let backup_locations = wait_for_locations(node, &member, give_up).await?;
-    let readable_events = match request.target {
-        Some(v1::erase_request::Target::StreamId(_)) => {
-            has_readable_events(&member, &name, give_up).await
-        }
-        _ => None,
-    };
+    let halfway = || Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
+    let backup_locations = wait_for_locations(node, &member, halfway()).await?;
+    let search = Search::new(&member, &service.archiver, Wanted::Readable, halfway());
+    let has_key = |stream_id: &str| rules.key_name_of(stream_id).unwrap_or(stream_id) == name;
+    let uncovered = search.run(streams_of(&name, &rules), has_key).await;
+    let is_readable = uncovered.iter().any(|data| !data.unexamined);
+    let names_stream = matches!(request.target, Some(v1::erase_request::Target::StreamId(_)));
     Ok(v1::EraseResponse {
-        key: outcome.key.as_deref().map(wire::encryption_key),
+        key: outcome.keys.first().map(wire::encryption_key),
+        readable_events: (names_stream && (is_readable || uncovered.is_empty()))
+            .then_some(is_readable),
+        uncovered,
         changed: outcome.changed,
-        readable_events,
         backup_locations,
         restored: member.reader().restored_us() > 0 || node.store().origin().is_some(),
     })
@@ -69,31 +79,11 @@ async fn wait_for_locations(node: &Node, member: &Member, give_up: Instant) -> R
     }
 }
 
-/// `None`: the stream could not be read in time.
-async fn has_readable_events(member: &Member, stream_id: &str, give_up: Instant) -> Option<bool> {
-    let mut from = 0;
-    while Instant::now() < give_up {
-        let stream_id = stream_id.to_owned();
-        let page =
-            read_state(member, give_up, move |reader| examine_page(reader, &stream_id, from));
-        match page.await.ok()? {
-            (false, Some(next)) => from = next,
-            (readable, _) => return Some(readable),
-        }
-    }
-    None
-}
-
-/// Whether a page of a stream has an event that is not erased, and where the next page starts.
-fn examine_page(
-    reader: &StateReader,
-    stream_id: &str,
-    from: u64,
-) -> Result<(bool, Option<u64>), ReadError> {
-    let page = reader
-        .without_decryption()
-        .read_stream(&StreamRead { from, ..StreamRead::of(stream_id) })?;
-    let keys = reader.keys();
-    let is_live = |id| keys.by_id(id).is_some_and(|key| !key.is_erased());
-    Ok((page.events.iter().any(|event| event.event().key_id.is_none_or(is_live)), page.next))
+/// The streams that may use a key.
+fn streams_of(name: &str, rules: &Keys) -> Vec<RuleTarget> {
+    let shared = rules
+        .rules()
+        .filter(|rule| rule.key.as_deref() == Some(name))
+        .map(|rule| rule.target.clone());
+    [RuleTarget::Stream(name.to_owned())].into_iter().chain(shared).collect()
 }

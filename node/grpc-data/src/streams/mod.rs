@@ -27,6 +27,7 @@ use reckon_requests::pipeline::Pipeline;
 use reckon_requests::prepare::Preparer;
 use reckon_requests::serve;
 use reckon_requests::upcast::Upcasts;
+use reckon_retention::archive::Archiver;
 use tonic::transport::Channel;
 use v1::streams_client::StreamsClient;
 
@@ -38,19 +39,21 @@ pub struct StreamsService {
     preparer: Arc<Preparer>,
     executor: Arc<Executor>,
     upcasts: Upcasts,
+    archiver: Archiver,
     watches: InFlight,
 }
 
 serve!(Streams for StreamsService, data);
 
 impl StreamsService {
-    pub fn new(pipeline: &Pipeline) -> Self {
+    pub fn new(pipeline: &Pipeline, archiver: Archiver) -> Self {
         Self {
             admission: pipeline.admission.clone(),
             router: pipeline.router.clone(),
             preparer: pipeline.preparer.clone(),
             executor: pipeline.executor.clone(),
             upcasts: pipeline.upcasts.clone(),
+            archiver,
             watches: InFlight::new("watches_max", limits::WATCHES_MAX),
         }
     }

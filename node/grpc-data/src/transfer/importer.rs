@@ -9,7 +9,7 @@ use reckon_base::limits;
 use reckon_engine::engine::import::{
     IMPORT_EVENTS_MAX, ImportCommand, ImportEvent, ImportMode, ImportOutcome,
 };
-use reckon_engine::engine::keys::Keys;
+use reckon_engine::engine::keys::{KeyLookUp as _, Keys};
 use reckon_engine::engine::{
     Command, Outcome, ReadError, RecordedEvent, Refusal, StateReader, with_schema_revision,
 };
@@ -19,7 +19,6 @@ use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::leading::Leading;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::prepare::Preparer;
-use reckon_requests::wire::key_erased;
 use reckon_requests::wire::schema::violation_status;
 use reckon_requests::{deadline, outcome_or_status, wire};
 use tonic::Status;
@@ -177,20 +176,24 @@ impl Importer {
     ) -> Result<Vec<ImportEvent>, Status> {
         let keys = leading.member.reader().keys();
         let names = batch.key_names(new, &keys)?;
-        let data_keys = if names.is_empty() {
-            BTreeMap::new()
-        } else {
-            self.preparer.encrypter().data_keys(&leading.member, &names, leading.deadline).await?
-        };
+        let (member, deadline) = (&leading.member, leading.deadline);
+        let data_keys = self.preparer.encrypter().data_keys(member, names, deadline).await;
+        let mut live: BTreeMap<_, _> = new
+            .iter()
+            .filter_map(|&index| Some((batch.events[index].event().key_id?, false)))
+            .collect();
+        if !live.is_empty() {
+            let reading = read_state(member, deadline, move |reader| {
+                live.into_keys().map(|id| Ok((id, reader.is_live_key(id)?))).collect()
+            });
+            live = reading.await?;
+        }
         let mut events = Vec::with_capacity(new.len());
         for &index in new {
             let event = &batch.events[index];
             let record = match (event.event().key_id, keys.key_name_of(event.record.stream_id())) {
-                (Some(_), _) if !keys.accepts(&event.record) => erased_record(event),
-                (None, Some(name)) => {
-                    let key = data_keys.get(name).and_then(Option::as_ref);
-                    key.ok_or_else(|| key_erased(name))?.encrypt_record(&event.record)
-                }
+                (Some(id), _) if !live[&id] => erased_record(event),
+                (None, Some(name)) => data_keys[name].clone()?.encrypt_record(&event.record),
                 _ => event.record.clone(),
             };
             events.push(ImportEvent { record, version: event.version, epoch_us: event.epoch_us });

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use reckon_base::limits;
 use reckon_engine::encryption::{KeyId, KeyUnavailable};
-use reckon_engine::engine::keys::{KeyCommand, KeyOutcome, NewKey};
-use reckon_engine::engine::{Command, Outcome, Refusal};
+use reckon_engine::engine::keys::{Key, KeyCommand, KeyOutcome, NewKey};
+use reckon_engine::engine::{Command, Outcome, ReadError, Refusal};
 use tokio::time::sleep;
 
 use super::require_master;
@@ -25,6 +25,8 @@ pub enum KeyError {
     Refused(Refusal),
     #[error(transparent)]
     Unavailable(#[from] KeyUnavailable),
+    #[error(transparent)]
+    Read(#[from] ReadError),
     /// The members have no master key in common. The text names one member and its state.
     #[error("all members need the same master key in encryption.master_keys_dir, but {0}")]
     NoCommonMaster(String),
@@ -58,8 +60,10 @@ pub async fn propose(
     }
 }
 
-/// Creates a key for each name that has none. The caller sets the deadline.
-pub async fn create(node: &Node, member: &Member, names: &[String]) -> Result<(), KeyError> {
+/// Returns the key of each name, which may be erased. Creates or offers one for each name that has none. The caller
+/// sets the deadline.
+pub async fn create(node: &Node, member: &Member, names: &[String]) -> Result<Vec<Key>, KeyError> {
+    let mut keys = Vec::with_capacity(names.len());
     for names in names.chunks(limits::KEY_COMMAND_KEYS_MAX) {
         loop {
             let master = require_master(node, member).await?;
@@ -69,27 +73,27 @@ pub async fn create(node: &Node, member: &Member, names: &[String]) -> Result<()
             };
             let command = KeyCommand::Create(names.iter().map(new_key).collect());
             match propose(node, member, command).await {
-                Ok(_) => break,
+                Ok(outcome) => break keys.extend(outcome.keys),
                 // The master key was replaced meanwhile.
                 Err(KeyError::Refused(Refusal::Outdated)) => sleep(OUTDATED_PAUSE).await,
                 Err(error) => return Err(error),
             }
         }
     }
-    Ok(())
+    Ok(keys)
 }
 
 /// Erases a key in the store. The copies beside backups follow in the background.
 pub async fn erase(node: &Node, member: &Member, name: String) -> Result<KeyOutcome, KeyError> {
     let outcome =
         propose(node, member, KeyCommand::Erase { name, id: KeyId(random(node)) }).await?;
-    if let Some(key) = &outcome.key {
+    for key in &outcome.keys {
         node.environment().keyring.forget(key.id);
     }
     Ok(outcome)
 }
 
-fn random<const N: usize>(node: &Node) -> [u8; N] {
+pub fn random<const N: usize>(node: &Node) -> [u8; N] {
     let mut bytes = [0; N];
     (node.environment().random)(&mut bytes);
     bytes

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_backup as backup;
-use reckon_backup::{BackupError, Repository};
+use reckon_backup::{BackupError, KeySource, Lineage, Repository};
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_engine::encryption::MasterKeyId;
@@ -19,6 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 use super::used_masters;
+use crate::incarnation;
 use crate::node::Node;
 use crate::raft::Member;
 
@@ -28,6 +29,8 @@ pub(super) struct Update {
     pub result: v1::KeyTableCopy,
     /// The master keys that the store used then.
     masters: BTreeSet<MasterKeyId>,
+    /// The lineage whose table was updated; `None` if the update failed.
+    lineage: Option<Lineage>,
     repeat_at: Instant,
 }
 
@@ -78,14 +81,16 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
 async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc<Keys>) {
     let masters = used_masters(&keys);
     let mut result = v1::KeyTableCopy { revision: keys.revision(), ..Default::default() };
-    match write_table(&node, &member, url.clone(), keys).await {
-        Ok(needed) => {
-            result.present = needed.is_some();
+    let mut lineage = None;
+    match write_table(&node, &member, url.clone()).await {
+        Ok(written) => {
+            result.present = written.is_some();
+            lineage = written.as_ref().map(|(lineage, _)| *lineage).filter(|_| keys.are_sealed());
             // A backup may write another table at any time, with any master key of the store.
-            let needed = needed.unwrap_or_default();
+            let (_, needed) = written.unwrap_or_default();
             result.needed_master_keys = needed.union(&masters).map(ToString::to_string).collect();
         }
-        Err(error) => result.error = error.to_string(),
+        Err(error) => result.error = error,
     }
     let mut copies = node.keys().copies.lock();
     if !result.error.is_empty() && copies.get(&url).is_none_or(|last| last.result.error.is_empty())
@@ -98,24 +103,34 @@ async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc
     }
     let wait =
         if result.present { limits::KEY_COPY_CHECK_INTERVAL } else { limits::KEYS_RETRY_DELAY };
-    copies.insert(url, Update { result, masters, repeat_at: Instant::now() + wait });
+    // Frequent erasures must not postpone the next check of all pages.
+    let planned = copies.get(&url).map(|last| last.repeat_at).filter(|at| *at > Instant::now());
+    let repeat_at = planned.into_iter().fold(Instant::now() + wait, Instant::min);
+    copies.insert(url, Update { result, masters, lineage, repeat_at });
 }
 
-/// Returns the master keys that the table needs. `None`: the location has no folder of this store.
+/// Returns the lineage of the location, and the master keys that it needs. `None`: it has no folder of this store.
 async fn write_table(
     node: &Node,
     member: &Member,
     url: String,
-    keys: Arc<Keys>,
-) -> Result<Option<BTreeSet<MasterKeyId>>, BackupError> {
+) -> Result<Option<(Lineage, BTreeSet<MasterKeyId>)>, String> {
+    let own = incarnation::settle(node, member, false).await.map_err(|error| error.to_string())?;
     let (identity, own_folder) = (member.identity().clone(), PathBuf::from(node.store().folder()));
-    let keyring = node.environment().keyring.clone();
+    let (reader, keyring) = (member.reader(), node.environment().keyring.clone());
+    // The check without a cause examines all pages.
+    let last = (node.keys().copies.lock().get(&url))
+        .filter(|last| last.repeat_at > Instant::now())
+        .and_then(|last| Some((last.lineage?, last.result.revision)));
     let write = move || async move {
         let folder = Repository::open(&url, &own_folder)?.folder(&identity.cluster_id);
-        if !folder.is_claimed().await? {
-            return Ok(None);
-        }
-        folder.write_keys(identity.epoch, &keys, &keyring).await.map(Some)
+        let Some(generation) = folder.generation_for(own).await? else { return Ok(None) };
+        let lineage = Lineage { generation, epoch: identity.epoch };
+        let done = last.filter(|last| last.0 == lineage).map(|last| last.1);
+        Ok(Some((
+            lineage,
+            folder.update_keys(&KeySource { reader, keyring, lineage }, done).await?,
+        )))
     };
     // The thread has the timeout, so that it ends before the next attempt begins.
     let writing = backup::run_on_own_thread(member.offload(), move || async move {
@@ -126,5 +141,5 @@ async fn write_table(
             }
         })?
     });
-    writing.await
+    writing.await.map_err(|error| error.to_string())
 }

@@ -16,8 +16,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+pub(crate) use commands::random;
 pub use commands::{KeyError, create, erase, propose};
 use parking_lot::Mutex;
+use reckon_backup::NewPlace;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
 use reckon_engine::encryption::MasterKeyId;
@@ -38,6 +40,8 @@ pub struct LocalKeys {
     /// By the URLs of the locations.
     copies: Mutex<BTreeMap<String, copies::Update>>,
     copies_wanted: Notify,
+    /// Set while the volume is a copy that the incarnation of the store does not account for.
+    pub new_place: Mutex<Option<NewPlace>>,
 }
 
 impl LocalKeys {

@@ -27,14 +27,15 @@ pub fn report_and_update_locations(node: &Node, member: &Member) -> v1::ReportKe
     let copies =
         local.copies.lock().iter().map(|(url, it)| (url.clone(), it.result.clone())).collect();
     let files = local.files.lock();
-    let ids = node.environment().keyring.master_keys().ids();
+    let own = node.environment().keyring.master_keys();
+    let ids = own.ids();
     // The file that cannot be loaded may be the last one.
-    let newest = ids.last().filter(|_| files.problems.is_empty());
+    let newest = local.recent(member).newest_master(&own).filter(|_| files.problems.is_empty());
     let named =
         ids.iter().map(|id| (id.to_string(), files.names.get(id).cloned().unwrap_or_default()));
     v1::ReportKeysResponse {
         master_keys: named.collect(),
-        newest_master_key: newest.map(ToString::to_string).unwrap_or_default(),
+        newest_master_key: newest.map(|key| key.id().to_string()).unwrap_or_default(),
         problems: files.problems.clone(),
         seal,
         copies,

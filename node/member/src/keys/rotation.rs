@@ -3,12 +3,13 @@
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_engine::encryption::{KeyUnavailable, Keyring, MasterKey, MasterKeyId};
-use reckon_engine::engine::Command;
 use reckon_engine::engine::keys::{KeyCommand, Keys, Rewrapped};
+use reckon_engine::engine::{Command, StateReader};
 use tokio::time::timeout;
 
 use super::reports::Report;
 use super::{KeyError, propose, reports};
+use crate::incarnation;
 use crate::node::Node;
 use crate::raft::Member;
 use crate::raft::proposer::ProposeError;
@@ -33,6 +34,10 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
         let own = node.environment().keyring.master_keys();
         let missing = super::used_masters(&keys).into_iter().filter(|id| own.get(*id).is_none());
         metrics.keys().set_keys(&keys, missing.count());
+        if node.keys().new_place.lock().is_some() && node.ready().is_ok() {
+            // The next round repeats a failed attempt.
+            let _ = incarnation::settle(&node, &member, false).await;
+        }
         if keys.master().is_none() || !member.leads() || node.ready().is_err() {
             continue;
         }
@@ -53,14 +58,15 @@ async fn begin_rotation(node: &Node, member: &Member, keys: &Keys) -> Result<(),
     if let Some(missing) = keys.masters().keys().find(|id| own.get(**id).is_none()) {
         return Err(KeyUnavailable::MasterKeyMissing(*missing).into());
     }
-    if own.current().map(MasterKey::id) != keys.master() {
+    if keys.newest_master(&own).map(|key| key.id()) != keys.master() {
         use_newest_master(node, member).await?;
     }
     Ok(())
 }
 
 async fn use_newest_master(node: &Node, member: &Member) -> Result<MasterKeyId, KeyError> {
-    let newest = node.environment().keyring.master_keys().current().map(MasterKey::id);
+    let own = node.environment().keyring.master_keys();
+    let newest = node.keys().current(member).newest_master(&own).map(|key| key.id());
     let text = newest.map(|id| id.to_string());
     for Report { name, answer, .. } in reports::collect(node, member).await {
         let state = match answer {
@@ -68,6 +74,7 @@ async fn use_newest_master(node: &Node, member: &Member) -> Result<MasterKeyId, 
             Some(it) if text.as_ref() == Some(&it.newest_master_key) => continue,
             Some(it) if !it.problems.is_empty() => format!("reports: {}", it.problems[0]),
             Some(it) if it.master_keys.is_empty() => "has none".to_owned(),
+            Some(it) if it.newest_master_key.is_empty() => "has only retired ones".to_owned(),
             Some(_) => "has another last file than the leader".to_owned(),
         };
         return Err(KeyError::NoCommonMaster(format!("{name} {state}")));
@@ -86,20 +93,21 @@ async fn complete_rotation(
     requested_seal: &mut u64,
 ) -> Result<(), KeyError> {
     let master = require_master(node, member).await?;
-    let mut after = String::new();
-    loop {
+    for page in 0.. {
         let keys = node.keys().current(member);
         if keys.masters().keys().all(|id| *id == master.id()) {
             break;
         }
-        let (keyring, master) = (node.environment().keyring.clone(), master.clone());
-        let rewrapping = move || rewrap_batch(&keys, &after, &keyring, &master);
-        let (batch, last) = member.offload().run(rewrapping).await?;
-        if batch.is_empty() {
+        if page >= keys.pages() {
             return Ok(());
         }
-        in_time(propose(node, member, KeyCommand::Rewrap(batch))).await??;
-        after = last;
+        let (reader, keyring, master) =
+            (member.reader(), node.environment().keyring.clone(), master.clone());
+        let batch =
+            member.offload().run(move || rewrap_page(&reader, page, &keyring, &master)).await?;
+        if !batch.is_empty() {
+            in_time(propose(node, member, KeyCommand::Rewrap(batch))).await??;
+        }
     }
     let (needed, durable) =
         (node.keys().current(member).rotation_seal(), *member.checkpoints().borrow());
@@ -110,23 +118,19 @@ async fn complete_rotation(
     Ok(())
 }
 
-/// Rewraps the next keys after a name. Also returns the name of the last one.
-fn rewrap_batch(
-    keys: &Keys,
-    after: &str,
+/// Rewraps the keys of a page that have another master key.
+fn rewrap_page(
+    reader: &StateReader,
+    page: u64,
     keyring: &Keyring,
     master: &MasterKey,
-) -> Result<(Vec<Rewrapped>, String), KeyUnavailable> {
-    let (mut batch, mut last) = (Vec::new(), "");
-    let live = keys.after(after).filter_map(|key| Some((key, key.wrapped.as_ref()?)));
-    for (key, old) in
-        live.filter(|(_, old)| old.master != master.id()).take(limits::KEY_COMMAND_KEYS_MAX)
-    {
-        let wrapped = keyring.rewrap(key.id, old, master)?;
-        batch.push(Rewrapped { id: key.id, from: old.master, wrapped });
-        last = key.name.as_str();
-    }
-    Ok((batch, last.to_owned()))
+) -> Result<Vec<Rewrapped>, KeyError> {
+    let live =
+        reader.key_page(page)?.keys.into_iter().filter_map(|key| Some((key.id, key.wrapped?)));
+    let rewrapped = live.filter(|(_, old)| old.master != master.id()).map(|(id, old)| {
+        Ok(Rewrapped { id, from: old.master, wrapped: keyring.rewrap(id, &old, master)? })
+    });
+    rewrapped.collect()
 }
 
 async fn in_time<T>(proposing: impl Future<Output = T>) -> Result<T, ProposeError> {

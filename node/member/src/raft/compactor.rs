@@ -72,6 +72,7 @@ impl Compactor {
         let mut quiet = QuietTime::default();
         // Before `early_at`, space is reclaimed early only if the disk is full and the last attempt was complete.
         let (mut early_at, mut done) = (Instant::now(), true);
+        let mut purge_keys_at = Instant::now() + self.reclaim_after;
         loop {
             let began = Instant::now();
             let level = *disk_level.borrow_and_update();
@@ -86,7 +87,11 @@ impl Compactor {
             if let Some(share) = due.max(early.then_some(early_share)) {
                 compaction.lock().reclaim_now(share);
             }
-            done = match self.compact(&compaction, level > DiskLevel::Enough).await {
+            let compacting = async {
+                let done = self.compact(&compaction, level > DiskLevel::Enough).await?;
+                Ok(self.merge_keys(&mut purge_keys_at).await? && done)
+            };
+            done = match compacting.await {
                 Ok(done) => done,
                 Err(error) if self.should_continue(&error) => false,
                 Err(_) => return,
@@ -177,6 +182,31 @@ impl Compactor {
             }
         }
         Ok(done)
+    }
+
+    /// Merges the key runs that are due. From `purge_at` on, this removes the wrappings of erased keys. Returns false if
+    /// the merge has to wait.
+    async fn merge_keys(&self, purge_at: &mut Instant) -> Result<bool, StoreError> {
+        if self.store.sealed().key_runs.len() < 2 {
+            return Ok(true);
+        }
+        let _alone = self.rewriting.lock().await;
+        let (store, purge) = (self.store.clone(), Instant::now() >= *purge_at);
+        let runs = self.offload.run_in_background(move || store.key_merge_due(purge)).await?;
+        if !runs.is_empty() {
+            let bytes: u64 = runs.iter().map(|run| run.bytes).sum();
+            let leave = self.intake.merge_reserve_bytes(bytes);
+            if self.pauses_for_memory() || !self.has_free(bytes.saturating_add(leave)) {
+                return Ok(false);
+            }
+            let store = self.store.with_reserve(leave);
+            self.offload.run_in_background(move || store.merge_key_runs(&runs)).await?;
+            self.use_new_files();
+        }
+        if purge {
+            *purge_at = Instant::now() + self.reclaim_after;
+        }
+        Ok(true)
     }
 
     /// Executes a merge. Returns false if it has to wait for free disk space.

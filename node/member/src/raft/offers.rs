@@ -132,6 +132,7 @@ mod tests {
             digest: [seal as u8; 32],
             records: Vec::new(),
             runs: Vec::new(),
+            key_runs: Vec::new(),
         })
     }
 

@@ -101,6 +101,7 @@ mod tests {
             digest: [3; 32],
             records: Vec::new(),
             runs: Vec::new(),
+            key_runs: Vec::new(),
         }
     }
 

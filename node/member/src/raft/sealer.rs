@@ -108,6 +108,7 @@ impl Sealer {
                         local_state: Engine::removals_mark,
                         records: overlay.records(),
                         index: overlay.index(),
+                        keys: Arc::clone(&overlay.keys),
                     })
                 })
                 .await;

@@ -81,6 +81,7 @@ mod tests {
             digest: [seal as u8; 32],
             records: Vec::new(),
             runs: Vec::new(),
+            key_runs: Vec::new(),
         }
     }
 

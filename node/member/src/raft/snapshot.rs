@@ -144,6 +144,7 @@ mod tests {
             digest: [1; 32],
             records: Vec::new(),
             runs: Vec::new(),
+            key_runs: Vec::new(),
         };
         let newest = FeatureLevel::NEWEST;
         install(&store, &decode(&whole.encode()).unwrap(), newest).unwrap();

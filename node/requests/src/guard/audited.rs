@@ -90,6 +90,7 @@ audited! {
     VerifyBackupRequest { url: without_credentials, backup_id }
     DeleteBackupRequest { url: without_credentials, backup_id }
     PruneBackupsRequest { url: without_credentials, keep_last, keep_within_ms, dry_run }
+    TakeOverRequest { url: without_credentials }
     RestoreRequest { url: without_credentials, from_cluster_id, point: as_text }
 
     RevokeRequest { target: without_token, reason }

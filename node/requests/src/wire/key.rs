@@ -62,10 +62,8 @@ pub fn key_to_erase(request: &v1::EraseRequest, keys: &Keys) -> Result<String, S
     }
 }
 
-pub fn requested_key(
-    request: &v1::GetKeyRequest,
-    keys: &Keys,
-) -> Result<v1::GetKeyResponse, Status> {
+/// The name of the key that a request describes.
+pub fn requested_key(request: &v1::GetKeyRequest, keys: &Keys) -> Result<String, Status> {
     use v1::get_key_request::Target;
     let name = match &request.target {
         None => return Err(no_target()),
@@ -75,24 +73,12 @@ pub fn requested_key(
             keys.key_name_of(stream_id).unwrap_or(stream_id)
         }
     };
-    let key = keys.get(name).ok_or_else(|| key_not_found(name))?;
-    Ok(v1::GetKeyResponse { key: Some(encryption_key(key)) })
+    Ok(name.to_owned())
 }
 
-pub fn keys_page(
-    request: &v1::ListKeysRequest,
-    keys: &Keys,
-) -> Result<v1::ListKeysResponse, Status> {
-    let (prefix, token) = (request.prefix.as_str(), request.page_token.as_str());
-    check_text(|| "prefix".to_owned(), prefix, NAME)?;
-    check_text(|| "page_token".to_owned(), token, NAME)?;
-    let first = keys.get(prefix).filter(|_| token < prefix);
-    let rest = first.into_iter().chain(keys.after(token.max(prefix)));
-    let page = rest.take_while(|key| key.name.starts_with(prefix)).take(KEYS_PAGE_MAX);
-    let keys: Vec<_> = page.map(|key| encryption_key(key)).collect();
-    let next_page_token =
-        keys.get(KEYS_PAGE_MAX - 1).map(|last| last.name.clone()).unwrap_or_default();
-    Ok(v1::ListKeysResponse { keys, next_page_token })
+pub fn check_keys_page(request: &v1::ListKeysRequest) -> Result<(), Status> {
+    check_text(|| "prefix".to_owned(), &request.prefix, NAME)?;
+    check_text(|| "page_token".to_owned(), &request.page_token, NAME)
 }
 
 pub fn key_rules_page(
@@ -158,7 +144,7 @@ pub fn key_refusal(refusal: &KeyRefusal) -> Status {
     }
 }
 
-fn key_not_found(name: &str) -> Status {
+pub fn key_not_found(name: &str) -> Status {
     let message = format!(
         "there is no key {:?}; only events that were appended under a rule have a key",
         shortened(name)

@@ -192,7 +192,9 @@ pub fn read_failed(error: impl Borrow<ReadError>) -> Status {
             ),
         ReadError::KeyUnavailable(_) => Reason::KeyUnavailable.plain(message),
         ReadError::VersionMissing { .. } => Reason::Damaged.plain(message),
-        ReadError::File(_) | ReadError::Index { .. } => Reason::Internal.plain(message),
+        ReadError::File(_) | ReadError::Index { .. } | ReadError::KeyIndex => {
+            Reason::Internal.plain(message)
+        }
     }
 }
 

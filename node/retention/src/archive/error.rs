@@ -18,6 +18,15 @@ pub enum ArchiveError {
         "the archive operation did not finish in time; check the object store, or set a longer deadline"
     )]
     Timeout,
+    #[error(
+        "this store runs on copied volumes, and its original may need the archives; \
+         use `reckon backup take-over` if this store has replaced it"
+    )]
+    Copy,
+    #[error(
+        "archive.url has no archives of this store; check the setting, and whether its volume is mounted"
+    )]
+    NoLocation,
     #[error("the archive object {object} {damage}")]
     Damaged { object: String, damage: Damage },
     #[error("the new archive object {object} {damage}; no event was removed")]

@@ -1,6 +1,8 @@
 //! Deletes archives from the index, and objects without an archive from the object store.
 
-use reckon_base::limits::{ARCHIVE_CALL_TIMEOUT, ARCHIVES_PAGE_MAX};
+use std::collections::BTreeSet;
+
+use reckon_base::limits::{ARCHIVE_CALL_TIMEOUT, ARCHIVES_PAGE_MAX, SWEEP_FAILURES_MAX};
 use reckon_engine::engine::archives::{
     Archive, ArchiveCommand, ArchiveObject, Indexed, JOURNAL_STREAM, JournalEntry, index_stream,
 };
@@ -35,50 +37,69 @@ impl Archiver {
         Ok(oldest)
     }
 
-    /// Deletes the unused objects of the journal's first page, and removes that page. Returns whether it was full.
+    /// Deletes the unused objects of the journal's first page, and removes that page. An object that cannot be read or
+    /// deleted gets a new entry at the end. Returns whether the next page should follow at once.
     pub async fn sweep(&self, member: &Member) -> Result<bool, ArchiveError> {
         let soon = || Instant::now() + ARCHIVE_CALL_TIMEOUT;
         let reader = member.reader();
         let entries =
             member.offload().run(move || reader.archive_journal(ARCHIVES_PAGE_MAX)).await?;
-        let Some(scavenge) = removal_of(JOURNAL_STREAM.to_owned(), &entries) else {
-            return Ok(false);
-        };
         if entries.last().is_some_and(|last| matches!(last.entry, JournalEntry::Upload(_))) {
             // After a further entry, apply refuses to commit this upload.
             let _lock = self.lock(soon()).await?;
             self.within(soon(), journal(member, JournalEntry::Sweep)).await?;
         }
         let (identity, restored_us) = (member.identity(), member.reader().restored_us());
+        let (mut seen, mut failed, mut swept) = (BTreeSet::new(), Vec::new(), 0);
         for entry in &entries {
-            let Some(object) = own_object(entry, &identity.cluster_id, identity.epoch, restored_us)
-            else {
-                continue;
-            };
-            match self.within(soon(), self.delete_if_unused(member, object)).await {
-                // Without its directory the object may be in use. It must not block the entries after it.
+            if failed.len() >= SWEEP_FAILURES_MAX {
+                break;
+            }
+            swept += 1;
+            let own = own_object(entry, &identity.cluster_id, identity.epoch, restored_us);
+            let Some(object) = own.filter(|object| seen.insert(object.id)) else { continue };
+            let existed = matches!(entry.entry, JournalEntry::Deletion(_));
+            match self.within(soon(), self.delete_if_unused(member, object, existed)).await {
+                Ok(()) => {}
+                // Without its directory the object may be in use.
                 Err(error @ ArchiveError::Damaged { .. }) => {
                     tracing::warn!(%error, "a sweep skips a damaged archive object");
                 }
-                result => result?,
+                Err(error) => {
+                    tracing::warn!(%error, %object, "an archive object is not deleted yet");
+                    failed.push(object.clone());
+                }
             }
         }
+        let (progress, more) =
+            (swept > failed.len(), swept < entries.len() || swept == ARCHIVES_PAGE_MAX);
+        let scavenge = removal_of(JOURNAL_STREAM.to_owned(), &entries[..swept]);
+        let Some(scavenge) = scavenge.filter(|_| progress || more) else { return Ok(false) };
+        for object in failed {
+            let _lock = self.lock(soon()).await?;
+            self.within(soon(), journal(member, JournalEntry::Deletion(object))).await?;
+        }
         self.within(soon(), remove_entries(member, Command::Scavenge(scavenge))).await?;
-        Ok(entries.len() == ARCHIVES_PAGE_MAX)
+        Ok(progress && more)
     }
 
+    /// `existed`: the object was verified once. If it is missing, it counts as deleted only where other archives are.
     async fn delete_if_unused(
         &self,
         member: &Member,
         object: &ArchiveObject,
+        existed: bool,
     ) -> Result<(), ArchiveError> {
+        let (folder, path) = self.locate(object)?;
         let directory = match self.read_frame(object, &object.directory).await {
-            Err(ArchiveError::Damaged { damage: Damage::Missing, .. }) => return Ok(()),
+            Err(ArchiveError::Damaged { damage: Damage::Missing, .. }) => {
+                let is_there = folder.has_archives().await? || !existed;
+                return if is_there { Ok(()) } else { Err(ArchiveError::NoLocation) };
+            }
             result => result?,
         };
         let (reader, checked) = (member.reader(), object.clone());
         if !member.offload().run(move || is_used(&reader, &checked, &directory)).await? {
-            let (folder, path) = self.locate(object)?;
             folder.delete(&path).await?;
             self.metrics().count_swept_object();
         }

@@ -116,6 +116,7 @@ impl Node {
                 local_state: Engine::removals_mark,
                 records: sealing.records(),
                 index: sealing.index(),
+                keys: Arc::clone(&sealing.keys),
             })
             .unwrap();
         self.engine.write().replace_files(self.store.sealed());

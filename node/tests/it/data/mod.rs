@@ -5,6 +5,7 @@ mod erasure;
 mod levels;
 mod links;
 mod schemas;
+mod sweeps;
 mod transfer;
 mod upcasts;
 mod watch;

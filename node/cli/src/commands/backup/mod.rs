@@ -27,6 +27,9 @@ pub struct Backup {
     command: Command,
 }
 
+const NO_BACKUPS: &str =
+    "the location has no backups of the store, as far as the node that answers sees it";
+
 const URL_HELP: &str = "The location of the backups: file:///folder, s3://bucket/prefix, \
     gs://bucket/prefix or az://container/prefix. Credentials come from the environment of the node";
 
@@ -117,6 +120,14 @@ Examples:
         #[arg(long)]
         dry_run: bool,
     },
+    /// Declare that this store has replaced the one that it was copied from. It may then change that store's backups
+    /// and delete its archives.
+    #[command(after_help = "Examples:\n  reckon backup take-over --to s3://backups/orders")]
+    TakeOver {
+        /// The location of the backups. Without it, only the archives are taken over.
+        #[arg(long = "to", value_name = "URL")]
+        url: Option<String>,
+    },
 }
 
 /// Create a new store from a backup, with an empty node as its first member.
@@ -181,7 +192,15 @@ impl Backup {
             Command::List { location, store } => {
                 let cluster_id = store.cluster_id.unwrap_or_default();
                 let request = v1::ListBackupsRequest { url: location.url, cluster_id };
-                print_list(&client.list_backups(request).await?, output)
+                let listed = client.list_backups(request).await?;
+                print_list(&listed, output)?;
+                match (listed.backups.len(), listed.unreadable.len()) {
+                    (0, 0) => output.notice(NO_BACKUPS),
+                    (_, 0) => Ok(()),
+                    (_, unreadable) => {
+                        output.notice(&format!("{unreadable} of the backups cannot be read"))
+                    }
+                }
             }
             Command::Verify { id, location, store, verify_sizes } => {
                 let request = v1::VerifyBackupRequest {
@@ -217,7 +236,21 @@ impl Backup {
                     dry_run,
                 };
                 let pruned = client.prune_backups(request).await?;
-                print_removed(&pruned, Some(pruned.kept), dry_run, output)
+                print_removed(&pruned, Some(pruned.kept), dry_run, output)?;
+                if pruned.kept == 0 { output.notice(NO_BACKUPS) } else { Ok(()) }
+            }
+            Command::TakeOver { url } => {
+                client
+                    .take_over_backups(v1::TakeOverRequest { url: url.clone().unwrap_or_default() })
+                    .await?;
+                if output.is_json() {
+                    return output.json(&serde_json::json!({"url": url}));
+                }
+                output.line(if url.is_some() {
+                    "this store owns the backups and archives"
+                } else {
+                    "this store owns the archives"
+                })
             }
         }
     }

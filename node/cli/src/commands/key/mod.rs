@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::failure::Failure;
 use crate::output::Output;
+use crate::output::uncovered::{print_uncovered, uncovered_json};
 
 /// Encrypt streams, and show their keys.
 #[derive(Debug, clap::Args)]
@@ -95,18 +96,7 @@ impl Key {
         match self.command {
             KeyCommand::Encrypt { streams, key } => {
                 let rule = Some(streams.into_rule(key));
-                let v1::EncryptResponse { changed, plain_events } =
-                    client.encrypt(v1::EncryptRequest { rule }).await?;
-                if output.is_json() {
-                    return output.json(&json!({"changed": changed, "plain_events": plain_events}));
-                }
-                output.line("new events are encrypted")?;
-                if plain_events {
-                    output.line(
-                        "there are earlier events that are not encrypted: no erasure covers them",
-                    )?;
-                }
-                Ok(())
+                print_rule(&client.encrypt(v1::EncryptRequest { rule }).await?, output)
             }
             KeyCommand::Rules => {
                 let rules = client.list_encryption_rules().try_collect().await?;
@@ -116,7 +106,12 @@ impl Key {
                 let request =
                     v1::RemoveEncryptionRuleRequest { rule: Some(streams.into_rule(None)) };
                 let changed = client.remove_encryption_rule(request).await?.changed;
-                print_change(changed, "the rule is removed", "there is no such rule", output)
+                print_change(changed, "the rule is removed", "there is no such rule", output)?;
+                if changed {
+                    Ok(())
+                } else {
+                    output.notice("no rule was removed: see `reckon key rules`")
+                }
             }
             KeyCommand::List { prefix } => {
                 let request = v1::ListKeysRequest {
@@ -142,7 +137,12 @@ impl Key {
                 let changed =
                     client.forget_key_location(v1::ForgetLocationRequest { url }).await?.changed;
                 let done = "erasures no longer reach this location";
-                print_change(changed, done, "there is no such location", output)
+                print_change(changed, done, "there is no such location", output)?;
+                if changed {
+                    Ok(())
+                } else {
+                    output.notice("no location was removed: see `reckon key status`")
+                }
             }
         }
     }
@@ -154,6 +154,22 @@ impl RuleStreams {
         let streams = self.stream.map(Streams::StreamId).or(self.prefix.map(Streams::Prefix));
         v1::EncryptionRule { streams, key: key.unwrap_or_default() }
     }
+}
+
+fn print_rule(answer: &v1::EncryptResponse, output: &mut Output) -> Result<(), Failure> {
+    let v1::EncryptResponse { changed, plain_events, uncovered } = answer;
+    if output.is_json() {
+        let uncovered = uncovered_json(uncovered);
+        output.json(
+            &json!({"changed": changed, "plain_events": plain_events, "uncovered": uncovered}),
+        )?;
+    } else {
+        output.line("new events are encrypted")?;
+        if *plain_events {
+            output.line("there is earlier data that is not encrypted: no erasure covers it")?;
+        }
+    }
+    print_uncovered(uncovered, "not encrypted", output)
 }
 
 fn print_change(

@@ -30,7 +30,7 @@ impl Engine {
             if !event.record.has_plain_names() || event.record.is_system() {
                 return Ok(Outcome::Refused(Refusal::InvalidName { name: stream_id.to_owned() }));
             }
-            if is_outdated || !self.state.keys.accepts(&event.record) {
+            if is_outdated || !self.accepts_copies(&event.record)? {
                 return Ok(Outcome::Refused(Refusal::Outdated));
             }
             if heads.contains_key(stream_id) {

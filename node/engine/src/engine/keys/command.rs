@@ -26,6 +26,7 @@ pub enum KeyCommand {
     RemoveRule(RuleTarget),
     /// Creates at most [`KEY_BATCH_MAX`] keys. Skips names that have a key, live or erased. Refused as outdated if an id
     /// is taken, or a key is not wrapped by the store's master key. The first key sets that, if the store has none.
+    /// In a store with sealed keys, they are only offered: the first data that use a key create it.
     Create(Vec<NewKey>),
     /// Erases the key of a name. A name that has no key but is covered by a rule gets an erased key with the random `id`.
     Erase {

@@ -33,7 +33,9 @@ impl Key {
         self.erased_us.is_some()
     }
 
-    pub(super) fn erased_at(&self, erased_us: u64) -> Self {
+    /// This key without its wrapping, erased at a time.
+    #[must_use]
+    pub fn erased_at(&self, erased_us: u64) -> Self {
         Self { wrapped: None, erased_us: Some(erased_us), ..self.clone() }
     }
 
@@ -52,6 +54,13 @@ impl Key {
             }
             (None, None) => buf.put_u8(KIND_WITHHELD),
         }
+    }
+
+    /// Decodes a key from exactly its bytes.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(bytes);
+        let key = Self::read(&mut reader)?;
+        reader.finish().map(|()| key)
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {

@@ -2,224 +2,212 @@
 //!
 //! ```text
 //! revision | revision of the last erasure | erasures since the rotation | seal after the rotation
-//! | has master key (1) | [master key (8)] | rules | locations | keys by id
+//! | has master key (1) | [master key (8)] | rules | locations
+//! | keys in the small state: keys by id
+//! | sealed keys: key count | erased keys | master keys in use with their counts | retired master keys | offers
 //! ```
 //!
 //! Each list begins with its length.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{BufMut as _, BytesMut};
 
-use super::list::{By, KeyList};
-use super::rules::Rules;
-use super::{Key, KeyRule};
+use super::offers::Offers;
+use super::{KEY_PAGE_KEYS, Key, KeyRule, Keys};
 use crate::encryption::MasterKeyId;
+use crate::event::Malformed;
 use crate::event::codec::{Reader, put_prefixed, put_varint};
-use crate::event::{KeyId, Malformed, RecordView};
+use crate::storage::{KeyEntries, keys};
 
-/// Rules, keys and backup locations. Cheap to clone.
+/// Estimated memory of an entry, in addition to its key and value.
+const ENTRY_BYTES: u64 = 80;
+
+/// The keys as far as they are in memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Keys {
-    pub(super) revision: u64,
-    pub(super) erasure_revision: u64,
-    pub(super) erasures_since_rotation: u64,
-    pub(super) rotation_seal: u64,
-    pub(super) master: Option<MasterKeyId>,
-    pub(super) rules: Arc<Rules>,
-    pub(super) locations: Arc<BTreeSet<String>>,
-    pub(super) by_id: KeyList,
-    /// Without renewed keys.
-    by_name: KeyList,
-    /// The same keys, for the look-ups of appends.
-    by_name_hash: KeyList,
-    by_master: Arc<BTreeMap<MasterKeyId, u64>>,
-    erased: u64,
+pub(in crate::engine) struct KeyState {
+    pub summary: Keys,
+    /// With sealed keys: the changes since the last seal. Otherwise all keys.
+    pub(super) entries: Arc<KeyEntries>,
+    entry_bytes: u64,
+    pub(super) offers: Offers,
 }
 
-impl Keys {
-    /// A counter that every change increments; 0: encryption was never used.
-    pub const fn revision(&self) -> u64 {
-        self.revision
+impl KeyState {
+    /// Memory that the next seal frees, in bytes.
+    pub const fn unsealed_bytes(&self) -> u64 {
+        if self.summary.are_sealed { self.entry_bytes } else { 0 }
     }
 
-    /// The revision of the last erasure. A table with a lower revision may contain an erased key.
-    pub const fn erasure_revision(&self) -> u64 {
-        self.erasure_revision
-    }
-
-    /// Number of keys that were erased since the master key last changed. With that master key, they can still be
-    /// recovered from old copies of the log or the state.
-    pub const fn erasures_since_rotation(&self) -> u64 {
-        self.erasures_since_rotation
-    }
-
-    /// The first seal that includes the last rewrap, erasure of a key with an old master key, or change of the master
-    /// key. A member with an older checkpoint may need an old master key after a restart.
-    pub const fn rotation_seal(&self) -> u64 {
-        self.rotation_seal
-    }
-
-    /// The master key that must wrap new keys.
-    pub const fn master(&self) -> Option<MasterKeyId> {
-        self.master
-    }
-
-    /// The master keys that are in use, each with the number of keys that it wraps.
-    pub fn masters(&self) -> &BTreeMap<MasterKeyId, u64> {
-        &self.by_master
-    }
-
-    /// Whether the store has a key, live or erased.
-    pub const fn has_keys(&self) -> bool {
-        self.by_id.len() > 0
-    }
-
-    /// Number of keys that are not erased.
-    pub const fn live(&self) -> u64 {
-        self.by_id.len() as u64 - self.erased
-    }
-
-    /// Number of erased keys, including those whose name was renewed.
-    pub const fn erased(&self) -> u64 {
-        self.erased
-    }
-
-    /// The key of a name, live or erased; `None` if it has none yet or was renewed.
-    pub fn get(&self, name: &str) -> Option<&Arc<Key>> {
-        self.by_name_hash.get(By::NameHash(name))
-    }
-
-    pub fn by_id(&self, id: KeyId) -> Option<&Arc<Key>> {
-        self.by_id.get(By::Id(id))
-    }
-
-    /// The keys of the names after this one, in the byte order of names. An empty name returns all.
-    pub fn after<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Arc<Key>> + use<'a> {
-        self.by_name.after(By::Name(name))
-    }
-
-    pub fn has_rules(&self) -> bool {
-        self.rules.len() > 0
-    }
-
-    /// The rules for exact streams, then those for prefixes, each in byte order.
-    pub fn rules(&self) -> impl Iterator<Item = &KeyRule> {
-        self.rules.iter()
-    }
-
-    /// The rule that applies to a stream.
-    pub fn rule_of(&self, stream_id: &str) -> Option<&KeyRule> {
-        self.rules.of_stream(stream_id)
-    }
-
-    /// The name of the key for new events of a stream; `None`: they are not encrypted.
-    pub fn key_name_of<'a>(&'a self, stream_id: &'a str) -> Option<&'a str> {
-        self.rule_of(stream_id).map(|rule| rule.key.as_deref().unwrap_or(stream_id))
-    }
-
-    /// Whether a rule assigns this key name to a stream.
-    pub fn covers(&self, name: &str) -> bool {
-        self.key_name_of(name) == Some(name)
-            || self.rules().any(|rule| rule.key.as_deref() == Some(name))
-    }
-
-    /// The backup locations that may have a copy of the keys.
-    pub fn locations(&self) -> &BTreeSet<String> {
-        &self.locations
-    }
-
-    /// Whether copied events may be stored: each has a live key, is marked as erased, or is plain in a stream without
-    /// a rule.
-    pub fn accepts(&self, record: &RecordView) -> bool {
-        let has_rule = self.rule_of(record.stream_id()).is_some();
-        record.spans().all(|span| match record.key_id(span) {
-            None => !has_rule,
-            Some(KeyId::ERASED) => record.event(span).data.is_empty(),
-            Some(id) => self.by_id(id).is_some_and(|key| !key.is_erased()),
-        })
-    }
-
-    /// Whether new data of a stream have exactly the live key of its rule, or no key if it has no rule.
-    pub(in crate::engine) fn follows_rule(&self, stream_id: &str, record: &RecordView) -> bool {
-        let demanded = match self.key_name_of(stream_id).map(|name| self.get(name)) {
-            None => None,
-            Some(Some(key)) if !key.is_erased() => Some(key.id),
-            Some(_) => return false,
-        };
-        record.spans().all(|span| record.key_id(span) == demanded)
-    }
-
-    pub(in crate::engine) fn forget_locations(&mut self) {
-        self.locations = Arc::default();
-    }
-
-    /// Adds a key, or replaces the key with its id.
-    pub(super) fn set(&mut self, key: Key) -> Arc<Key> {
-        let key = Arc::new(key);
-        let by_master = Arc::make_mut(&mut self.by_master);
-        if let Some(wrapped) = &key.wrapped {
-            *by_master.entry(wrapped.master).or_default() += 1;
+    /// Ends the seal with this number. Returns the entries of its key run, and their memory in bytes.
+    pub fn freeze(&mut self, seal: u64) -> (Arc<KeyEntries>, u64) {
+        if !self.summary.are_sealed {
+            return Default::default();
         }
-        self.erased += u64::from(key.is_erased());
-        if let Some(old) = self.by_id.insert(By::Id(key.id), Arc::clone(&key)) {
-            self.erased -= u64::from(old.is_erased());
-            if let Some(wrapped) = &old.wrapped {
-                by_master.entry(wrapped.master).and_modify(|count| *count -= 1);
-                by_master.retain(|_, count| *count > 0);
+        self.offers.expire(seal);
+        self.take_entries()
+    }
+
+    /// Lets the next seal move all keys to a key run. They get new numbers, in the order of their ids: the numbers so
+    /// far depend on when a member last read its checkpoint.
+    pub fn begin_sealing(&mut self) {
+        if !self.summary.are_sealed {
+            let keys = self.keys_in_memory();
+            self.clear();
+            for key in &keys {
+                self.add(key);
             }
-            if key.renewed && !old.renewed {
-                self.by_name.remove(By::Name(&key.name));
-                self.by_name_hash.remove(By::NameHash(&key.name));
-            }
+            let summary = &mut self.summary;
+            let replaced =
+                summary.by_master.keys().copied().filter(|id| summary.master != Some(*id));
+            (summary.retired, summary.are_sealed) = (Arc::new(replaced.collect()), true);
         }
+    }
+
+    pub fn forget_locations(&mut self) {
+        self.summary.locations = Arc::default();
+    }
+
+    pub(super) fn take_entries(&mut self) -> (Arc<KeyEntries>, u64) {
+        (std::mem::take(&mut self.entries), std::mem::take(&mut self.entry_bytes))
+    }
+
+    /// Removes all keys.
+    pub(super) fn clear(&mut self) {
+        self.take_entries();
+        self.offers = Offers::default();
+        (self.summary.count, self.summary.erased) = (0, 0);
+        self.summary.by_master = Arc::default();
+    }
+
+    /// The keys in memory, in the order of their ids.
+    pub(super) fn keys_in_memory(&self) -> Vec<Key> {
+        let [first, end] =
+            [0, u64::MAX].map(|number| Box::<[u8]>::from(keys::encryption_key(number)));
+        let mut keys: Vec<_> = (self.entries.range(first..end))
+            .map(|(_, value)| Key::decode(value).expect("this process has encoded the key"))
+            .collect();
+        keys.sort_unstable_by_key(|key| key.id);
+        keys
+    }
+
+    /// Adds a key with the next number.
+    pub(super) fn add(&mut self, key: &Key) {
+        let number = self.summary.count;
+        self.summary.count += 1;
+        self.insert(keys::encryption_key_id(key.id.0), keys::position_value(number));
         if !key.renewed {
-            self.by_name.insert(By::Name(&key.name), Arc::clone(&key));
-            self.by_name_hash.insert(By::NameHash(&key.name), Arc::clone(&key));
+            self.insert(keys::encryption_key_name(&key.name), keys::position_value(number));
         }
-        key
+        self.store(number, key);
+        if key.is_erased() {
+            self.note_change(number);
+        }
     }
 
-    pub(in crate::engine) fn put(&self, buf: &mut BytesMut) {
-        put_varint(buf, self.revision);
-        put_varint(buf, self.erasure_revision);
-        put_varint(buf, self.erasures_since_rotation);
-        put_varint(buf, self.rotation_seal);
-        put_master(buf, self.master);
-        put_varint(buf, self.rules.len() as u64);
-        for rule in self.rules() {
+    /// Replaces the key `old`, which has this number.
+    pub(super) fn replace(&mut self, number: u64, old: &Key, new: &Key) {
+        self.summary.erased -= u64::from(old.is_erased());
+        if let Some(wrapped) = &old.wrapped {
+            let by_master = Arc::make_mut(&mut self.summary.by_master);
+            by_master.entry(wrapped.master).and_modify(|count| *count -= 1);
+            by_master.retain(|_, count| *count > 0);
+            self.note_change(number);
+        }
+        self.store(number, new);
+    }
+
+    fn store(&mut self, number: u64, key: &Key) {
+        self.summary.erased += u64::from(key.is_erased());
+        if let Some(wrapped) = &key.wrapped {
+            *Arc::make_mut(&mut self.summary.by_master).entry(wrapped.master).or_default() += 1;
+        }
+        let mut value = BytesMut::new();
+        key.put(&mut value);
+        self.insert(keys::encryption_key(number), value.into());
+    }
+
+    /// Records that copies of the page from before the current revision are outdated.
+    fn note_change(&mut self, number: u64) {
+        let change = keys::encryption_key_change(self.summary.revision, number / KEY_PAGE_KEYS);
+        self.insert(change, Vec::new());
+    }
+
+    fn insert(&mut self, key: Vec<u8>, value: Vec<u8>) {
+        let bytes = ENTRY_BYTES + (key.len() + value.len()) as u64;
+        if Arc::make_mut(&mut self.entries).insert(key.into(), value.into()).is_none() {
+            self.entry_bytes += bytes;
+        }
+    }
+
+    pub fn put(&self, buf: &mut BytesMut) {
+        let summary = &self.summary;
+        put_varint(buf, summary.revision);
+        put_varint(buf, summary.erasure_revision);
+        put_varint(buf, summary.erasures_since_rotation);
+        put_varint(buf, summary.rotation_seal);
+        put_master(buf, summary.master);
+        put_varint(buf, summary.rules.len() as u64);
+        for rule in summary.rules() {
             rule.put(buf);
         }
-        put_varint(buf, self.locations.len() as u64);
-        for location in self.locations() {
+        put_varint(buf, summary.locations.len() as u64);
+        for location in summary.locations() {
             put_prefixed(buf, location.as_bytes());
         }
-        put_varint(buf, self.by_id.len() as u64);
-        for key in self.by_id.iter() {
-            key.put(buf);
+        put_varint(buf, summary.count);
+        if !summary.are_sealed {
+            return self.keys_in_memory().iter().for_each(|key| key.put(buf));
         }
+        put_varint(buf, summary.erased);
+        put_varint(buf, summary.by_master.len() as u64);
+        for (master, count) in summary.masters() {
+            buf.put_slice(&master.0);
+            put_varint(buf, *count);
+        }
+        put_varint(buf, summary.retired.len() as u64);
+        for master in &*summary.retired {
+            buf.put_slice(&master.0);
+        }
+        self.offers.put(buf);
     }
 
-    pub(in crate::engine) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let mut keys = Self {
+    pub fn read(reader: &mut Reader<'_>, are_sealed: bool) -> Result<Self, Malformed> {
+        let mut summary = Keys {
             revision: reader.varint()?,
             erasure_revision: reader.varint()?,
             erasures_since_rotation: reader.varint()?,
             rotation_seal: reader.varint()?,
             master: read_master(reader)?,
-            ..Self::default()
+            are_sealed,
+            ..Keys::default()
         };
         for _ in 0..reader.varint()? {
-            Arc::make_mut(&mut keys.rules).insert(KeyRule::read(reader)?);
+            Arc::make_mut(&mut summary.rules).insert(KeyRule::read(reader)?);
         }
         for _ in 0..reader.varint()? {
-            Arc::make_mut(&mut keys.locations).insert(reader.text()?.to_owned());
+            Arc::make_mut(&mut summary.locations).insert(reader.text()?.to_owned());
+        }
+        let count = reader.varint()?;
+        if !are_sealed {
+            let mut state = Self { summary, ..Self::default() };
+            for _ in 0..count {
+                state.add(&Key::read(reader)?);
+            }
+            return Ok(state);
+        }
+        (summary.count, summary.erased) = (count, reader.varint()?);
+        if summary.erased > count {
+            return Err(Malformed::NumberTooLarge);
         }
         for _ in 0..reader.varint()? {
-            keys.set(Key::read(reader)?);
+            let master = MasterKeyId(reader.byte_array()?);
+            Arc::make_mut(&mut summary.by_master).insert(master, reader.varint()?);
         }
-        Ok(keys)
+        for _ in 0..reader.varint()? {
+            Arc::make_mut(&mut summary.retired).push_back(MasterKeyId(reader.byte_array()?));
+        }
+        Ok(Self { summary, offers: Offers::read(reader)?, ..Self::default() })
     }
 }
 

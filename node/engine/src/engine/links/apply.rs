@@ -105,9 +105,13 @@ impl Engine {
         let current = self.state.links.get(&name).filter(|link| {
             link.checkpoint_of(run) == Some(from)
                 && (from < next && next <= self.state.next_position)
-                && records.iter().all(|record| self.state.keys.accepts(record))
         });
         let Some(current) = current else { return Ok(Outcome::Link(LinkOutcome::Stale)) };
+        for record in &records {
+            if !self.accepts_copies(record)? {
+                return Ok(Outcome::Link(LinkOutcome::Stale));
+            }
+        }
         let mut link = LinkState::clone(current);
         let stream_id = link_stream(&name);
         let mut head = if records.is_empty() { None } else { self.head(&stream_id)? };

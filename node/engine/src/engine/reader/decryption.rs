@@ -8,7 +8,7 @@ use super::StateReader;
 use crate::encryption::{DataKey, KeyUnavailable, Keyring, erased_record};
 use crate::engine::SharedEngine;
 use crate::engine::error::ReadError;
-use crate::engine::keys::{Key, Keys};
+use crate::engine::keys::{Key, KeyLookUp as _, Keys};
 use crate::engine::page::RecordedEvent;
 use crate::event::{EventSpan, KeyId, RecordView};
 
@@ -26,7 +26,7 @@ impl StateReader {
         Self { decrypts: false, ..self.clone() }
     }
 
-    /// The current rules and keys.
+    /// The current rules, and the summary of the keys.
     pub fn keys(&self) -> Keys {
         self.engine.read().keys().clone()
     }
@@ -41,12 +41,10 @@ impl StateReader {
         if id == KeyId::ERASED {
             return Ok(None);
         }
-        let key = self.engine.read().keys().by_id(id).cloned();
-        let key = key.ok_or(KeyUnavailable::Unknown(id))?;
-        self.unwrap_key(&key)
+        self.unwrap_key(&self.key_with_id(id)?.ok_or(KeyUnavailable::Unknown(id))?)
     }
 
-    /// Like [`Self::data_key`], for a key from [`Self::keys`]. Does not take the engine's lock.
+    /// Like [`Self::data_key`], for a key that was looked up. Does not take the engine's lock.
     pub fn unwrap_key(&self, key: &Key) -> Result<Option<Arc<DataKey>>, ReadError> {
         if key.is_erased() {
             if let Some(keyring) = &self.keyring {
@@ -102,7 +100,7 @@ impl<'a> Decrypter<'a> {
         event: RecordedEvent,
     ) -> Result<RecordedEvent, ReadError> {
         if self.last.as_ref().is_none_or(|(watched, _)| watched.key.id != id) {
-            let watched = WatchedKey::look_up(&self.reader.engine, id)?;
+            let watched = WatchedKey::look_up(self.reader, id)?;
             let data_key = self.reader.unwrap_key(&watched.key)?;
             self.last = Some((Arc::new(watched), data_key));
         }
@@ -126,7 +124,7 @@ fn decrypt_event(
 /// The key of a decrypted event. The event may wait in memory for its delivery while the key is erased.
 pub(in crate::engine) struct WatchedKey {
     /// The key at the time of the read.
-    pub key: Arc<Key>,
+    pub key: Key,
     engine: SharedEngine,
     erasures: Arc<AtomicU64>,
     /// A value of `erasures` at which the key was not erased. The lock is needed only after a change.
@@ -134,14 +132,11 @@ pub(in crate::engine) struct WatchedKey {
 }
 
 impl WatchedKey {
-    fn look_up(shared: &SharedEngine, id: KeyId) -> Result<Self, KeyUnavailable> {
-        let engine = shared.read();
-        Ok(Self {
-            key: Arc::clone(engine.keys().by_id(id).ok_or(KeyUnavailable::Unknown(id))?),
-            engine: Arc::clone(shared),
-            erasures: Arc::clone(&engine.erasures),
-            checked: AtomicU64::new(engine.erasures.load(Ordering::SeqCst)),
-        })
+    fn look_up(reader: &StateReader, id: KeyId) -> Result<Self, ReadError> {
+        let erasures = Arc::clone(&reader.engine.read().erasures);
+        let checked = AtomicU64::new(erasures.load(Ordering::SeqCst));
+        let key = reader.key_with_id(id)?.ok_or(KeyUnavailable::Unknown(id))?;
+        Ok(Self { key, engine: Arc::clone(&reader.engine), erasures, checked })
     }
 
     /// Whether the key is erased now.
@@ -153,8 +148,9 @@ impl WatchedKey {
         if erasures == self.checked.load(Ordering::SeqCst) {
             return false;
         }
-        let engine = self.engine.read_recursive();
-        let erased = engine.keys().by_id(self.key.id).is_some_and(|key| key.is_erased());
+        // The event was read before the erasure, so it may be delivered if a damaged file hides the erasure.
+        let Ok(now) = self.engine.read_recursive().key_with_id(self.key.id) else { return false };
+        let erased = now.is_some_and(|key| key.is_erased());
         if !erased {
             self.checked.store(erasures, Ordering::SeqCst);
         }

@@ -6,12 +6,13 @@ use bytes::Bytes;
 
 use super::StateReader;
 use crate::engine::error::ReadError;
+use crate::engine::keys::KeyLookUp as _;
 use crate::engine::layer::{Layer as _, record_at};
 use crate::engine::page::Direction;
 use crate::engine::snapshots::{
     SNAPSHOTS_STREAM, SnapshotAt, SnapshotDescription, SnapshotEntry, SnapshotList,
 };
-use crate::event::RecordView;
+use crate::event::{KeyId, RecordView};
 
 /// A snapshot without its data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +70,16 @@ impl StateReader {
                 return Ok(data.map(|data| Snapshot { info, data }));
             }
             self.check_removed(stream_id, entry)?;
+        }
+    }
+
+    /// Whether the data of a snapshot can be loaded: `None` if they are erased or removed, otherwise their key.
+    #[allow(clippy::option_option, reason = "data are unreadable, plain or encrypted")]
+    pub fn snapshot_key(&self, entry: &SnapshotEntry) -> Result<Option<Option<KeyId>>, ReadError> {
+        let Some(record) = self.snapshot_record(entry.position + 1)? else { return Ok(None) };
+        match record.key_id(record.first_span()) {
+            Some(id) if !self.is_live_key(id)? => Ok(None),
+            key_id => Ok(Some(key_id)),
         }
     }
 

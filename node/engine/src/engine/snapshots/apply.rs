@@ -32,7 +32,7 @@ impl Engine {
             let name = stream_id.to_owned();
             return Ok(Outcome::Refused(Refusal::InvalidName { name }));
         }
-        if !self.state.keys.follows_rule(stream_id, &save.data) {
+        if !self.follows_key_rule(stream_id, &save.data)? {
             return Ok(Outcome::Refused(Refusal::Outdated));
         }
         let head = match self.live_head(stream_id)? {
@@ -77,6 +77,7 @@ impl Engine {
         };
         let removed: Vec<_> = replaced.into_iter().chain(expired).collect();
         self.set_snapshots(stream_id, snapshots, &removed);
+        self.create_offered_key(stream_id, &save.data);
         self.push_snapshot_record(save.description);
         self.push_snapshot_record(save.data);
         Ok(Outcome::SnapshotSaved(saved))

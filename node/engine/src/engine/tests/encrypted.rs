@@ -3,6 +3,7 @@
 use super::*;
 use crate::encryption::{DataKey, KeyId, Keyring, MasterKey, MasterKeys};
 use crate::engine::keys::{KeyCommand, KeyRule, NewKey, RuleTarget};
+use crate::event::RecordView;
 
 pub(super) const OUTDATED: Outcome = Outcome::Refused(Refusal::Outdated);
 
@@ -140,12 +141,13 @@ fn append_needs_exactly_the_demanded_key() {
 fn copies_need_any_live_key() {
     let mut tested = Tested::with_secret();
     let copy = secret("other", 2, 1).remove(0).record;
-    assert!(tested.reader.keys().accepts(&copy));
+    let shared = Arc::clone(&tested.shared);
+    let accepts = |record: &RecordView| shared.read().accepts_copies(record).unwrap();
+    assert!(accepts(&copy));
     tested.change_keys(erase("user-1", 9));
-    let keys = tested.reader.keys();
-    assert!(!keys.accepts(&copy));
-    assert!(!keys.accepts(&part(Expectation::Any, "user-1", &[(2, "")]).record));
-    assert!(keys.accepts(tested.reader.event_at(0).unwrap().unwrap().record()));
+    assert!(!accepts(&copy));
+    assert!(!accepts(&part(Expectation::Any, "user-1", &[(2, "")]).record));
+    assert!(accepts(tested.reader.event_at(0).unwrap().unwrap().record()));
 }
 
 #[test]

@@ -23,6 +23,7 @@ fn seal_into(store: &Store, sealing: &Sealing) {
         local_state: Engine::removals_mark,
         records: sealing.records(),
         index: sealing.index(),
+        keys: Arc::clone(&sealing.keys),
     };
     store.seal(input).unwrap();
 }

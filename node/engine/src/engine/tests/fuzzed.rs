@@ -73,7 +73,15 @@ fn fuzzed_commands_are_refused_or_applied() {
         });
     }
     let engine = tested.shared.read();
-    assert_eq!(SmallState::decode(&engine.encoded_state()).unwrap(), engine.state);
+    // The numbers of keys in the small state are not stored.
+    let [decoded, state] =
+        [SmallState::decode(&engine.encoded_state()).unwrap(), engine.state.clone()].map(
+            |mut state| {
+                state.keys.begin_sealing();
+                state
+            },
+        );
+    assert_eq!(decoded, state);
 }
 
 #[test]
@@ -138,6 +146,7 @@ fn fuzzed_checkpoints_are_refused_or_canonical() {
         digest: [1; 32],
         records: Vec::new(),
         runs: Vec::new(),
+        key_runs: Vec::new(),
     }
     .encode();
     fuzz(&valid[..valid.len() - 4], |body| {

@@ -80,7 +80,8 @@ impl Model {
     fn check(&self, tested: &Tested) {
         let keys = tested.reader.keys();
         assert_eq!(Keys::of_state(&tested.shared.read().encoded_state()).unwrap(), keys);
-        assert!(keys.after("").map(|key| key.id).eq(self.names.values().copied().map(key_id)));
+        let (named, _) = tested.reader.keys_by_name("", "", usize::MAX).unwrap();
+        assert!(named.iter().map(|key| key.id).eq(self.names.values().copied().map(key_id)));
         assert_eq!(keys.live(), self.live.len() as u64);
         let masters: BTreeSet<_> = self.live.values().map(|number| master(*number).id()).collect();
         assert!(keys.masters().keys().eq(&masters));
@@ -108,11 +109,11 @@ proptest! {
             model.check(&tested);
             backups.push(split_keys(&tested.shared.read().encoded_state()).unwrap().0);
         }
-        let newest = KeyTable::decode(&tested.reader.keys().table().encode()).unwrap();
+        let newest = KeyTable::decode(&tested.reader.key_table().unwrap().encode()).unwrap();
         for backup in backups {
             prop_assert!(Keys::of_state(&backup).unwrap().masters().is_empty());
-            let restored = Keys::of_state(&with_keys(&backup, &newest).unwrap()).unwrap().table();
-            for key in restored.keys() {
+            let restored = split_keys(&with_keys(&backup, &newest).unwrap()).unwrap().1;
+            for key in restored.keys {
                 let is_live = model.live.contains_key(&u64::from_le_bytes(key.id.0));
                 prop_assert_eq!((key.wrapped.is_some(), key.is_erased()), (is_live, !is_live));
             }
@@ -168,32 +169,15 @@ fn refused_key_command_changes_nothing() {
 }
 
 #[test]
-fn clone_of_many_keys_ignores_later_changes() {
-    let (mut tested, wrapping) = (Tested::encrypting(), master(0));
-    let name = |number: u64| format!("user-{number:04}");
-    let batch = (1..=1_500).rev().map(|number| new_key(&name(number), number, &wrapping));
-    tested.change_keys(KeyCommand::Create(batch.collect()));
-    let before = tested.reader.keys();
-    for number in 1..=700 {
-        assert!(tested.change_keys(erase(&name(number), number)));
-        assert!(tested.change_keys(KeyCommand::Renew { name: name(number) }));
-    }
-    let keys = tested.reader.keys();
-    assert_eq!((before.after("").count(), keys.live(), keys.erased()), (1_500, 800, 700));
-    assert!(before.after(&name(700)).eq(keys.after("")));
-    assert_eq!(Keys::of_state(&tested.shared.read().encoded_state()).unwrap(), keys);
-}
-
-#[test]
 fn merged_table_keeps_lost_keys_until_erasure() {
     let (backup, older) = split_keys(&Tested::with_secret().shared.read().encoded_state()).unwrap();
     let mut new_epoch = Tested::encrypting();
-    let mut table = new_epoch.reader.keys().table();
+    let mut table = new_epoch.reader.key_table().unwrap();
     assert_eq!(with_keys(&backup, &table), Err(KeyTableError::Missing(key_id(1))));
     table.merge(&older);
     assert_eq!(table.get(key_id(1)), older.get(key_id(1)));
     new_epoch.change_keys(erase("user-1", 9));
-    let mut erased = new_epoch.reader.keys().table();
+    let mut erased = new_epoch.reader.key_table().unwrap();
     erased.merge(&table);
     table.merge(&erased);
     assert!(erased.masters().is_empty() && table.masters().is_empty());

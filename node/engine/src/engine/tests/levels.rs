@@ -129,6 +129,7 @@ fn rules_of_released_levels_never_change() {
         FeatureLevel::SCAVENGES,
         FeatureLevel::DATA,
         FeatureLevel::DEFINITION_NOTICES,
+        FeatureLevel::SEALED_KEYS,
     ];
     for level in levels {
         assert_eq!(*level.rules(), rules, "level {level}");

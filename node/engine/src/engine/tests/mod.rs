@@ -13,6 +13,7 @@ mod lifecycle;
 mod reads;
 mod rewritten;
 mod scavenging;
+mod sealed_keys;
 mod sealing;
 mod snapshots;
 mod subscriptions;

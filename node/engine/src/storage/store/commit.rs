@@ -75,6 +75,7 @@ mod tests {
             local_state: bytes::Bytes::new,
             records: Vec::new(),
             index: Vec::<(Vec<u8>, Vec<u8>)>::new(),
+            keys: Arc::default(),
         });
         let shared = &*store.shared;
         let write = |catalogue: &Catalogue, checkpoint: &Arc<Checkpoint>| {

@@ -97,7 +97,8 @@ impl Store {
             let (records, runs) = (offered.records.clone(), offered.runs.clone());
             // The engine's local state depends on the files.
             let local_state = offered.local_state.clone();
-            Ok(Checkpoint { local_state, records, runs, ..now.clone() })
+            let key_runs = offered.key_runs.clone();
+            Ok(Checkpoint { local_state, records, runs, key_runs, ..now.clone() })
         };
         let write = Catalogue::set_checkpoint;
         shared.replacements.fetch_add(1, Ordering::Relaxed);
@@ -125,13 +126,11 @@ impl Shared {
                 let _ = self.volume.remove(&names::damaged_path(name));
             }
         }
-        for layer in &before.sealed.layers {
-            if received.contains(layer.run.path()) {
-                layer.run.evict();
-            }
-            for file in layer.records.iter().filter(|file| received.contains(file.reader.path())) {
-                file.reader.evict();
-            }
+        for run in before.sealed.runs().filter(|run| received.contains(run.path())) {
+            run.evict();
+        }
+        for records in before.sealed.records().filter(|file| received.contains(file.path())) {
+            records.evict();
         }
     }
 }

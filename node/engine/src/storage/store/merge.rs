@@ -218,25 +218,26 @@ fn merge_runs(
         missing += reader.missing()?;
     }
     let prefix = names::run_prefix(level, &seals);
-    let file = write_merged(shared, volume, output, &prefix, &plan.runs, missing)?;
+    let files = plan.runs.iter().map(|run| &run.file);
+    let file = write_merged(shared, volume, output, &prefix, files, missing)?;
     Ok(RunMeta { file, level, seals, positions })
 }
 
 /// Writes a run with the keys of several runs, which are in order from the oldest to the newest. `missing`: see
 /// [`RunWriter::set_missing`].
-pub(super) fn write_merged(
+pub(super) fn write_merged<'a>(
     shared: &Shared,
     volume: &GuardedVolume,
     output: &mut Output<'_>,
     prefix: &str,
-    runs: &[RunMeta],
+    runs: impl IntoIterator<Item = &'a FileMeta>,
     missing: u64,
 ) -> Result<FileMeta, StoreError> {
     let (file, ()) = output.write(prefix, |path| {
         let mut writer = RunWriter::create(volume, path)?;
-        let mut sources = Vec::with_capacity(runs.len());
+        let mut sources = Vec::new();
         for run in runs {
-            let reader = RunReader::new(&shared.files, &run.file.name, run.file.bytes);
+            let reader = RunReader::new(&shared.files, &run.name, run.bytes);
             sources.push(reader.entries()?);
         }
         let mut merged = MergedEntries::new(sources)?;
@@ -281,6 +282,7 @@ mod tests {
             digest: [0; 32],
             records: Vec::new(),
             runs,
+            key_runs: Vec::new(),
         }
     }
 

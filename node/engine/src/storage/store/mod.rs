@@ -10,6 +10,7 @@
 mod commit;
 mod error;
 mod fence;
+mod key_runs;
 mod merge;
 mod obsolete;
 mod output;
@@ -41,6 +42,7 @@ use super::recovery::Recovery;
 use super::sealed::Sealed;
 use super::volume::{DirectoryVolume, Volume};
 pub use error::{OpenError, StoreError};
+pub use key_runs::KeyEntries;
 pub use merge::MergePlan;
 use obsolete::Obsolete;
 pub use obsolete::Pin;
@@ -344,9 +346,9 @@ impl Store {
     pub fn bytes(&self) -> Result<BTreeMap<&'static str, u64>, StoreError> {
         let mut parts = BTreeMap::new();
         if let Some(checkpoint) = self.checkpoint() {
-            let records = checkpoint.records.iter().map(|records| records.file.bytes).sum();
+            let records: u64 = checkpoint.records.iter().map(|records| records.file.bytes).sum();
             parts.insert(RECORDS_FOLDER, records);
-            parts.insert(RUNS_FOLDER, checkpoint.runs.iter().map(|run| run.file.bytes).sum());
+            parts.insert(RUNS_FOLDER, checkpoint.file_bytes() - records);
         }
         let volume = &self.shared.volume;
         let size = |path: &str| volume.open(path).and_then(|file| file.bytes());

@@ -95,17 +95,14 @@ impl Shared {
         let parts_before = Parts::of(before.checkpoint.as_deref());
         // An obsolete file can be part of the state again: the same name means the same contents.
         changes.obsolete.retain(|obsolete| parts.named(obsolete.path()).is_none());
-        for layer in &before.sealed.layers {
-            let records =
-                layer.records.iter().map(|file| Reader::Records(Arc::clone(&file.reader)));
-            for reader in records.chain([Reader::Run(Arc::clone(&layer.run))]) {
-                let mut obsolete = Obsolete { bytes: 0, reader };
-                if parts.named(obsolete.path()).is_none() {
-                    let file = parts_before.named(obsolete.path());
-                    obsolete.bytes = file.map_or(0, |file| file.bytes);
-                    changes.fenced.remove(obsolete.path());
-                    changes.obsolete.push(obsolete);
-                }
+        let records = before.sealed.records().cloned().map(Reader::Records);
+        for reader in records.chain(before.sealed.runs().cloned().map(Reader::Run)) {
+            let mut obsolete = Obsolete { bytes: 0, reader };
+            if parts.named(obsolete.path()).is_none() {
+                let file = parts_before.named(obsolete.path());
+                obsolete.bytes = file.map_or(0, |file| file.bytes);
+                changes.fenced.remove(obsolete.path());
+                changes.obsolete.push(obsolete);
             }
         }
         drop(before);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::checkpoint::{Checkpoint, FileMeta, RecordsMeta, RunMeta};
+use super::super::checkpoint::{Checkpoint, FileMeta, RecordsMeta};
 use super::super::names;
 use super::super::records::RecordsReader;
 use super::super::run::RunReader;
@@ -16,7 +16,7 @@ impl Store {
         let path =
             |file: &FileMeta| received.contains(&file.name).then(|| names::staged_path(&file.name));
         let files = &self.shared.files;
-        for RunMeta { file, .. } in &checkpoint.runs {
+        for file in checkpoint.runs.iter().map(|run| &run.file).chain(&checkpoint.key_runs) {
             if let Some(path) = path(file) {
                 RunReader::new(files, path, file.bytes).len()?;
             }

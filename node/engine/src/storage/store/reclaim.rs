@@ -232,7 +232,8 @@ impl Store {
             runs.push(self.write_keys(&mut partial, meta, reader, &present, 0)?);
         }
         let prefix = names::run_prefix(meta.level, &meta.seals);
-        let file = write_merged(shared, &self.volume(), output, &prefix, &runs, missing)?;
+        let files = runs.iter().map(|run| &run.file);
+        let file = write_merged(shared, &self.volume(), output, &prefix, files, missing)?;
         Ok(RunMeta { file, ..meta.clone() })
     }
 

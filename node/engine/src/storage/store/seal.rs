@@ -9,13 +9,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ring::digest;
 
-use super::super::checkpoint::{Checkpoint, LogPosition, RecordsMeta, RunMeta};
+use super::super::checkpoint::{Checkpoint, FileMeta, LogPosition, RecordsMeta, RunMeta};
 use super::super::guard::GuardedVolume;
 use super::super::names;
 use super::super::records::RecordsWriter;
 use super::super::run::RunWriter;
 use super::output::Output;
-use super::{Shared, Store, StoreError};
+use super::{KeyEntries, Shared, Store, StoreError};
 use crate::event::StoredRecord;
 
 /// The number of entries that are written between two checks whether the store is stopping.
@@ -43,6 +43,8 @@ pub struct SealInput<L, R, I> {
     pub records: R,
     /// Keys and values of the run, in ascending order of keys; see [`super::super::keys`].
     pub index: I,
+    /// The entries of the key run; empty if no encryption key has changed.
+    pub keys: Arc<KeyEntries>,
 }
 
 impl Store {
@@ -79,9 +81,17 @@ impl Store {
                 input.records,
                 &mut digest,
             )?;
-            let run = write_run(shared, &volume, &mut output, seal, &positions, input.index)?;
-            Some((records, run))
+            let (level, seals) = (0, seal..=seal);
+            let prefix = names::run_prefix(level, &seals);
+            let file = write_run(shared, &volume, &mut output, &prefix, input.index)?;
+            Some((records, RunMeta { file, level, seals, positions: positions.clone() }))
         };
+        let mut key_run = None;
+        if !input.keys.is_empty() {
+            let entries = input.keys.iter().inspect(|(key, value)| digest.add_entry(key, value));
+            let prefix = names::key_run_prefix("sealed");
+            key_run = Some(write_run(shared, &volume, &mut output, &prefix, entries)?);
+        }
         let digest = digest.finish(&state);
         shared.commit(output, |now| {
             check_order(now, seal, &positions)?;
@@ -91,6 +101,8 @@ impl Store {
                 records.push(new_records);
                 runs.push(new_run);
             }
+            let mut key_runs = now.map(|now| now.key_runs.clone()).unwrap_or_default();
+            key_runs.extend(key_run);
             let end_position = positions.end;
             Ok(Checkpoint {
                 seal,
@@ -102,6 +114,7 @@ impl Store {
                 digest,
                 records,
                 runs,
+                key_runs,
             })
         })
     }
@@ -150,16 +163,14 @@ fn write_records(
     })
 }
 
-fn write_run(
+pub(super) fn write_run(
     shared: &Shared,
     volume: &GuardedVolume,
     output: &mut Output<'_>,
-    seal: u64,
-    positions: &Range<u64>,
+    prefix: &str,
     index: impl IntoIterator<Item = (impl AsRef<[u8]>, impl AsRef<[u8]>)>,
-) -> Result<RunMeta, StoreError> {
-    let (level, seals) = (0, seal..=seal);
-    let (file, ()) = output.write(&names::run_prefix(level, &seals), |path| {
+) -> Result<FileMeta, StoreError> {
+    let (file, ()) = output.write(prefix, |path| {
         let mut writer = RunWriter::create(volume, path)?;
         for (count, (key, value)) in index.into_iter().enumerate() {
             if count % ENTRIES_BETWEEN_STOP_CHECKS == 0 {
@@ -169,10 +180,11 @@ fn write_run(
         }
         Ok((writer.finish()?, ()))
     })?;
-    Ok(RunMeta { file, level, seals, positions: positions.clone() })
+    Ok(file)
 }
 
-/// SHA-256 over the previous digest, each record with its position, version and time, and the small state.
+/// SHA-256 over the previous digest, each record with its position, version and time, the entries of the key run, and
+/// the small state.
 struct ContentDigest(digest::Context);
 
 impl ContentDigest {
@@ -197,6 +209,11 @@ impl ContentDigest {
         }
         self.0.update(&header);
         self.0.update(bytes);
+    }
+
+    fn add_entry(&mut self, key: &[u8], value: &[u8]) {
+        self.0.update(key);
+        self.0.update(value);
     }
 
     fn finish(mut self, state: &[u8]) -> [u8; 32] {

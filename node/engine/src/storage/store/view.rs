@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::super::checkpoint::Checkpoint;
+use super::super::checkpoint::{Checkpoint, FileMeta};
 use super::super::files::Files;
 use super::super::records::RecordsReader;
 use super::super::run::RunReader;
@@ -26,25 +26,27 @@ impl View {
     ) -> Self {
         let mut runs: HashMap<&str, &Arc<RunReader>> = HashMap::new();
         let mut records: HashMap<&str, &Arc<RecordsReader>> = HashMap::new();
-        for layer in before.iter().flat_map(|before| &before.sealed.layers) {
-            runs.insert(layer.run.path(), &layer.run);
-            for file in &layer.records {
-                records.insert(file.reader.path(), &file.reader);
-            }
+        if let Some(Self { sealed, .. }) = before {
+            runs.extend(sealed.runs().map(|reader| (reader.path(), reader)));
+            records.extend(sealed.records().map(|reader| (reader.path(), reader)));
         }
         for name in received {
             runs.remove(name.as_str());
             records.remove(name.as_str());
         }
-        let mut layers = Vec::new();
+        let run_reader = |FileMeta { name, bytes, .. }: &FileMeta| {
+            let reader = runs.get(name.as_str()).map(|reader| Arc::clone(reader));
+            reader.unwrap_or_else(|| Arc::new(RunReader::new(files, name, *bytes)))
+        };
+        let mut sealed = Sealed::default();
         if let Some(checkpoint) = &checkpoint {
+            sealed.seal = checkpoint.seal;
+            sealed.key_runs = checkpoint.key_runs.iter().map(run_reader).collect();
             let mut metas = checkpoint.records.iter().peekable();
             for run in &checkpoint.runs {
-                let (name, bytes) = (&run.file.name, run.file.bytes);
-                let reader = runs.get(name.as_str()).map(|reader| Arc::clone(reader));
                 let mut layer = SealedLayer {
                     positions: run.positions.clone(),
-                    run: reader.unwrap_or_else(|| Arc::new(RunReader::new(files, name, bytes))),
+                    run: run_reader(&run.file),
                     records: Vec::new(),
                 };
                 let in_layer =
@@ -59,9 +61,9 @@ impl View {
                             .unwrap_or_else(|| Arc::new(RecordsReader::new(files, name, bytes))),
                     });
                 }
-                layers.push(layer);
+                sealed.layers.push(layer);
             }
         }
-        Self { checkpoint, sealed: Arc::new(Sealed { layers }) }
+        Self { checkpoint, sealed: Arc::new(sealed) }
     }
 }

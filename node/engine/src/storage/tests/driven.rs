@@ -185,6 +185,7 @@ pub fn seal(store: &Store, batch: &Batch) -> Result<Arc<Checkpoint>, StoreError>
         local_state: || Bytes::from_static(b"local"),
         records: batch.records.iter().cloned(),
         index: sample::index(&batch.records),
+        keys: Arc::default(),
     })
 }
 

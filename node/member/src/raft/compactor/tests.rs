@@ -80,6 +80,7 @@ impl Member {
             local_state: Engine::removals_mark,
             records: sealing.records(),
             index: sealing.index(),
+            keys: Arc::clone(&sealing.keys),
         };
         store.seal(input).unwrap();
         engine.write().replace_files(store.sealed());

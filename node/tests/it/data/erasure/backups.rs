@@ -47,7 +47,7 @@ pub async fn restore(store: &Store, url: &str) -> Result<(), Status> {
 
 fn only_table(folder: &Path) -> PathBuf {
     let mut tables = files_in(folder);
-    tables.retain(|path| path.parent().is_some_and(|parent| parent.ends_with("keys")));
+    tables.retain(|path| path.parent().is_some_and(|parent| parent.ends_with("000000")));
     assert_eq!(tables.len(), 1, "{tables:?}");
     tables.remove(0)
 }
@@ -86,7 +86,7 @@ async fn restore_needs_master_key_and_key_table() {
     drop(store);
     let empty = start_empty(2).await;
     let node = &empty.nodes[0];
-    reckon(node, &["backup", "verify", "--to", &url]);
+    assert!(reckon_fails(node, &["backup", "verify", "--to", &url]).contains("master key"));
     assert_eq!(refusal(restore(&empty, &url).await), Some(Reason::KeyUnavailable));
 
     add_master_key(node, 1);
@@ -147,8 +147,8 @@ async fn files_contain_neither_plain_data_nor_keys() {
     let table = only_table(backups.path());
     let keys = KeyTable::decode(&fs::read(&table).unwrap()).unwrap();
     fs::remove_file(table).unwrap();
-    assert_eq!(keys.keys().count(), 2);
-    for key in keys.keys() {
+    assert_eq!(keys.keys.len(), 2);
+    for key in &keys.keys {
         assert!(!any_file_contains(backups.path(), &key.wrapped.as_ref().unwrap().bytes));
     }
     for folder in [node.data.as_path(), backups.path(), archive.path()] {

@@ -2,7 +2,9 @@
 
 mod backups;
 mod calls;
+mod copies;
 mod master_keys;
+mod uncovered;
 
 use std::fs;
 use std::path::{Path, PathBuf};

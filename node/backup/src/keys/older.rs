@@ -1,0 +1,156 @@
+//! The tables that only older backups use: those of earlier lineages, and the single table after the keys were sealed.
+//! They may have keys that the store has lost, in any page. So an update reads all of them, until a prune removes them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use reckon_engine::encryption::{KeyId, MasterKeyId};
+use reckon_engine::engine::keys::{Key, KeyLookUp as _, Keys};
+use reckon_engine::engine::{ReadError, StateReader};
+
+use super::versions::Versions;
+use super::{KeySource, damaged, failed, update_all};
+use crate::error::BackupError;
+use crate::manifest::Manifest;
+use crate::repository::Folder;
+
+/// How often a table is read while other members replace it.
+const WRITE_ATTEMPTS: usize = 8;
+
+/// The erasures of a store.
+#[derive(Debug, Default)]
+struct Erasures {
+    /// The time of each erasure.
+    by_id: BTreeMap<KeyId, u64>,
+    /// The last erased key of each name.
+    by_name: BTreeMap<String, Key>,
+}
+
+impl Folder {
+    /// Returns the master keys that the older tables need afterwards.
+    pub(super) async fn update_older_tables(
+        &self,
+        source: &KeySource,
+    ) -> Result<BTreeSet<MasterKeyId>, BackupError> {
+        let mut tables = Vec::new();
+        for lineage in self.list_lineages().await? {
+            if lineage > source.lineage {
+                return Err(self.other_history("a newer epoch"));
+            }
+            if lineage < source.lineage {
+                tables.extend(
+                    self.list_pages(lineage)
+                        .await?
+                        .into_keys()
+                        .map(|page| self.page(lineage, page)),
+                );
+            }
+        }
+        if !self.single_table().list().await?.is_empty() {
+            tables.push(self.single_table());
+        }
+        if tables.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let erasures = &Erasures::of(&source.reader)?;
+        let needed =
+            update_all(tables.into_iter().map(|table| update_table(table, source, erasures)))
+                .await?;
+        Ok(needed.into_iter().flatten().collect())
+    }
+
+    /// Removes the older tables that none of these backups uses.
+    pub(crate) async fn delete_unused_keys(
+        &self,
+        backups: &[&Manifest],
+    ) -> Result<(), BackupError> {
+        const ALL: (u64, u64, u64) = (u64::MAX, 0, 0);
+        let used: BTreeSet<_> =
+            backups.iter().filter(|it| it.needs_keys).map(|it| it.key_pages()).collect();
+        let Some(&Some(newest)) = used.last() else { return Ok(()) };
+        if !used.contains(&None) {
+            self.single_table().delete_below(ALL).await?;
+        }
+        for lineage in self.list_lineages().await? {
+            if lineage < newest && !used.contains(&Some(lineage)) {
+                for page in self.list_pages(lineage).await?.into_keys() {
+                    self.page(lineage, page).delete_below(ALL).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the master keys that the table needs afterwards. Only one writer can create the successor of a version, so
+/// no erasure of another writer is lost.
+async fn update_table(
+    versions: Versions<'_>,
+    source: &KeySource,
+    erasures: &Erasures,
+) -> Result<BTreeSet<MasterKeyId>, BackupError> {
+    for _ in 0..WRITE_ATTEMPTS {
+        let Some((version, table)) = versions.newest().await? else { return Ok(BTreeSet::new()) };
+        let (mut table, keys, mut changed) = (table.map_err(damaged)?, source.reader.keys(), false);
+        for key in table.keys.iter_mut().filter(|key| !key.is_erased()) {
+            if let Some(erased_us) = erasures.time_of(key, &source.reader)? {
+                (*key, changed) = (key.erased_at(erased_us), true);
+            }
+            changed |= source.rewrap(&keys, key);
+        }
+        if !changed {
+            return versions.delete_below(version).await.map(|()| table.masters());
+        }
+        let next = versions.path_of((version.0, version.1, version.2 + 1));
+        versions.folder.create(&next, table.encode().into()).await?;
+    }
+    Err(failed("it was replaced during each update"))
+}
+
+impl Erasures {
+    fn of(reader: &StateReader) -> Result<Self, ReadError> {
+        let mut erasures = Self::default();
+        for page in reader.changed_key_pages(0)?.into_keys() {
+            for key in reader.key_page(page)?.keys {
+                let Some(erased_us) = key.erased_us else { continue };
+                erasures.by_id.insert(key.id, erased_us);
+                if erasures
+                    .by_name
+                    .get(&key.name)
+                    .is_none_or(|known| known.renewed && known.erased_us <= key.erased_us)
+                {
+                    erasures.by_name.insert(key.name.clone(), key);
+                }
+            }
+        }
+        Ok(erasures)
+    }
+
+    /// When the store erased a key. A key that the store has lost is erased with its name.
+    fn time_of(&self, key: &Key, reader: &StateReader) -> Result<Option<u64>, ReadError> {
+        if let Some(erased_us) = self.by_id.get(&key.id) {
+            return Ok(Some(*erased_us));
+        }
+        let named = self.by_name.get(&key.name);
+        match named.filter(|named| !named.renewed || named.erased_us > Some(key.created_us)) {
+            Some(named) if reader.key_with_id(key.id)?.is_none() => Ok(named.erased_us),
+            _ => Ok(None),
+        }
+    }
+}
+
+impl KeySource {
+    /// Wraps a key with the master key of the store, if it has an earlier one. Returns whether it did.
+    pub(super) fn rewrap(&self, keys: &Keys, key: &mut Key) -> bool {
+        let Some((old, current)) = key.wrapped.as_ref().zip(keys.master()) else { return false };
+        if old.master == current {
+            return false;
+        }
+        let masters = self.keyring.master_keys();
+        // A member that lags must not undo a rotation.
+        let is_earlier = keys.is_retired(old.master)
+            || masters.ids().into_iter().take_while(|id| *id != current).any(|id| id == old.master);
+        let master = masters.get(current).filter(|_| is_earlier);
+        let wrapped = master.and_then(|master| self.keyring.rewrap(key.id, old, master).ok());
+        wrapped.map(|wrapped| key.wrapped = Some(wrapped)).is_some()
+    }
+}

@@ -1,0 +1,134 @@
+//! The table of a lineage, in pages. An erasure replaces one page, and a backup writes only the pages that changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::path::Path;
+use reckon_base::limits;
+use reckon_engine::engine::keys::KeyTable;
+use tokio::time::{Instant, sleep};
+
+use super::versions::{Version, Versions, parse_name};
+use super::{KeySource, update_all};
+use crate::error::BackupError;
+use crate::job::Job;
+use crate::owner::Lineage;
+use crate::repository::Folder;
+
+const PAGES: &str = "key-pages";
+
+impl Folder {
+    /// Writes each page that differs from the store. Afterwards the table has every live key of the store.
+    pub(crate) async fn write_pages(
+        &self,
+        source: &KeySource,
+        job: &Job,
+    ) -> Result<(), BackupError> {
+        let writing = stream::iter(0..source.reader.keys().pages()).map(|page| async move {
+            job.check()?;
+            self.write_page(source, page).await
+        });
+        writing.buffer_unordered(limits::KEY_PAGES_IN_FLIGHT_MAX).try_collect().await
+    }
+
+    /// Writes the pages with an erasure or a rewrap after the revision `done`. Without it, the names of the pages say
+    /// which ones are outdated.
+    pub(super) async fn update_pages(
+        &self,
+        source: &KeySource,
+        done: Option<u64>,
+    ) -> Result<(), BackupError> {
+        let mut due = source.reader.changed_key_pages(done.map_or(0, |done| done + 1))?;
+        if done.is_none() {
+            let listed = self.list_pages(source.lineage).await?;
+            let oldest = |page: &u64| listed.get(page)?.first().map(|version| version.1);
+            due.retain(|page, changed| oldest(page).is_none_or(|revision| revision < *changed));
+        }
+        update_all(due.into_keys().map(|page| self.write_page(source, page))).await.map(drop)
+    }
+
+    async fn write_page(&self, source: &KeySource, page: u64) -> Result<(), BackupError> {
+        let versions = self.page(source.lineage, page);
+        let newest = versions.newest().await?;
+        let own = self
+            .page_since(source, page, newest.as_ref().map_or(0, |(version, _)| version.1))
+            .await?;
+        let mut version = (source.lineage.epoch, own.revision(), 0);
+        match newest {
+            Some((found, Ok(table))) if table.keys == own.keys => {
+                return versions.delete_below(found).await;
+            }
+            Some((found, Ok(table))) if found >= version || !own.continues(&table) => {
+                return Err(self.other_history("keys"));
+            }
+            Some((found, Err(error))) => {
+                tracing::warn!(%error, page, "a damaged page of the key table is replaced");
+                version = version.max((found.0, found.1, found.2 + 1));
+            }
+            _ => {}
+        }
+        let (written, table) = versions.write(version, &own).await?;
+        if !table.continues(&own) {
+            return Err(self.other_history("keys"));
+        }
+        versions.delete_below(written).await
+    }
+
+    /// A page of the store at this revision or a later one. Another member may have applied more of the log.
+    async fn page_since(
+        &self,
+        source: &KeySource,
+        page: u64,
+        revision: u64,
+    ) -> Result<KeyTable, BackupError> {
+        let give_up = Instant::now() + limits::KEY_CATCH_UP_MAX;
+        while source.reader.keys().revision() < revision {
+            if Instant::now() >= give_up {
+                return Err(self.other_history("keys, or this member lags"));
+            }
+            sleep(limits::ERASURE_POLL_INTERVAL).await;
+        }
+        Ok(source.reader.key_page(page)?)
+    }
+
+    pub(super) fn page(&self, lineage: Lineage, page: u64) -> Versions<'_> {
+        Versions { folder: self, path: self.pages_path(lineage).join(format!("{page:06}")) }
+    }
+
+    /// The versions of each page of a lineage.
+    pub(super) async fn list_pages(
+        &self,
+        lineage: Lineage,
+    ) -> Result<BTreeMap<u64, BTreeSet<Version>>, BackupError> {
+        let mut pages: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        let mut listing = self.objects.list(Some(&self.pages_path(lineage)));
+        while let Some(object) = listing.try_next().await.map_err(not_listed)? {
+            let mut parts = object.location.as_ref().rsplit('/');
+            let version = parts.next().and_then(parse_name);
+            if let Some((version, page)) =
+                version.zip(parts.next().and_then(|page| page.parse().ok()))
+            {
+                pages.entry(page).or_default().insert(version);
+            }
+        }
+        Ok(pages)
+    }
+
+    /// The lineages that have a table.
+    pub(super) async fn list_lineages(&self) -> Result<Vec<Lineage>, BackupError> {
+        let listed = self.objects.list_with_delimiter(Some(&self.path.clone().join(PAGES))).await;
+        let lineage = |path: &Path| {
+            let (generation, epoch) = path.filename()?.split_once('-')?;
+            Some(Lineage { generation: generation.parse().ok()?, epoch: epoch.parse().ok()? })
+        };
+        Ok(listed.map_err(not_listed)?.common_prefixes.iter().filter_map(lineage).collect())
+    }
+
+    fn pages_path(&self, Lineage { generation, epoch }: Lineage) -> Path {
+        self.path.clone().join(PAGES).join(format!("{generation:04}-{epoch:06}"))
+    }
+}
+
+fn not_listed(error: object_store::Error) -> BackupError {
+    BackupError::repository("the key tables cannot be listed")(error)
+}

@@ -1,0 +1,122 @@
+//! The owner of a folder: a store, and one incarnation of it. Only the owner changes the folder. So neither a copy of
+//! the store nor another store with its cluster id can harm the backups.
+
+use object_store::ObjectStore;
+use object_store::path::Path;
+use reckon_engine::engine::Incarnation;
+use serde::{Deserialize, Serialize};
+
+use crate::error::BackupError;
+use crate::repository::{Folder, get};
+
+const OWNER: &str = "owner.json";
+
+/// A part of the history of a folder in which its backups and keys follow each other without a loss.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Lineage {
+    /// How often the folder was taken over.
+    pub generation: u64,
+    /// The epoch of the store.
+    pub epoch: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Owner {
+    pub cluster_id: String,
+    /// Absent: the store had no incarnation yet. The first one that is no copy adopts the folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    incarnation: Option<String>,
+    #[serde(default)]
+    generation: u64,
+}
+
+impl Folder {
+    /// Fails if the folder belongs to a store with another cluster id. Returns whether it has an owner.
+    pub async fn check_owner(&self) -> Result<bool, BackupError> {
+        Ok(self.owner().await?.is_some())
+    }
+
+    /// Like [`Self::generation_for`], but a folder without an owner gets this one.
+    pub async fn claim(&self, own: Option<Incarnation>) -> Result<u64, BackupError> {
+        if self.create(&self.owner_path(), self.encode_owner(own, 0)).await? {
+            return Ok(0);
+        }
+        Ok(self.generation_for(own).await?.unwrap_or_default())
+    }
+
+    /// The generation of the folder; `None` if it has no owner. Fails unless this incarnation may change the folder.
+    pub async fn generation_for(
+        &self,
+        own: Option<Incarnation>,
+    ) -> Result<Option<u64>, BackupError> {
+        let Some(Owner { incarnation, generation, .. }) = self.owner().await? else {
+            return Ok(None);
+        };
+        let is_copy = own.is_some_and(|own| own.is_copy);
+        if incarnation.is_none() && own.is_some() && !is_copy {
+            self.put(&self.owner_path(), self.encode_owner(own, generation)).await?;
+        } else if incarnation != own.map(text_of) {
+            let what = if is_copy {
+                "belongs to the store from whose volumes this one was copied"
+            } else {
+                "belongs to another store with the same cluster id"
+            };
+            return Err(BackupError::OtherHistory {
+                folder: self.path.to_string(),
+                what: what.to_owned(),
+            });
+        }
+        Ok(Some(generation))
+    }
+
+    /// Makes this incarnation the owner, and begins a generation. The earlier backups stay, and become the older ones.
+    pub async fn take_over(&self, own: Incarnation) -> Result<(), BackupError> {
+        let missing = || BackupError::NotFound(format!("{} has no backups", self.path));
+        let generation = self.owner().await?.ok_or_else(missing)?.generation + 1;
+        self.put(&self.owner_path(), self.encode_owner(Some(own), generation)).await
+    }
+
+    /// The error for a folder that has something that the history of this store lacks.
+    pub fn other_history(&self, found: &str) -> BackupError {
+        let what = format!("was written by another history of this store: it has {found}");
+        BackupError::OtherHistory { folder: self.path.to_string(), what }
+    }
+
+    async fn owner(&self) -> Result<Option<Owner>, BackupError> {
+        match owner_of(&*self.objects, &self.path).await? {
+            Some(owner) if owner.cluster_id != self.cluster_id() => Err(BackupError::Foreign {
+                folder: self.path.to_string(),
+                owner: owner.cluster_id,
+                own: self.cluster_id().to_owned(),
+            }),
+            owner => Ok(owner),
+        }
+    }
+
+    fn encode_owner(&self, own: Option<Incarnation>, generation: u64) -> Vec<u8> {
+        let owner = Owner {
+            cluster_id: self.cluster_id().to_owned(),
+            incarnation: own.map(text_of),
+            generation,
+        };
+        serde_json::to_vec(&owner).expect("an owner is plain data")
+    }
+
+    fn owner_path(&self) -> Path {
+        self.path.clone().join(OWNER)
+    }
+}
+
+pub(super) async fn owner_of(
+    objects: &dyn ObjectStore,
+    folder: &Path,
+) -> Result<Option<Owner>, BackupError> {
+    let path = folder.clone().join(OWNER);
+    let Some(object) = get(objects, &path).await? else { return Ok(None) };
+    serde_json::from_slice(&object)
+        .map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))
+}
+
+fn text_of(incarnation: Incarnation) -> String {
+    format!("{:016x}", incarnation.id)
+}

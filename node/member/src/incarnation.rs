@@ -1,0 +1,72 @@
+//! Keeps the incarnation of the store: see [`Incarnation`]. A leader on a copied volume marks the store as a copy. A
+//! follower on a copied volume has joined its leader's store, whichever that is.
+
+use reckon_api::v1;
+use reckon_backup::NewPlace;
+use reckon_base::limits;
+use reckon_engine::engine::{Command, FeatureLevel, Incarnation, IncarnationCommand, Outcome};
+use tokio::time::timeout;
+
+use crate::keys::{KeyError, random};
+use crate::node::Node;
+use crate::raft::proposer::ProposeError;
+use crate::raft::{Member, wire};
+
+/// The incarnation in whose name this member changes backups and archives; `None` if the feature level has none yet.
+/// `take_over` declares that the store is no longer a copy.
+pub async fn settle(
+    node: &Node,
+    member: &Member,
+    take_over: bool,
+) -> Result<Option<Incarnation>, KeyError> {
+    let place = node.keys().new_place.lock().clone();
+    let copied = place.as_ref().map(NewPlace::id);
+    if member.levels().current() < FeatureLevel::SEALED_KEYS {
+        return Ok(copied.map(|id| Incarnation { id, is_copy: true }));
+    }
+    let mut settled = member.engine().read().incarnation();
+    if settled.is_some() && copied.is_none() && !take_over {
+        return Ok(settled);
+    }
+    if member.leads() {
+        let id = u64::from_le_bytes(random(node));
+        let last = if take_over {
+            IncarnationCommand::TakeOver(id)
+        } else {
+            IncarnationCommand::Begin(id)
+        };
+        for command in copied.map(IncarnationCommand::Copied).into_iter().chain([last]) {
+            let proposing =
+                member.proposer().propose_removal(Command::Incarnation(command).encode());
+            let outcome = timeout(limits::KEY_CALL_TIMEOUT, proposing)
+                .await
+                .or(Err(ProposeError::Unknown))??;
+            let Outcome::Incarnation(incarnation) = outcome else { return Err(KeyError::Outcome) };
+            settled = Some(incarnation);
+        }
+    } else {
+        settled = Some(ask_leader(member, take_over).await.ok_or(ProposeError::Unknown)?);
+    }
+    if let Some(place) = place.filter(|_| member.engine().read().incarnation() == settled) {
+        match member.offload().run(move || place.record()).await {
+            Ok(()) => *node.keys().new_place.lock() = None,
+            Err(error) => tracing::warn!(%error, "the new place of the volume cannot be recorded"),
+        }
+    }
+    Ok(settled)
+}
+
+async fn ask_leader(member: &Member, take_over: bool) -> Option<Incarnation> {
+    let (leader, peer) = member.other_leader()?;
+    let request = v1::GetIncarnationRequest {
+        envelope: Some(wire::envelope(member.identity(), leader)),
+        take_over,
+    };
+    let mut client = member.connections().control(&peer.peer_address).ok()?;
+    let Ok(Ok(answer)) = timeout(limits::KEY_CALL_TIMEOUT, client.get_incarnation(request)).await
+    else {
+        member.connections().drop_control(&peer.peer_address);
+        return None;
+    };
+    Some(Incarnation { id: answer.get_ref().id, is_copy: answer.get_ref().is_copy })
+}

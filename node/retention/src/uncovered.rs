@@ -1,0 +1,262 @@
+//! Finds the data of streams that a rule does not encrypt, or that an erasure leaves readable: in events, snapshots,
+//! archives, links, and streams into which an archive was restored.
+
+use std::collections::BTreeSet;
+
+use reckon_api::v1::{DataPlace, UncoveredData};
+use reckon_base::limits;
+use reckon_engine::encryption::KeyId;
+use reckon_engine::engine::keys::{KeyLookUp as _, RuleTarget};
+use reckon_engine::engine::links::LINK_STREAM_PREFIX;
+use reckon_engine::engine::{Listing, ReadError, RecordedEvent, StateReader, StreamRead};
+use reckon_member::raft::Member;
+use serde::Deserialize;
+use tokio::time::{Instant, timeout_at};
+
+use crate::archive::Archiver;
+
+/// Which data a search finds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wanted {
+    /// Data without a key.
+    Plain,
+    /// Data without a key, or with a live one.
+    Readable,
+}
+
+/// One search. It names each place that it cannot examine in its time and its limits.
+#[derive(Debug)]
+pub struct Search<'a> {
+    member: &'a Member,
+    archiver: &'a Archiver,
+    wanted: Wanted,
+    give_up: Instant,
+    events_left: usize,
+    found: Vec<UncoveredData>,
+    /// The streams that had wanted events, or may have had. Links may have copied these.
+    sources: BTreeSet<String>,
+}
+
+/// A field of the metadata of a link's event.
+#[derive(Deserialize)]
+struct Derived {
+    source_stream: String,
+}
+
+impl<'a> Search<'a> {
+    pub fn new(
+        member: &'a Member,
+        archiver: &'a Archiver,
+        wanted: Wanted,
+        give_up: Instant,
+    ) -> Self {
+        let events_left = limits::EXAMINED_EVENTS_MAX;
+        Self {
+            member,
+            archiver,
+            wanted,
+            give_up,
+            events_left,
+            found: Vec::new(),
+            sources: BTreeSet::new(),
+        }
+    }
+
+    /// Examines the streams of these targets that `accepts` accepts.
+    pub async fn run(
+        mut self,
+        targets: Vec<RuleTarget>,
+        accepts: impl Fn(&str) -> bool,
+    ) -> Vec<UncoveredData> {
+        let mut seen = BTreeSet::new();
+        'targets: for target in targets {
+            let (streams, rest) = match target {
+                RuleTarget::Stream(stream_id) => (vec![stream_id], None),
+                RuleTarget::Prefix(prefix) => self.list(prefix).await,
+            };
+            for stream_id in streams.into_iter().filter(|it| accepts(it) && seen.insert(it.clone()))
+            {
+                if self.found.len() >= limits::UNCOVERED_PLACES_MAX
+                    || Instant::now() >= self.give_up
+                {
+                    self.note(DataPlace::FurtherStreams, &stream_id, None);
+                    break 'targets;
+                }
+                self.examine(&stream_id).await;
+            }
+            if let Some(rest) = rest {
+                self.note(DataPlace::FurtherStreams, &rest, None);
+            }
+        }
+        if !self.sources.is_empty() {
+            self.examine_links().await;
+        }
+        self.found
+    }
+
+    async fn examine(&mut self, stream_id: &str) {
+        let events = self.has_events(stream_id, None).await;
+        self.note(DataPlace::Events, stream_id, events);
+        let (name, wanted) = (stream_id.to_owned(), self.wanted);
+        let snapshots = self.read(move |reader| {
+            for entry in reader.snapshots(&name)?.entries() {
+                if reader
+                    .snapshot_key(entry)?
+                    .is_some_and(|key| key.is_none() || wanted == Wanted::Readable)
+                {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        });
+        let snapshots = snapshots.await;
+        self.note(DataPlace::Snapshots, stream_id, snapshots);
+        let archives = self.examine_archives(stream_id).await;
+        self.note(DataPlace::Archives, stream_id, archives.map(|(found, _)| found));
+        let name = stream_id.to_owned();
+        let removed = self.read(move |reader| {
+            Ok(reader.stream(&name)?.summary().map_or(0, |it| it.first_version))
+        });
+        let removed = removed.await;
+        // Otherwise each event that the stream ever had was examined.
+        if events != Some(false) || removed.is_none_or(|removed| archives != Some((false, removed)))
+        {
+            self.sources.insert(stream_id.to_owned());
+        }
+    }
+
+    /// Whether an archive has a wanted event, and the number of archived events. Notes where such events were restored.
+    async fn examine_archives(&mut self, stream_id: &str) -> Option<(bool, u64)> {
+        let (mut found, mut count, mut from) = (false, 0, 0);
+        loop {
+            let name = stream_id.to_owned();
+            let Some(next) = self.read(move |reader| reader.archives(&name, from, 1)).await?.pop()
+            else {
+                return Some((found, count));
+            };
+            let Ok(mut rest) = self.archiver.download(&next.entry, from, self.give_up).await else {
+                return found.then_some((true, count));
+            };
+            while !rest.is_finished() {
+                let (page, wanted) = (rest.take_page(), self.wanted);
+                count += page.len() as u64;
+                let first = self.read(move |reader| {
+                    let Some(event) = first_wanted(reader, &page, wanted, |_| true)? else {
+                        return Ok(None);
+                    };
+                    let copy = Vec::from_iter(reader.event(event.event().event_id)?);
+                    Ok(Some(
+                        first_wanted(reader, &copy, wanted, |_| true)?
+                            .map(|it| it.stream_id().to_owned()),
+                    ))
+                });
+                let first = first.await?;
+                found |= first.is_some();
+                if let Some(restored) = first.flatten().filter(|restored| restored != stream_id) {
+                    self.note(DataPlace::Copies, &restored, Some(true));
+                }
+            }
+            from = rest.next_version();
+        }
+    }
+
+    async fn examine_links(&mut self) {
+        let (streams, rest) = self.list(LINK_STREAM_PREFIX.to_owned()).await;
+        let sources = std::mem::take(&mut self.sources);
+        for stream_id in streams {
+            let copies = self.has_events(&stream_id, Some(&sources)).await;
+            self.note(DataPlace::Copies, &stream_id, copies);
+        }
+        if let Some(rest) = rest {
+            self.note(DataPlace::FurtherStreams, &rest, None);
+        }
+    }
+
+    /// Whether a stream has a wanted event. With `sources`, the event must be derived from one of these streams.
+    async fn has_events(
+        &mut self,
+        stream_id: &str,
+        sources: Option<&BTreeSet<String>>,
+    ) -> Option<bool> {
+        let mut next = Some(0);
+        while let Some(from) = next {
+            let (name, wanted, sources) = (stream_id.to_owned(), self.wanted, sources.cloned());
+            let examined = self.read(move |reader| {
+                let page = reader.read_stream(&StreamRead { from, ..StreamRead::of(&name) })?;
+                let is_derived = |event: &RecordedEvent| {
+                    sources.as_ref().is_none_or(|sources| {
+                        let derived = serde_json::from_slice::<Derived>(event.event().metadata);
+                        derived.is_ok_and(|derived| sources.contains(&derived.source_stream))
+                    })
+                };
+                let found = first_wanted(reader, &page.events, wanted, is_derived)?.is_some();
+                Ok((found, page.events.len(), page.next))
+            });
+            let (found, events, rest) = examined.await?;
+            if found {
+                return Some(true);
+            }
+            self.events_left = self.events_left.saturating_sub(events);
+            if self.events_left == 0 && rest.is_some() {
+                return None;
+            }
+            next = rest;
+        }
+        Some(false)
+    }
+
+    /// The first streams with a prefix, and the name from which on there may be more.
+    async fn list(&self, prefix: String) -> (Vec<String>, Option<String>) {
+        let start = prefix.clone();
+        let listed = self.read(move |reader| {
+            reader.list_streams(&Listing {
+                prefix: &start,
+                include_system: start == LINK_STREAM_PREFIX,
+                include_deleted: true,
+                streams_max: limits::EXAMINED_STREAMS_MAX,
+                ..Listing::default()
+            })
+        });
+        let Some(page) = listed.await else { return (Vec::new(), Some(prefix)) };
+        (page.streams.into_iter().map(|stream| stream.stream_id).collect(), page.next_after)
+    }
+
+    /// `None`: the read failed, or took too long.
+    async fn read<T: Send + 'static, F>(&self, read: F) -> Option<T>
+    where
+        F: FnOnce(&StateReader) -> Result<T, ReadError> + Send + 'static,
+    {
+        let reader = self.member.reader().without_decryption();
+        timeout_at(self.give_up, self.member.offload().run(move || read(&reader))).await.ok()?.ok()
+    }
+
+    /// `found`: whether the place has wanted data; `None` if that is unknown.
+    fn note(&mut self, place: DataPlace, stream_id: &str, found: Option<bool>) {
+        let data = UncoveredData {
+            place: place.into(),
+            stream_id: stream_id.to_owned(),
+            unexamined: found.is_none(),
+        };
+        if found != Some(false) && !self.found.contains(&data) {
+            self.found.push(data);
+        }
+    }
+}
+
+fn first_wanted<'a>(
+    reader: &StateReader,
+    events: &'a [RecordedEvent],
+    wanted: Wanted,
+    accepts: impl Fn(&RecordedEvent) -> bool,
+) -> Result<Option<&'a RecordedEvent>, ReadError> {
+    let mut erased = KeyId::ERASED;
+    for event in events {
+        match event.event().key_id {
+            Some(id) if wanted == Wanted::Plain || id == erased => {}
+            _ if !accepts(event) => {}
+            Some(id) if !reader.is_live_key(id)? => erased = id,
+            _ => return Ok(Some(event)),
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,61 @@
+//! A rule and an erasure name the data that they do not cover.
+
+use reckon_api::Reason;
+use reckon_api::v1::DataPlace::{self, Archives, Copies, Events, Snapshots};
+use reckon_api::v1::UncoveredData;
+use reckon_testkit::{reckon, reckon_fails};
+use tempfile::TempDir;
+
+use super::{prefix_rule, start_with_users};
+
+fn places(uncovered: &[UncoveredData]) -> Vec<(DataPlace, &str)> {
+    assert!(uncovered.iter().all(|data| !data.unexamined), "{uncovered:?}");
+    uncovered.iter().map(|data| (data.place(), data.stream_id.as_str())).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn plain_data_is_named_in_every_place() {
+    let archive = TempDir::new().unwrap();
+    let (store, client) =
+        start_with_users(1, &[&format!("archive.url=file://{}", archive.path().display())]).await;
+    for line in [
+        "append old-1 --type T --data 1",
+        "append old-2 --type T --data 1",
+        "link create all --all --backfill --start",
+        "link wait all",
+        "snapshot save old-1 --version 0 --data 1",
+        "scavenge old-1 --before 1 --archive",
+        "archive restore old-1 --into again",
+    ] {
+        reckon(&store.nodes[0], &line.split(' ').collect::<Vec<_>>());
+    }
+    let expected = [
+        (Snapshots, "old-1"),
+        (Copies, "again"),
+        (Archives, "old-1"),
+        (Events, "old-2"),
+        (Copies, "$link:all"),
+    ];
+    assert_eq!(
+        places(&client.encrypt(prefix_rule("old-", "shared")).await.unwrap().uncovered),
+        expected
+    );
+    reckon(&store.nodes[0], &["append", "old-1", "--type", "T"]);
+    assert_eq!(places(&client.erase_key("shared").await.unwrap().uncovered), expected);
+    let covered = client.erase_stream("user-1").await.unwrap();
+    assert_eq!((covered.readable_events, covered.uncovered), (Some(false), Vec::new()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_requests_leave_no_key() {
+    let (store, client) = start_with_users(1, &[]).await;
+    reckon_fails(&store.nodes[0], &["append", "user-3", "--type", "T", "--expect", "5"]);
+    reckon_fails(&store.nodes[0], &["snapshot", "save", "user-4", "--version", "0", "--data", "1"]);
+    for unknown in ["user-3", "user-4", "user-5"] {
+        assert_eq!(
+            client.erase_stream(unknown).await.unwrap_err().reason(),
+            Some(Reason::KeyNotFound)
+        );
+    }
+    assert_eq!(reckon(&store.nodes[0], &["key", "list", "--output", "json"]).lines().count(), 2);
+}
