@@ -57,8 +57,10 @@ impl Archiver {
             }
             swept += 1;
             let own = own_object(entry, &identity.cluster_id, identity.epoch, restored_us);
-            let Some(object) = own.filter(|object| seen.insert(object.id)) else { continue };
             let existed = matches!(entry.entry, JournalEntry::Deletion(_));
+            let Some(object) = own.filter(|object| seen.insert((object.id, existed))) else {
+                continue;
+            };
             match self.within(soon(), self.delete_if_unused(member, object, existed)).await {
                 Ok(()) => {}
                 // Without its directory the object may be in use.

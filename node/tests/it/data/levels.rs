@@ -28,8 +28,9 @@ const COMMANDS: &[&str] = &[
     "link stop copies",
     "link delete copies",
     "key encrypt --prefix user-",
-    "erase --stream user-1 --yes",
-    "key renew user-1",
+    "key encrypt --stream b",
+    "erase --stream b --yes",
+    "key renew b",
     "key remove-rule --prefix user-",
     "key forget-location file:///unused",
 ];

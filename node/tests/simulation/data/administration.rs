@@ -74,7 +74,7 @@ impl Caller {
         while self.pause(500..=1_000).await {
             let stream = erasable_stream(self.data.changes().erasures.len());
             let has_events = self.data.state.borrow().versions.contains_key(&stream);
-            if self.client.rng.random_ratio(1, if has_events { 3 } else { 20 }) {
+            if has_events && self.client.rng.random_ratio(1, 3) {
                 Box::pin(self.erase(&stream)).await;
             }
         }

@@ -5,6 +5,7 @@ mod calls;
 mod copies;
 mod master_keys;
 mod uncovered;
+mod versions;
 
 use std::fs;
 use std::path::{Path, PathBuf};
