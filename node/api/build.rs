@@ -131,6 +131,10 @@ fn derive_json(mut builder: Builder, descriptors: &FileDescriptorSet) -> Builder
     for name in ["Subscription", "SubscriptionCheckpoint"] {
         builder = builder.message_attribute(path(name), "#[derive(serde::Serialize)]");
     }
+    builder = builder.field_attribute(
+        path("Selector.kind.all"),
+        "#[serde(deserialize_with = \"crate::json::read_switch\")]",
+    );
     for name in JSON_TEXTS {
         builder = builder.field_attribute(path(name), "#[serde(with = \"crate::json::text\")]");
     }
@@ -164,7 +168,9 @@ fn path(name: &str) -> String {
 fn optional(field: &FieldDescriptorProto) -> String {
     const SKIP: &str = "skip_serializing_if = \"crate::json::is_default\"";
     match field.r#type() {
-        Type::Bool => "#[serde(default)]".to_owned(),
+        Type::Bool => {
+            "#[serde(default, deserialize_with = \"crate::json::read_switch\")]".to_owned()
+        }
         Type::Enum => {
             // The field is an `i32`.
             let name = field.type_name().trim_start_matches(".reckon.v1.");

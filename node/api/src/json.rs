@@ -14,6 +14,15 @@ pub fn read_optional<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(
     Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
+/// Reads a switch that may be null, or a word such as `yes`.
+pub fn read_switch<'de, D: Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
+    let value = serde_json::Value::deserialize(from)?;
+    let switch = value.as_bool().or_else(|| value.as_str().and_then(crate::text::switch));
+    switch
+        .or(value.is_null().then_some(false))
+        .ok_or_else(|| serde::de::Error::custom(format!("expected true or false, found {value}")))
+}
+
 /// Writes the name of an enum's value.
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 pub fn write_enum<E: TryFrom<i32> + Default + Serialize, S: Serializer>(

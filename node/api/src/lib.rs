@@ -19,7 +19,7 @@ pub mod text;
 pub use client::Client;
 pub use event_id::{FOREIGN_ID_NAMESPACE, canonical_id, event_id, foreign_event_id};
 pub use listen::{everywhere, listen};
-pub use reason::{CLIENT_CONNECTIONS, ERROR_DOMAIN, Reason};
+pub use reason::{CLIENT_CONNECTIONS, ERROR_DOMAIN, PEER_PORT_REFUSAL, Reason};
 pub use schedule::cron_fields;
 
 /// The generated messages, clients and servers of `reckon.v1`.

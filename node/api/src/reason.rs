@@ -14,6 +14,10 @@ pub const ERROR_DOMAIN: &str = "reckon.dev";
 /// node may still accept the client.
 pub const CLIENT_CONNECTIONS: &str = "client_connections";
 
+/// The message of the status `UNIMPLEMENTED` with which the peer port answers the calls of clients.
+pub const PEER_PORT_REFUSAL: &str =
+    "this is the peer port of a node; connect to its client port, by default 7430";
+
 macro_rules! reasons {
     ($($(#[doc = $doc:literal])+ $variant:ident = $text:literal, $code:ident;)+) => {
         /// Why a server refused a request.

@@ -18,9 +18,24 @@ pub fn read(input: impl Read) -> io::Result<String> {
     utf8(bytes)
 }
 
+/// Converts a text to UTF-8 and removes all byte order marks, also those of files that were joined. For keys,
+/// certificates and tokens: their parsers refuse other encodings.
+pub fn unmarked(bytes: &[u8]) -> Vec<u8> {
+    read(bytes).map_or_else(|_| bytes.to_vec(), |text| text.replace('\u{feff}', "").into_bytes())
+}
+
 /// Removes white space and byte order marks around a text. Editors and `echo` add them to files with passwords.
 pub fn trimmed(text: &str) -> &str {
     text.trim_matches(|letter: char| letter == '\u{feff}' || letter.is_whitespace())
+}
+
+/// The meaning of a word for yes or no in YAML 1.1. Files are read as YAML 1.2, but a switch accepts these words too.
+pub fn switch(word: &str) -> Option<bool> {
+    match word.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "y" | "on" => Some(true),
+        "false" | "no" | "n" | "off" => Some(false),
+        _ => None,
+    }
 }
 
 /// Reads a line of [`decoded`] text. Returns at most `bytes_max` + 1 bytes, so that the caller can detect a line that
@@ -69,6 +84,7 @@ mod tests {
             with(b"\xfe\xff", &u16::to_be_bytes),
         ] {
             assert_eq!(read(&saved[..]).unwrap(), text, "{saved:?}");
+            assert_eq!(unmarked(&saved.repeat(2)), text.repeat(2).as_bytes());
             let mut lines = io::BufReader::new(decoded(&saved[..]));
             assert_eq!(read_line(&mut lines, 100).unwrap().as_deref(), Some(text));
             assert_eq!(read_line(&mut lines, 100).unwrap(), None);

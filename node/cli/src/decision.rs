@@ -103,7 +103,7 @@ impl Decision {
                 ),
             });
         };
-        let status = client.status(endpoint).await?;
+        let status = client.ask_first_when_up(|endpoint| client.status(endpoint)).await?;
         if status.node_id == 0 {
             return Err(Failure::DecisionRefused {
                 message: format!("the node at {endpoint} is not a member of a store"),

@@ -145,7 +145,7 @@ pub struct Line {
     #[serde(default)]
     metadata_content_type: Option<String>,
     #[serde(default)]
-    tags: Vec<String>,
+    tags: Option<Vec<String>>,
     #[serde(default)]
     causation_id: Option<String>,
     #[serde(default)]
@@ -165,7 +165,7 @@ pub struct Line {
     #[serde(default)]
     epoch_us: Option<i64>,
     #[serde(default)]
-    erased: bool,
+    erased: Option<bool>,
     #[serde(default)]
     encryption_key: Option<String>,
 }
@@ -184,7 +184,7 @@ impl Line {
     pub fn parse(line: &str) -> Result<Read, String> {
         let line: Self = serde_json::from_str(line).map_err(|error| error.to_string())?;
         line.check_time()?;
-        if line.erased || line.encryption_key.is_some() {
+        if line.erased == Some(true) || line.encryption_key.is_some() {
             return Err("the event was encrypted or is erased: use `reckon import`".to_owned());
         }
         let event = v1::NewEvent {
@@ -194,7 +194,7 @@ impl Line {
             data_content_type: line.data_content_type.unwrap_or_default(),
             metadata: bytes("metadata", line.metadata, line.metadata_base64)?,
             metadata_content_type: line.metadata_content_type.unwrap_or_default(),
-            tags: line.tags,
+            tags: line.tags.unwrap_or_default(),
             causation_id: line.causation_id,
             correlation_id: line.correlation_id,
             actor_id: line.actor_id,
@@ -229,14 +229,14 @@ impl Line {
             data_content_type: line.data_content_type.unwrap_or_default(),
             metadata: bytes("metadata", line.metadata, line.metadata_base64)?,
             metadata_content_type: line.metadata_content_type.unwrap_or_default(),
-            tags: line.tags,
+            tags: line.tags.unwrap_or_default(),
             causation_id: line.causation_id,
             correlation_id: line.correlation_id,
             actor_id: line.actor_id,
             schema_version: line.schema_version.unwrap_or_default(),
             occurred_at_us: line.occurred_at_us,
             epoch_us: epoch_us.unwrap_or_default(),
-            erased: line.erased,
+            erased: line.erased.unwrap_or_default(),
             encryption_key: line.encryption_key.unwrap_or_default(),
         })
     }

@@ -1,6 +1,6 @@
 //! Errors of commands: as text, as JSON, and as exit codes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -27,6 +27,9 @@ pub enum Failure {
     /// The store refused the request or is unavailable.
     #[error(transparent)]
     Client(#[from] Box<client::Error>),
+    /// An error of the client, with a hint that fits only this call.
+    #[error("{source}")]
+    Hinted { source: Box<client::Error>, hint: String },
     /// A line of an import is invalid, or the store refused it.
     #[error("line {line}: {source} ({acknowledged} events before it are stored)")]
     Import { line: u64, acknowledged: u64, source: Box<Failure> },
@@ -69,6 +72,19 @@ impl From<client::Error> for Failure {
 impl Failure {
     pub fn usage(message: impl Into<String>) -> Self {
         Self::Usage { message: message.into(), hint: None }
+    }
+
+    /// Fails with the most telling error if no endpoint has answered.
+    pub fn unless_answered<T>(answers: &[(String, Result<T, Error>)]) -> Result<(), Self> {
+        let errors: Option<Vec<_>> =
+            answers.iter().map(|(_, it)| it.as_ref().err().cloned()).collect();
+        errors.and_then(Error::most_telling).map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    /// A refusal that the command derives from an answer.
+    pub fn refused(reason: Reason, message: String) -> Self {
+        let (code, metadata) = (reason.code(), HashMap::new());
+        Error::Refused { code, reason: Some(reason), message, metadata, retry_after: None }.into()
     }
 
     /// Converts an error of the API server. `what` names the object that was requested.
@@ -114,7 +130,7 @@ impl Failure {
     fn exit_code(&self) -> u8 {
         match self {
             Self::Usage { .. } | Self::Options(_) | Self::Input { .. } => EXIT_USAGE,
-            Self::Client(error) => match error.outcome() {
+            Self::Client(error) | Self::Hinted { source: error, .. } => match error.outcome() {
                 Outcome::Refused => EXIT_REFUSED,
                 Outcome::Usage => EXIT_USAGE,
                 Outcome::Unavailable => EXIT_UNAVAILABLE,
@@ -134,7 +150,7 @@ impl Failure {
 
     fn client_error(&self) -> Option<&client::Error> {
         match self {
-            Self::Client(error) => Some(error),
+            Self::Client(error) | Self::Hinted { source: error, .. } => Some(error),
             Self::Import { source, .. } => source.client_error(),
             _ => None,
         }
@@ -185,11 +201,14 @@ impl Failure {
             Self::Usage { hint, .. } => hint.map(str::to_owned),
             Self::DecisionRefused { hint, .. } => Some((*hint).to_owned()),
             Self::Client(error) => hint_for(error),
+            Self::Hinted { hint, .. } => Some(hint.clone()),
             Self::Import { source, line, .. } => match source.as_ref() {
-                Self::Client(error) if error.retryable() => Some(
-                    "if the lines have an `event_id`, import them again: no event is stored twice"
-                        .to_owned(),
-                ),
+                Self::Client(error) if error.retryable() => {
+                    let hint = hint_for(error).map(|hint| format!("{hint}; ")).unwrap_or_default();
+                    Some(format!(
+                        "{hint}if the lines have an `event_id`, import them again: no event is stored twice"
+                    ))
+                }
                 source => {
                     let hint = source.hint().map(|hint| format!("{hint}; ")).unwrap_or_default();
                     Some(format!("{hint}`--from-line {line}` continues there"))
@@ -220,7 +239,8 @@ fn values(error: &Error) -> BTreeMap<&str, &str> {
     }
 }
 
-fn hint_for(error: &Error) -> Option<String> {
+/// What the user can do about an error of the client.
+pub fn hint_for(error: &Error) -> Option<String> {
     let hint = match error {
         Error::GaveUp { last, .. } => return hint_for(last),
         Error::Unreachable { message, .. } if message.contains("TLS handshake") => {
@@ -228,15 +248,16 @@ fn hint_for(error: &Error) -> Option<String> {
         }
         Error::Unreachable { .. } => ENDPOINT_HINT,
         Error::TimedOut { .. } => "increase --timeout; `reckon status` shows which nodes answer",
+        Error::Refused { reason: None, .. } => {
+            "check that --endpoint is the client port of a node, by default 7430, and the node's version"
+        }
         _ => match error.reason()? {
             Reason::WrongExpectedVersion => {
                 return Some(match error.value("actual") {
-                    Some("-1") => {
-                        "the stream has no events: append with `--expect none`".to_owned()
+                    Some("-1") => "the stream has no events: use `--expect none`".to_owned(),
+                    Some(actual) => {
+                        format!("read the stream again, decide again, and use `--expect {actual}`")
                     }
-                    Some(actual) => format!(
-                        "read the stream again, decide again, and append with `--expect {actual}`"
-                    ),
                     None => "read the stream again and decide again".to_owned(),
                 });
             }
@@ -284,12 +305,17 @@ fn hint_for(error: &Error) -> Option<String> {
             Reason::NoQuorum | Reason::NotLeader => {
                 "too few voters answer, or an election is in progress: `reckon status` shows which nodes answer"
             }
-            Reason::NotInitialised | Reason::NotActivated => {
-                "the store is being formed: wait until its EventStore is Ready"
+            Reason::NotInitialised => {
+                "the store is not formed yet: `reckon discover` shows which nodes find each other"
             }
-            Reason::DeadlineExceeded | Reason::OutcomeUnknown => {
-                "the request may have taken effect: send it again with the same event ids"
+            Reason::NotActivated => {
+                "wait until the store is formed; a restored store opens when `reckon restore` is repeated with --activate"
             }
+            Reason::Fenced => {
+                "use another endpoint; `reckon status` shows why the member is fenced"
+            }
+            Reason::DeadlineExceeded => "increase --timeout",
+            Reason::OutcomeUnknown => "check whether the change was made before you repeat it",
             Reason::BackupNotFound => "`reckon backup list` shows all backups",
             Reason::BackupDamaged => {
                 "`reckon backup list` shows other backups; `--point id:ID` restores one of them"
@@ -313,8 +339,6 @@ fn hint_for(error: &Error) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::HashMap;
-
     use super::*;
 
     fn refused(reason: Reason, values: &[(&str, &str)]) -> client::Error {
@@ -372,7 +396,7 @@ mod tests {
         assert_eq!(
             failure.as_text(false),
             "error: The store refused. [WRONG_EXPECTED_VERSION]\n\
-             hint: read the stream again, decide again, and append with `--expect 7`"
+             hint: read the stream again, decide again, and use `--expect 7`"
         );
         assert!(failure.as_text(true).contains('\u{1b}'));
     }
@@ -385,5 +409,15 @@ mod tests {
         assert_eq!(object["error"]["values"]["actual"], "7");
         assert_eq!(object["error"]["retryable"], false);
         assert_eq!(object["error"]["exit_code"], 1);
+    }
+
+    #[test]
+    fn refusal_of_one_endpoint_is_reported() {
+        let down = Error::Unreachable { endpoint: "a:1".to_owned(), message: "down".to_owned() };
+        let mut answers =
+            [Err(down), Err(refused(Reason::Expired, &[]))].map(|it| (String::new(), it));
+        assert_eq!(Failure::unless_answered(&answers).unwrap_err().reason(), Some(Reason::Expired));
+        answers[0].1 = Ok(());
+        Failure::unless_answered(&answers).unwrap();
     }
 }

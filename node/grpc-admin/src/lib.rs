@@ -9,6 +9,7 @@ mod keys;
 mod peer;
 mod security;
 
+use reckon_api::PEER_PORT_REFUSAL;
 use reckon_api::v1::peer_server::PeerServer;
 use reckon_base::limits;
 use reckon_health::Health;
@@ -18,6 +19,8 @@ use reckon_requests::pipeline::Pipeline;
 use reckon_requests::revocations::Revocations;
 use reckon_requests::routes::ClientRoutes;
 use reckon_retention::archive::Archiver;
+use tonic::Status;
+use tonic::body::Body;
 use tonic::service::Routes;
 
 /// Creates the services of the client port, and starts their tasks on the current runtime.
@@ -43,5 +46,9 @@ pub fn peer_routes(node: Node) -> Routes {
     let server = PeerServer::new(peer::PeerService::new(node))
         .max_decoding_message_size(limits::PEER_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(limits::PEER_MESSAGE_BYTES_MAX);
-    Routes::new(server)
+    let mut routes = Routes::new(server);
+    let refuse = || async { Status::unimplemented(PEER_PORT_REFUSAL).into_http::<Body>() };
+    let paths = routes.axum_router_mut();
+    *paths = std::mem::take(paths).fallback(refuse);
+    routes
 }

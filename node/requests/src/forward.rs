@@ -263,9 +263,7 @@ fn not_leader(leader: &str) -> Status {
 
 /// The refusal of a request whose deadline has passed.
 pub fn deadline_exceeded() -> Status {
-    Reason::DeadlineExceeded.plain(
-        "the deadline passed; the request may have taken effect: retry it, an append with the same event ids",
-    )
+    Reason::DeadlineExceeded.plain("the deadline passed; the request may have taken effect")
 }
 
 fn is_transport(status: &Status) -> bool {

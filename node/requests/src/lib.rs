@@ -83,8 +83,9 @@ pub fn not_decided(error: &ProposeError) -> Status {
         ProposeError::NoQuorum => Reason::NoQuorum
             .plain("too few voters answer; the request was not executed, stale reads still work"),
         ProposeError::TooManyRequests => Reason::TooManyRequests.plain(message),
-        ProposeError::Unknown => Reason::OutcomeUnknown
-            .plain("the answer was lost when the leader changed; retry with the same event ids"),
+        ProposeError::Unknown => Reason::OutcomeUnknown.plain(
+            "the answer was lost when the leader changed; the request may have taken effect",
+        ),
         ProposeError::Level { needed, current } => Reason::FeatureLevel
             .status(message, [("needed", needed.to_string()), ("known", current.to_string())]),
     }

@@ -76,9 +76,9 @@ pub fn check_key(pem: impl AsRef<[u8]>) -> Result<(), CertificateError> {
 
 /// Reads a private key and its chain from one PEM text, and checks that they match.
 pub fn read_certified_key(pem: impl AsRef<[u8]>) -> Result<CertifiedKey, CertificateError> {
-    let pem = pem.as_ref();
-    let chain = read_all(pem)?;
-    let key = PrivateKeyDer::from_pem_slice(pem).map_err(|_| CertificateError::NoKey)?;
+    let pem = unmarked(pem.as_ref());
+    let chain = read_all(&pem)?;
+    let key = PrivateKeyDer::from_pem_slice(&pem).map_err(|_| CertificateError::NoKey)?;
     CertifiedKey::from_der(chain, key, &default_provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => CertificateError::KeyMismatch,
         rustls::Error::InvalidCertificate(_) => CertificateError::Invalid,
@@ -86,9 +86,14 @@ pub fn read_certified_key(pem: impl AsRef<[u8]>) -> Result<CertifiedKey, Certifi
     })
 }
 
+/// Removes byte order marks. The parser would skip the section after a mark.
+fn unmarked(pem: &[u8]) -> Vec<u8> {
+    String::from_utf8_lossy(pem).replace('\u{feff}', "").into_bytes()
+}
+
 /// Reads all certificates of a PEM text. The result is never empty.
 pub fn read_all(pem: impl AsRef<[u8]>) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
-    let certificates = CertificateDer::pem_slice_iter(pem.as_ref())
+    let certificates = CertificateDer::pem_slice_iter(&unmarked(pem.as_ref()))
         .collect::<Result<Vec<_>, _>>()
         .map_err(|_| CertificateError::Pem)?;
     if certificates.is_empty() {

@@ -106,7 +106,8 @@ impl Layers {
     pub(super) fn merge(self) -> Result<Config, ConfigError> {
         let mut merge = Merge::new();
         if let Some((file, text)) = self.file {
-            match serde_saphyr::from_str::<Option<Value>>(&text) {
+            let yaml_1_2 = serde_saphyr::options! { strict_booleans: true };
+            match serde_saphyr::from_str_with_options::<Option<Value>>(&text, yaml_1_2) {
                 Ok(Some(value)) => merge.merge_section(value, "", &format!("in {file}")),
                 Ok(None) => {}
                 Err(error) => {
@@ -150,6 +151,8 @@ impl Merge {
     fn merge_section(&mut self, value: Value, path: &str, origin: &str) {
         let Some(known) = at(&self.defaults, path) else { return };
         let Value::Object(known) = known else {
+            let word = value.as_str().filter(|_| known.is_boolean());
+            let value = word.and_then(reckon_api::text::switch).map_or(value, Value::Bool);
             if !value.is_null() {
                 self.set_value(path, value, origin);
             }

@@ -41,6 +41,12 @@ fn flags_override_environment_file_and_defaults() {
 }
 
 #[test]
+fn no_is_a_text_except_for_switches() {
+    let config = file("{node: {name: no}, updates: {hold_feature_level: yes}}").unwrap();
+    assert_eq!((config.node.name.as_str(), config.updates.hold_feature_level), ("no", true));
+}
+
+#[test]
 fn short_flag_overrides_set_flag() {
     let args = ConfigArgs {
         set: vec!["listen.client=127.0.0.1:1".to_owned(), "node.name=a".to_owned()],

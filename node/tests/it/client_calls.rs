@@ -240,3 +240,10 @@ pub async fn read_stream(client: &Client, stream_id: &str) -> Vec<v1::Event> {
     let read = client.read(request).await.expect("a read");
     futures::TryStreamExt::try_collect(read).await.expect("events")
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn peer_port_is_named_as_the_mistake() {
+    let (store, client) = reckon_testkit::one_node(&[]).await;
+    let error = client.status(&format!("127.0.0.1:{}", store.nodes[0].peer)).await.unwrap_err();
+    assert!(error.to_string().contains("peer port"), "{error}");
+}

@@ -75,3 +75,15 @@ async fn files_are_read_with_any_byte_order_mark() {
     assert_eq!(read_data(node).await, [once, once].concat());
     assert_eq!(count_subscriptions(node).await.expect("a list"), 2);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn json_array_is_imported() {
+    let ((store, _), folder) = (one_node(&[]).await, TempDir::new().expect("a folder"));
+    let file = folder.path().join("events.json");
+    let event = |n| serde_json::json!({"event_id": Uuid::now_v7().to_string(), "stream": "s", "type": "T", "data": {"n": n}});
+    fs::write(&file, format!("{:#}", serde_json::json!([event(1), event(2)]))).expect("a file");
+    for command in ["import FILE", "append --file FILE"] {
+        run(&store.nodes[0], command, &file);
+        assert_eq!(read_data(&store.nodes[0]).await, [r#"{"n":1}"#, r#"{"n":2}"#]);
+    }
+}

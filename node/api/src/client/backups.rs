@@ -1,16 +1,16 @@
 //! Backups and restores. Most of these calls take long: one node executes them and reports its progress.
 //!
-//! Long calls are never retried automatically. Dropping the stream of a long call cancels it.
+//! Long calls are retried only until a node begins the work. Dropping the stream of a long call cancels it.
 
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, future};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::call::{calls, within};
+use super::call::{calls, is_not_up, within};
 use super::channel::NodeChannel;
 use super::error::Error;
 use super::{Client, backups};
-use crate::v1;
+use crate::{Reason, v1};
 
 /// A report about a long call.
 #[derive(Debug, Clone, PartialEq)]
@@ -45,8 +45,9 @@ macro_rules! long {
                 $(#[doc = $doc])+
                 pub fn $method(&self, request: v1::$request) -> Steps<v1::$out> {
                     use $message as Message;
-                    let opening = self.clone().ask_once(|channel| async move {
-                        backups(channel).$rpc(Request::new(request)).await
+                    let opening = self.clone().begin(move |channel| {
+                        let request = Request::new(request.clone());
+                        async move { backups(channel).$rpc(request).await }
                     });
                     steps(opening, |answer: v1::$response| {
                         Some(match answer.message? {
@@ -74,23 +75,40 @@ long! {
 }
 
 impl Client {
-    /// Sends a call to one node without retries. The timeout applies only until the answer begins.
-    async fn ask_once<M, A>(
+    /// Sends a call until a node begins its work. The timeout applies only until the node accepts the call.
+    async fn begin<M, A>(
         self,
-        ask: impl FnOnce(NodeChannel) -> A,
-    ) -> Result<(String, Streaming<M>), Error>
+        ask: impl Fn(NodeChannel) -> A,
+    ) -> Result<(String, BoxStream<'static, Result<M, Status>>), Error>
     where
+        M: Send + 'static,
         A: Future<Output = Result<Response<Streaming<M>>, Status>>,
     {
-        let target = self.shared.endpoints.current();
-        let timeout = self.options().attempt_timeout;
-        let answer = within(&target.address, timeout, ask(target.channel)).await?;
-        Ok((target.address, answer.into_inner()))
+        let begun = self.until_answered(|target, timeout| {
+            let (address, answer) = (target.address, ask(target.channel));
+            async move {
+                let mut messages = within(&address, timeout, answer).await?.into_inner();
+                match messages.message().await.map_err(|status| Error::of_status(&address, &status))
+                {
+                    Ok(first) => {
+                        Ok(Ok((address, stream::iter(first.map(Ok)).chain(messages).boxed())))
+                    }
+                    Err(error) if is_not_up(&error) || error.reason() == Some(Reason::Fenced) => {
+                        Err(error)
+                    }
+                    // The work itself has failed. The inner error is not retried.
+                    Err(error) => Ok(Err(error)),
+                }
+            }
+        });
+        begun.await?
     }
 }
 
 fn steps<M, T>(
-    opening: impl Future<Output = Result<(String, Streaming<M>), Error>> + Send + 'static,
+    opening: impl Future<Output = Result<(String, BoxStream<'static, Result<M, Status>>), Error>>
+    + Send
+    + 'static,
     step: impl Fn(M) -> Option<Step<T>> + Send + 'static,
 ) -> Steps<T>
 where

@@ -9,6 +9,7 @@ use super::backoff::Backoff;
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
+use super::telling::Telling;
 use super::{Client, Shared};
 use crate::{CLIENT_CONNECTIONS, Reason};
 
@@ -94,6 +95,7 @@ impl Client {
         // How many endpoints may still be tried before the next backoff.
         let mut untried = endpoints.usable_count();
         let mut renewed = false;
+        let mut telling = Telling::default();
         loop {
             let target = endpoints.current();
             let left = deadline.saturating_duration_since(Instant::now());
@@ -114,6 +116,8 @@ impl Client {
                 Err(error) => error,
             };
             tracing::debug!(endpoint = target.address, %error, "an attempt failed");
+            let is_cut_short = left < attempt_timeout.min(options.deadline / 2);
+            let reported = telling.record(&target.address, &error, is_cut_short);
             untried = untried.saturating_sub(1);
 
             // An overloaded node asks for a backoff. Another endpoint would not help, because the whole store is
@@ -133,7 +137,7 @@ impl Client {
                 return Err(Error::GaveUp {
                     deadline: options.deadline,
                     attempts,
-                    last: Box::new(error),
+                    last: Box::new(reported.clone()),
                 });
             }
             tokio::time::sleep(wait).await;
@@ -203,6 +207,21 @@ pub(super) fn is_retried(error: &Error) -> bool {
 /// Whether the store may still be starting: a node that is forming a store refuses calls with this reason.
 pub(super) fn is_starting(error: &Error) -> bool {
     error.reason() == Some(Reason::NotInitialised)
+}
+
+/// Whether a node may only need more time to start, or its store to open.
+pub(super) fn is_not_up(error: &Error) -> bool {
+    matches!(error, Error::Unreachable { .. })
+        || matches!(
+            error.reason(),
+            Some(
+                Reason::NotInitialised
+                    | Reason::NotReady
+                    | Reason::NotActivated
+                    | Reason::NotLeader
+                    | Reason::NoQuorum
+            )
+        )
 }
 
 /// Whether the next attempt should use another connection or node.

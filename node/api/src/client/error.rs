@@ -6,7 +6,7 @@ use std::time::Duration;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use crate::Reason;
+use crate::{PEER_PORT_REFUSAL, Reason};
 
 /// Why a call failed.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -48,13 +48,13 @@ pub enum Error {
         timeout: Duration,
     },
     /// No attempt succeeded before the deadline.
-    #[error("gave up after {} ms and {attempts} attempts; the last one: {last}", deadline.as_millis())]
+    #[error("gave up after {} ms and {attempts} attempts: {last}", deadline.as_millis())]
     GaveUp {
         /// The time that the call was allowed to take.
         deadline: Duration,
         /// How many attempts were made.
         attempts: u32,
-        /// The error of the last attempt.
+        /// The error that says the most about the cause. Of equal ones, that of the last attempt.
         last: Box<Error>,
     },
     /// The server's answer violates the protocol.
@@ -88,7 +88,7 @@ impl Error {
         }
     }
 
-    /// Returns the reason of the refusal. For [`Error::GaveUp`]: the reason of the last attempt.
+    /// Returns the reason of the refusal. For [`Error::GaveUp`]: the reason of the error that it contains.
     pub fn reason(&self) -> Option<Reason> {
         match self {
             Self::Refused { reason, .. } => *reason,
@@ -152,10 +152,18 @@ impl Error {
                 message: innermost_cause(status),
             };
         }
+        let message = match status.message() {
+            PEER_PORT_REFUSAL => {
+                let message = format!("{endpoint}: {PEER_PORT_REFUSAL}");
+                return Self::InvalidRequest { message };
+            }
+            "" => format!("{endpoint} refused the call: {}", status.code().description()),
+            message => message.to_owned(),
+        };
         Self::Refused {
             code: status.code(),
             reason,
-            message: status.message().to_owned(),
+            message,
             metadata: status.get_details_error_info().map(|info| info.metadata).unwrap_or_default(),
             retry_after: status.get_details_retry_info().and_then(|info| info.retry_delay),
         }

@@ -41,6 +41,7 @@ mod security;
 mod snapshots;
 mod streams;
 mod subscriptions;
+mod telling;
 mod token;
 mod transfer;
 mod watch;

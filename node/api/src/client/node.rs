@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::call::{timed, within};
+use super::backoff::Backoff;
+use super::call::{is_not_up, timed, within};
 use super::channel::NodeChannel;
 use super::error::Error;
 use super::{Client, MESSAGE_BYTES_MAX, cluster};
@@ -30,6 +32,43 @@ impl Client {
             .iter()
             .map(|endpoint| async move { (endpoint.clone(), self.status(endpoint).await) });
         futures::future::join_all(asked).await
+    }
+
+    /// Runs `ask` for each of the endpoints, and returns their results in this order. While all of them are still
+    /// starting, repeats this until the deadline.
+    pub async fn ask_when_up<'a, T, A>(
+        &self,
+        endpoints: &'a [String],
+        ask: impl Fn(&'a str) -> A,
+    ) -> Vec<(String, Result<T, Error>)>
+    where
+        A: Future<Output = Result<T, Error>>,
+    {
+        let options = self.options();
+        let deadline = Instant::now() + options.deadline;
+        let mut backoff = Backoff::new(options.backoff_first, options.backoff_max);
+        let is_starting =
+            |error: &Error| is_not_up(error) || matches!(error, Error::TimedOut { .. });
+        loop {
+            let answers = futures::future::join_all(endpoints.iter().map(|it| ask(it))).await;
+            let next = Instant::now() + backoff.next_delay();
+            if next >= deadline || !answers.iter().all(|it| it.as_ref().is_err_and(is_starting)) {
+                return endpoints.iter().cloned().zip(answers).collect();
+            }
+            tokio::time::sleep_until(next).await;
+        }
+    }
+
+    /// Like [`Client::ask_when_up`], for the first endpoint of the client.
+    pub async fn ask_first_when_up<'a, T, A>(
+        &'a self,
+        ask: impl Fn(&'a str) -> A,
+    ) -> Result<T, Error>
+    where
+        A: Future<Output = Result<T, Error>>,
+    {
+        let mut answers = self.ask_when_up(&self.options().endpoints[..1], ask).await;
+        answers.pop().expect("a client has at least one endpoint").1
     }
 
     /// Runs the node's discovery and returns the peers that it finds.

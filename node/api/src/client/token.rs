@@ -163,7 +163,7 @@ impl Renewing {
 }
 
 fn bearer(token: &str) -> Result<HeaderValue, TokenError> {
-    let token = token.trim();
+    let token = crate::text::trimmed(token);
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(TokenError::Invalid);
     }
@@ -177,7 +177,8 @@ fn read(path: &Path) -> Result<HeaderValue, TokenError> {
     let unusable = |problem: &dyn fmt::Display| TokenError::Source {
         message: format!("the token file {} cannot be used: {problem}", path.display()),
     };
-    let text = std::fs::read_to_string(path).map_err(|error| unusable(&error))?;
+    let text =
+        std::fs::File::open(path).and_then(crate::text::read).map_err(|error| unusable(&error))?;
     bearer(&text).map_err(|error| unusable(&error))
 }
 

@@ -259,7 +259,8 @@ fn unusable(what: &str, problem: &dyn fmt::Display) -> TlsError {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    std::fs::read(path).map_err(|error| unusable(&path.to_string_lossy(), &error))
+    let saved = std::fs::read(path).map_err(|error| unusable(&path.to_string_lossy(), &error))?;
+    Ok(crate::text::unmarked(&saved))
 }
 
 fn parse_name(name: &str) -> Result<ServerName<'static>, TlsError> {

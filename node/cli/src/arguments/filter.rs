@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use reckon_api::v1::{self, filter_term::Kind};
 
+use crate::arguments::names::{hidden_system, literal_wildcard};
 use crate::arguments::query::{self, Item, QUERY_ITEM};
 
 /// Filter options. An event must match the options of all given names.
@@ -88,6 +89,29 @@ impl FromStr for Partition {
 }
 
 impl FilterArgs {
+    /// Notices about names that will not match what their author meant.
+    pub fn doubts(&self, include_system: bool) -> Vec<String> {
+        let literal = [
+            ("--type", self.types.as_slice()),
+            ("--tag", &self.tags),
+            ("--all-tags", &self.all_tags),
+            ("--prefix", self.prefix.as_slice()),
+            ("--suffix", self.suffix.as_slice()),
+            ("--not-type", &self.not_types),
+            ("--not-tag", &self.not_tags),
+            ("--not-prefix", &self.not_prefixes),
+            ("--not-suffix", &self.not_suffixes),
+        ];
+        let wildcards = literal.into_iter().flat_map(|(option, names)| {
+            names.iter().filter_map(move |name| literal_wildcard(option, name))
+        });
+        let starts = [("--prefix", &self.prefix), ("--pattern", &self.pattern)];
+        let hidden = starts
+            .into_iter()
+            .filter_map(|(option, name)| hidden_system(option, name.as_ref()?, include_system));
+        wildcards.chain(hidden).collect()
+    }
+
     /// Converts the options to the protocol's message. `None` if no option is given.
     pub fn to_message(&self) -> Option<v1::Filter> {
         let mut terms = Vec::new();
@@ -205,5 +229,16 @@ mod tests {
         for text in ["", "1", "3/3", "0/0", "-1/2", "1/x"] {
             assert!(text.parse::<Partition>().is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn names_that_cannot_match_get_notices() {
+        let types = vec!["Placed".to_owned(), "Order*".to_owned()];
+        let filter =
+            FilterArgs { types, prefix: Some("$link".to_owned()), ..FilterArgs::default() };
+        let literal = "--type `Order*` is not a pattern: `*` matches only itself";
+        let hidden = "--prefix `$link` matches only system streams, which need --include-system";
+        assert_eq!(filter.doubts(false), [literal, hidden]);
+        assert_eq!(filter.doubts(true), [literal]);
     }
 }

@@ -5,6 +5,7 @@ pub mod credentials;
 pub mod expectation;
 pub mod filter;
 pub mod header;
+pub mod names;
 pub mod query;
 pub mod read_from;
 pub mod selector;

@@ -78,6 +78,7 @@ struct Fold {
 
 impl Aggregate {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        output.notices(self.filter.doubts(self.include_system))?;
         let events = Some(self.selection()?);
         if self.statistics {
             let answer = client.statistics(v1::StatisticsRequest { events }).await?;

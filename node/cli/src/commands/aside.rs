@@ -89,11 +89,8 @@ impl Aside {
             Command::List => {
                 let answers = list_on_all_endpoints(client).await;
                 print(&answers, output)?;
-                if answers.iter().all(|(_, answer)| answer.is_err()) {
-                    output.flush()?;
-                    return Err(Failure::NoAnswer);
-                }
-                Ok(())
+                output.flush()?;
+                Failure::unless_answered(&answers)
             }
             Command::Delete { name } => {
                 delete_folder(client, list_on_all_endpoints(client).await, &name, output).await
@@ -125,10 +122,8 @@ async fn set_aside(
 }
 
 async fn list_on_all_endpoints(client: &Client) -> Vec<Answer> {
-    let endpoints = client.options().endpoints.iter();
-    let asked = endpoints
-        .map(|endpoint| async { (endpoint.clone(), client.list_set_aside(endpoint).await) });
-    futures::future::join_all(asked).await
+    let endpoints = &client.options().endpoints;
+    client.ask_when_up(endpoints, |endpoint| client.list_set_aside(endpoint)).await
 }
 
 async fn delete_folder(

@@ -70,6 +70,7 @@ struct Range {
 impl Count {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let range = self.range;
+        output.notices(range.filter.doubts(range.include_system))?;
         let answer = client
             .count(v1::CountRequest {
                 from_position: range.from_position,
@@ -95,6 +96,7 @@ struct Found {
 impl Any {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let range = self.range;
+        output.notices(range.filter.doubts(range.include_system))?;
         let answer = client
             .any(v1::AnyRequest {
                 from_position: range.from_position,

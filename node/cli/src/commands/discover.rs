@@ -36,16 +36,11 @@ struct PrintedFound<'a> {
 impl Discover {
     /// Fails if no endpoint answers.
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let endpoints = client.options().endpoints.iter();
-        let asked =
-            endpoints.map(|endpoint| async { (endpoint.clone(), client.discover(endpoint).await) });
-        let answers = futures::future::join_all(asked).await;
+        let endpoints = &client.options().endpoints;
+        let answers = client.ask_when_up(endpoints, |endpoint| client.discover(endpoint)).await;
         print(&answers, output)?;
-        if answers.iter().all(|(_, answer)| answer.is_err()) {
-            output.flush()?;
-            return Err(Failure::NoAnswer);
-        }
-        Ok(())
+        output.flush()?;
+        Failure::unless_answered(&answers)
     }
 }
 

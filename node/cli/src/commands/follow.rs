@@ -47,6 +47,7 @@ pub struct Follow {
 
 impl Follow {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        output.notices(self.filter.doubts(self.include_system))?;
         let shown = if self.stream.is_some() { Shown::Version } else { Shown::Position };
         let fields = |fields| {
             let kind = Some(event_pattern::Kind::Fields(fields));

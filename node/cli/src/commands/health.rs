@@ -136,8 +136,8 @@ impl Health {
     async fn configure(&self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let mut request = v1::ConfigureHealthRequest::default();
         self.set.iter().for_each(|setting| setting.add_to(&mut request));
-        let endpoint = client.options().endpoints.first().map(String::as_str).unwrap_or_default();
-        let settings = client.configure_health(endpoint, request).await?;
+        let configure = |endpoint| client.configure_health(endpoint, request);
+        let settings = client.ask_first_when_up(configure).await?;
         let printed = PrintedSettings::from(&settings);
         if output.is_json() {
             return output.json(&printed);

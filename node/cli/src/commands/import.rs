@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::event_json::Line;
 use crate::failure::Failure;
-use crate::input::lines::{NumberedLine, Parse, read_ahead};
+use crate::input::lines::{NumberedLine, Parse, describe_empty, read_ahead};
 use crate::output::Output;
 use crate::output::progress::ProgressLine;
 
@@ -25,7 +25,7 @@ Examples:
   reckon import events.jsonl
   reckon import events.jsonl --preserve")]
 pub struct Import {
-    /// The file with JSON lines, or - for standard input.
+    /// The file with JSON lines or a JSON array, or - for standard input.
     #[arg(value_name = "FILE|-")]
     file: String,
     /// Keep the version and the recorded time of each event. The store must be empty before the first run.
@@ -68,6 +68,9 @@ impl Import {
         self.send(client, &lines, &mut report).await?;
         if let Some((line, failure)) = invalid {
             return Err(report.failure(line, failure));
+        }
+        if report.imported + report.skipped == 0 {
+            output.notice(&describe_empty(&self.file, self.from_line))?;
         }
         if output.is_json() { output.json(&report) } else { output.line(&report.text()) }
     }

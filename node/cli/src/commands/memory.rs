@@ -29,22 +29,18 @@ pub struct Memory {
 impl Memory {
     /// Fails if no endpoint answers.
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let endpoints = client.options().endpoints.iter();
-        let asked = endpoints.map(|endpoint| async {
-            let answer = if self.check {
+        let check = self.check;
+        let ask = |endpoint| async move {
+            if check {
                 client.check_memory(endpoint).await
             } else {
                 client.memory_stats(endpoint).await
-            };
-            (endpoint.clone(), answer)
-        });
-        let answers = futures::future::join_all(asked).await;
+            }
+        };
+        let answers = client.ask_when_up(&client.options().endpoints, ask).await;
         print(&answers, output)?;
-        if answers.iter().all(|(_, answer)| answer.is_err()) {
-            output.flush()?;
-            return Err(Failure::NoAnswer);
-        }
-        Ok(())
+        output.flush()?;
+        Failure::unless_answered(&answers)
     }
 }
 

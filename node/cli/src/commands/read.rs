@@ -99,6 +99,7 @@ impl Read {
 
 impl ReadAll {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        output.notices(self.filter.doubts(self.include_system))?;
         if self.follow {
             return self.follow(client, output).await;
         }

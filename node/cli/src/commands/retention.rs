@@ -57,7 +57,11 @@ struct Set {
 #[serde(deny_unknown_fields)]
 struct RetentionFile {
     rules: Vec<Rule>,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "null_as_default",
+        skip_serializing_if = "String::is_empty"
+    )]
     schedule: String,
     /// The length of the time window, such as `4h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -75,14 +79,28 @@ struct Rule {
     max_age: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     max_events: Option<u64>,
-    #[serde(default = "yes")]
+    #[serde(default = "yes", deserialize_with = "null_as_yes")]
     require_snapshot: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(
+        default,
+        deserialize_with = "null_as_default",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
     archive: bool,
 }
 
 const fn yes() -> bool {
     true
+}
+
+fn null_as_yes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
+    Option::deserialize(from).map(|given| given.unwrap_or(true))
+}
+
+fn null_as_default<'de, T: Deserialize<'de> + Default, D: serde::Deserializer<'de>>(
+    from: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
 impl Retention {
@@ -255,5 +273,11 @@ max_hold: 1500ms
             let error = parse(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn null_fields_count_as_absent() {
+        let long = "{schedule: null, rules: [{pattern: NO, max_events: 1, require_snapshot: null, archive: null}]}";
+        assert_eq!(parse(long).unwrap(), parse("rules: [{pattern: 'NO', max_events: 1}]").unwrap());
     }
 }

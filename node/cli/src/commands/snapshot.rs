@@ -274,6 +274,9 @@ impl Delete {
         let (stream_id, force) = (self.stream, self.force);
         let request = v1::DeleteSnapshotsRequest { stream_id, which: Some(which), force };
         let v1::DeleteSnapshotsResponse { deleted } = client.delete_snapshots(request).await?;
+        if deleted == 0 {
+            output.notice("no snapshot matches: `reckon snapshot list` shows those of a stream")?;
+        }
         if output.is_json() {
             return output.json(&serde_json::json!({ "deleted": deleted }));
         }

@@ -36,6 +36,15 @@ fn json_data_is_printed_on_one_line() {
 }
 
 #[test]
+fn null_fields_count_as_absent() {
+    let short = r#"{"event_id": "1", "stream": "s", "type": "T"}"#;
+    let long =
+        short.replace('}', r#", "tags": null, "erased": null, "data": null, "version": null}"#);
+    assert_eq!(Line::parse(&long).unwrap().event, Line::parse(short).unwrap().event);
+    assert_eq!(Line::parse_recorded(&long, false), Line::parse_recorded(short, false));
+}
+
+#[test]
 fn other_data_is_printed_as_base64() {
     let line = printed(&event("not json", "text/plain"));
     assert!(line.contains("\"data_base64\":\"bm90IGpzb24=\""), "{line}");

@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufReader};
 use reckon_api::text;
 use tokio::sync::mpsc;
 
+use super::records::Records;
 use crate::failure::Failure;
 use crate::input::STDIN;
 
@@ -43,16 +44,23 @@ pub fn read_ahead<T: Send + 'static>(
     Ok(read)
 }
 
+/// The notice about an import that found no event.
+pub fn describe_empty(file: &str, from_line: u64) -> String {
+    format!("`{file}` has no events from line {from_line} on")
+}
+
 /// Reads lines until the end, the first invalid line, or until the receiver is dropped.
 pub fn read_lines<T>(
-    mut input: impl BufRead,
+    input: impl BufRead,
     name: &str,
     from_line: u64,
     parse: Parse<T>,
     lines: &mpsc::Sender<ReadLine<T>>,
 ) {
-    for number in 1.. {
-        let read = match text::read_line(&mut input, LINE_BYTES_MAX) {
+    let mut records = Records::new(input, LINE_BYTES_MAX);
+    loop {
+        let (record, number) = (records.read(), records.number());
+        let read = match record {
             Ok(None) => return,
             Ok(Some(line)) if line.len() as u64 > LINE_BYTES_MAX => {
                 Err(Failure::usage(format!("the line is longer than {LINE_BYTES_MAX} bytes")))

@@ -1,8 +1,12 @@
 //! Reads data from arguments, files and standard input.
 
 pub mod lines;
+mod records;
 
+use std::fs::File;
 use std::io::{self, Read as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::FileTypeExt as _;
 
 use reckon_api::text;
 
@@ -26,6 +30,12 @@ pub fn content(argument: &str, may_be_stdin: bool) -> Result<Vec<u8>, Failure> {
         Some(file) => std::fs::read(file).map_err(of(file)),
         None => Ok(argument.as_bytes().to_vec()),
     }
+}
+
+/// Whether standard input is a pipe, or a file with contents. Reads nothing, because the input may belong to a script.
+pub fn is_stdin_redirected() -> bool {
+    let found = io::stdin().as_fd().try_clone_to_owned().and_then(|it| File::from(it).metadata());
+    found.is_ok_and(|it| it.file_type().is_fifo() || it.is_file() && it.len() > 0)
 }
 
 /// Checks that the bytes are JSON and converts them to UTF-8. The store accepts any bytes, but invalid JSON on the

@@ -107,6 +107,11 @@ impl Output {
         Ok(())
     }
 
+    /// Prints several notices.
+    pub fn notices(&mut self, texts: impl IntoIterator<Item = String>) -> Result<(), Failure> {
+        texts.into_iter().try_for_each(|text| self.notice(&text))
+    }
+
     /// Writes all buffered output.
     pub fn flush(&mut self) -> Result<(), Failure> {
         self.to.flush().map_err(Failure::Output)

@@ -36,6 +36,7 @@ fn usage_errors_exit_with_2() {
         &["read", "s", "--ca-file", "/does/not/exist"],
         &["read", "s", "--token-file", "/does/not/exist"],
         &["read", "s", "--key-file", "without-certificate"],
+        &["consume", "s", "--park-on", "0", "--exec", "true"],
         &["security", "renew", "/does/not/exist"],
         &["fence", "-e", "127.0.0.1:1", "-e", "127.0.0.1:2"],
     ] {
@@ -111,6 +112,15 @@ fn invalid_import_line_is_reported_before_sending() {
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{stderr}");
     assert!(stderr.contains("line 1") && stderr.contains("`type`"), "{stderr}");
+}
+
+#[test]
+fn failed_append_names_unread_input_and_id() {
+    let append = ["append", "s", "--type", "T", "--timeout", "100ms", "-e", &unused_address()];
+    let (_, _, stderr) = ended(reckon().args(append).stdin(Stdio::piped()));
+    assert!(stderr.contains("`--data -`") && stderr.contains("`--id "), "{stderr}");
+    let (_, _, stderr) = ended(reckon().args(append).stdin(Stdio::null()));
+    assert!(!stderr.contains("notice"), "{stderr}");
 }
 
 #[test]

@@ -72,7 +72,10 @@ async fn exit_code_of_the_command_settles_events() {
          case $RECKON_STREAM in done) exit 0;; again) exit 75;; odd) exit 9;; *) exit 65;; esac";
     let arguments = ["--limit", "6", "--park-on", "65", "--exec", "sh", "-c", script];
     let (code, _, stderr) = consumed(&broker, &arguments).await;
-    assert_eq!((code, stderr.as_str()), (0, ""));
+    assert_eq!((code, stderr.lines().count()), (0, 3), "{stderr}");
+    let parked =
+        "at position 3, attempt 1: the command ended with exit code 65; the event is parked";
+    assert!(stderr.contains(parked), "{stderr}");
     let found = outcomes(&broker);
     for expected in [
         (0, Outcome::Ack),

@@ -15,7 +15,7 @@ pub struct Delivery<E> {
     pub id: u64,
     pub position: u64,
     pub event: E,
-    /// The number of deliveries of the event, including this one.
+    /// The number of times that the event has reached a handler, including this one.
     pub attempt: u32,
     pub replayed: bool,
     pub key: Key,
@@ -65,12 +65,13 @@ impl<E: Clone> Dispatch<E> {
         let id = consumer.record_delivery(position);
         entry.flight = Some((to, id));
         entry.deliveries += 1;
+        entry.attempts += 1;
         self.in_flight += 1;
         self.dropping = false;
         self.counters.delivered += 1;
         self.counters.redelivered += u64::from(entry.deliveries > 1);
         let (key, event) = (Arc::clone(&entry.key), entry.event.clone());
-        let (attempt, replayed) = (entry.deliveries, entry.replayed);
+        let (attempt, replayed) = (entry.attempts, entry.replayed);
         let lane = self.lanes.get_mut(&key).expect("every event has a lane");
         lane.sent += 1;
         lane.bound = Some(to);

@@ -73,6 +73,8 @@ struct Entry<E> {
     /// The number of consumers that were lost while the event was pending at them.
     losses: u32,
     deliveries: u32,
+    /// The deliveries, except those that were taken back while they waited behind another event of the key.
+    attempts: u32,
     replayed: bool,
     /// The consumer at which the event is pending, and the id of the delivery.
     flight: Option<(ConsumerId, u64)>,
@@ -190,7 +192,10 @@ impl<E: Clone> Dispatch<E> {
             let Some(entry) = self.entries.get_mut(&position) else { continue };
             entry.flight = None;
             self.in_flight -= 1;
-            keys.insert(Arc::clone(&entry.key));
+            // Ids ascend in the order of a key, so only its first pending event has reached a handler.
+            if !keys.insert(Arc::clone(&entry.key)) {
+                entry.attempts -= 1;
+            }
         }
         for key in keys {
             self.epoch += 1;
@@ -336,6 +341,7 @@ impl<E: Clone> Dispatch<E> {
             failures,
             losses: 0,
             deliveries: failures,
+            attempts: failures,
             replayed,
             flight: None,
         };

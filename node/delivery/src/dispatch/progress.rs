@@ -16,7 +16,7 @@ pub struct ParkedEvent<E> {
     pub key: Key,
     pub event: E,
     pub reason: String,
-    /// The number of its deliveries.
+    /// The number of times that it has reached a handler.
     pub attempts: u32,
     /// Whether later events of the same key are held behind it.
     pub holds_key: bool,

@@ -121,9 +121,11 @@ impl<E: Clone> Dispatch<E> {
     pub(super) fn revoke_from(&mut self, key: &Key, position: u64) {
         let Some(lane) = self.lanes.get_mut(key) else { return };
         let index = lane.index_of(position).unwrap_or(0).min(lane.sent);
-        for position in lane.queue.range(index..lane.sent) {
-            let Some(entry) = self.entries.get_mut(position) else { continue };
+        for sent in lane.queue.range(index..lane.sent) {
+            let Some(entry) = self.entries.get_mut(sent) else { continue };
             let Some((consumer, id)) = entry.flight.take() else { continue };
+            // The later events have only waited for this one.
+            entry.attempts -= u32::from(*sent != position);
             self.in_flight -= 1;
             if let Some(consumer) = self.consumers.get_mut(&consumer) {
                 consumer.in_flight.remove(&id);
@@ -141,12 +143,12 @@ impl<E: Clone> Dispatch<E> {
     /// Parks an event, and with `hold_key` also the events of its key behind it.
     pub(super) fn park(&mut self, position: u64, reason: String, now_ms: u64) {
         let Some(entry) = self.finish(position) else { return };
-        let Entry { key, event, deliveries, replayed, .. } = entry;
+        let Entry { key, event, attempts, replayed, .. } = entry;
         if replayed {
             // The report lists the event as parked, which includes the end of its replay.
             self.replayed.remove(&position);
         }
-        self.park_event(position, Arc::clone(&key), event, deliveries, reason);
+        self.park_event(position, Arc::clone(&key), event, attempts, reason);
         if self.settings.hold_key {
             self.park_rest_of_key(&key);
         } else if let Some(lane) = self.lanes.get_mut(&key) {
@@ -163,10 +165,10 @@ impl<E: Clone> Dispatch<E> {
         let waiting: Vec<u64> =
             self.lanes.get(key).map_or(Vec::new(), |lane| lane.queue.iter().copied().collect());
         for position in waiting {
-            if let Some(Entry { event, deliveries, .. }) = self.finish(position) {
+            if let Some(Entry { event, attempts, .. }) = self.finish(position) {
                 self.replayed.remove(&position);
                 let reason = super::KEY_IS_HELD.to_owned();
-                self.park_event(position, Arc::clone(key), event, deliveries, reason);
+                self.park_event(position, Arc::clone(key), event, attempts, reason);
             }
         }
     }

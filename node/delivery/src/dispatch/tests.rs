@@ -551,6 +551,20 @@ fn replayed_event_after_read_position_leaves_checkpoint_unchanged() {
 }
 
 #[test]
+fn waiting_behind_another_event_is_no_attempt() {
+    let mut dispatch = full(Overflow::Block);
+    let attempts =
+        |dispatch: &mut Dispatch<u64>| [(); 2].map(|()| dispatch.next(0).unwrap().attempt);
+    let retry = Settlement::Retry { reason: String::new(), after_ms: Some(0) };
+    dispatch.settle(ConsumerId(1), 1, retry, 0);
+    dispatch.tick(0);
+    assert_eq!(attempts(&mut dispatch), [2, 1]);
+    dispatch.detach(ConsumerId(1));
+    dispatch.attach(ConsumerId(2), Demand::Unlimited, 10);
+    assert_eq!(attempts(&mut dispatch), [3, 1]);
+}
+
+#[test]
 fn standby_consumer_becomes_active_when_others_leave() {
     let mut dispatch = with_strategy(Overflow::Block);
     dispatch.attach(ConsumerId(1), Demand::Unlimited, 1);

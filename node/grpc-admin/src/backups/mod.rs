@@ -231,7 +231,11 @@ impl BackupsService {
         }
         self.node.check_not_fenced().or_status()?;
         if let Some(member) = self.node.member() {
-            return self.describe_restored(&member, &request.cluster_id);
+            let restored = self.describe_restored(&member, &request.cluster_id)?;
+            if request.activate {
+                reckon_member::formation::activate(&member).await.or_status()?;
+            }
+            return Ok(restored);
         }
         let point = match request.point {
             None => Point::Latest,

@@ -50,7 +50,11 @@ impl Loaded {
         node_name: &str,
         previous: Option<&Self>,
     ) -> Result<Self, LoadError> {
-        let find = |name: &str| files.get(name).map(Vec::as_slice);
+        let texts: Files = files
+            .iter()
+            .map(|(name, saved)| (name.clone(), reckon_api::text::unmarked(saved)))
+            .collect();
+        let find = |name: &str| texts.get(name).map(Vec::as_slice);
         let require = |name: &str| find(name).ok_or_else(|| LoadError::Missing(name.to_owned()));
         let text = std::str::from_utf8(require(ACCESS)?).map_err(LoadError::invalid(ACCESS))?;
         let policy = Policy::parse(text).map_err(LoadError::invalid(ACCESS))?;

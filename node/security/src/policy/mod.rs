@@ -20,7 +20,7 @@ pub struct Policy {
     /// The audience of tokens and the prefix of their resources, such as `reckon://shop/orders`.
     pub store: String,
     pub tls: Tls,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub mode: Mode,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_accounts: Option<ServiceAccounts>,
@@ -34,9 +34,9 @@ pub struct Policy {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Tls {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub members: MemberTls,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub plain_text: PlainText,
     /// Exact DNS names or IP addresses. A certificate of the store's CA that is valid for one of them is a member's.
     pub member_names: Vec<String>,
@@ -99,6 +99,12 @@ pub struct Oidc {
     /// The authorities of the issuer's HTTPS certificate, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted_certificates: Option<String>,
+}
+
+fn null_as_default<'de, T: Deserialize<'de> + Default, D: serde::Deserializer<'de>>(
+    from: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
 /// Why a policy is invalid.

@@ -34,6 +34,15 @@ fn defaults_are_the_strictest_settings() {
 }
 
 #[test]
+fn null_fields_count_as_absent() {
+    let short = Policy::parse("{store: 'reckon://a/b', tls: {memberNames: [NO]}}").unwrap();
+    let long = "{store: 'reckon://a/b', tls: {memberNames: [NO], members: null, plainText: null}, \
+                mode: null, serviceAccounts: null, oidc: null, grants: null}";
+    assert_eq!(Policy::parse(long).unwrap(), short);
+    assert_eq!(short.tls.member_names, ["NO"]);
+}
+
+#[test]
 fn written_policy_reads_back_unchanged() {
     let mut policy = Policy::parse(POLICY).unwrap();
     let pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";

@@ -6,7 +6,7 @@ use reckon_api::Reason;
 use reckon_api::v1::{self, restore_request, selector, subscription_ref};
 use reckon_testkit::{
     NodeProcess, Store, count_subscriptions, create_subscriptions_beyond_one_message, eventually,
-    sorted_entries,
+    reckon, reckon_fails, sorted_entries,
 };
 
 use super::support::{
@@ -187,6 +187,23 @@ async fn restored_store_has_all_events_and_continues() {
         eventually("the restored node serves", || async { read_everything(founder).await.ok() })
             .await;
     assert_eq!(shown, after);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repeated_restore_activates_a_closed_store() {
+    let (target, mut old, mut new) =
+        (BackupFolder::new(), Store::prepare(1, 1, &[]), empty_nodes(&[]));
+    // The commands wait until the nodes have started.
+    old.nodes[0].start();
+    reckon(&old.nodes[0], &["backup", "create", "--to", &target.url(), "--timeout", "1m"]);
+    new.nodes[0].start();
+    let restore = ["restore", "--from", &target.url(), "--cluster-id", "new", "--timeout", "1m"];
+    for (activate, is_open) in [(&[][..], false), (&["--activate"], true)] {
+        reckon(&new.nodes[0], &[&restore, activate].concat());
+        assert_eq!(new.nodes[0].status().await.expect("a status").activated, is_open);
+    }
+    let unknown = reckon_fails(&new.nodes[0], &["stream", "show", "unknown"]);
+    assert!(unknown.contains("STREAM_NOT_FOUND"), "{unknown}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

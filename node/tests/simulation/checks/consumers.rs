@@ -245,9 +245,9 @@ impl<'a> Checker<'a> {
                 self.add_violation("what-is-done-stays-done", what);
             }
             let before = call.attempts.insert(position, *attempt);
-            if before.is_some_and(|before| before >= *attempt) && !self.planned.resets {
+            if before.is_some_and(|before| before > *attempt) && !self.planned.resets {
                 let what = format!("{who} after attempt {}", before.unwrap_or_default());
-                self.add_violation("attempts-grow", what);
+                self.add_violation("attempts-never-fall", what);
             }
             let holder = call.holding.iter().find(|(at, held)| **at < position && *held == key);
             if let Some((holder, _)) = holder.filter(|_| self.planned.hold_key) {

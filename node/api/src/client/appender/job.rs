@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use crate::client::backoff::Backoff;
 use crate::client::error::Error;
 use crate::client::options::Options;
+use crate::client::telling::Telling;
 use crate::v1;
 
 /// An `AppendBatchRequest` whose append is already encoded. The caller's task encodes an append once, and retries do
@@ -28,6 +29,7 @@ pub(super) struct Job {
     deadline: Instant,
     attempts: u32,
     backoff: Option<Backoff>,
+    telling: Telling,
     /// `None` once the job is answered. The job can remain in a queue after that.
     answer: Option<oneshot::Sender<Result<v1::AppendResponse, Error>>>,
 }
@@ -39,7 +41,8 @@ impl Job {
         answer: oneshot::Sender<Result<v1::AppendResponse, Error>>,
     ) -> Self {
         let request = prost::Message::encode_to_vec(request).into();
-        Self { request, deadline, attempts: 0, backoff: None, answer: Some(answer) }
+        let telling = Telling::default();
+        Self { request, deadline, attempts: 0, backoff: None, telling, answer: Some(answer) }
     }
 
     /// The size of the encoded append.
@@ -75,23 +78,34 @@ impl Job {
 
     /// Returns when to retry after a retryable error. `None`: the deadline does not allow a retry, and the caller has
     /// received the error.
-    pub fn retry_at(&mut self, error: Error, options: &Options) -> Option<Instant> {
+    pub fn retry_at(
+        &mut self,
+        endpoint: &str,
+        error: &Error,
+        options: &Options,
+    ) -> Option<Instant> {
         let backoff = self
             .backoff
             .get_or_insert_with(|| Backoff::new(options.backoff_first, options.backoff_max));
         let at = Instant::now() + backoff.next_delay().max(error.retry_after().unwrap_or_default());
-        if at < self.deadline {
-            return Some(at);
-        }
-        self.give_up(error, options);
-        None
+        self.record_failure(endpoint, error, at, options);
+        (at < self.deadline).then_some(at)
     }
 
-    /// Answers the job with [`Error::GaveUp`], because the deadline has passed or no further attempt fits into it.
-    pub fn give_up(&mut self, last: Error, options: &Options) {
-        let attempts = self.attempts;
-        let deadline = options.deadline;
-        self.finish(Err(Error::GaveUp { deadline, attempts, last: Box::new(last) }));
+    /// Records a retryable error. Answers the job with [`Error::GaveUp`] if the time of the next attempt is not before
+    /// the deadline.
+    pub fn record_failure(
+        &mut self,
+        endpoint: &str,
+        error: &Error,
+        next: Instant,
+        options: &Options,
+    ) {
+        let reported = self.telling.record(endpoint, error, self.deadline <= Instant::now());
+        if self.deadline <= next {
+            let (attempts, last) = (self.attempts, Box::new(reported.clone()));
+            self.finish(Err(Error::GaveUp { deadline: options.deadline, attempts, last }));
+        }
     }
 }
 

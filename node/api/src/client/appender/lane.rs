@@ -242,7 +242,7 @@ impl Lane {
             job.finish(Err(error));
             return None;
         }
-        if let Some(at) = job.retry_at(error.clone(), self.client.options()) {
+        if let Some(at) = job.retry_at(&target.address, &error, self.client.options()) {
             self.delayed.push_back((at, job));
         }
         (breaks_connection(&error) || is_starting(&error)).then_some(error)
@@ -276,11 +276,10 @@ impl Lane {
         let retried =
             self.client.shared.endpoints.discard_expired_token(error) || is_retried(error);
         let gives_up = |job: &mut Job| {
-            let late = job.deadline() <= go_on;
-            if !retried {
+            if retried {
+                job.record_failure(&target.address, error, go_on, options);
+            } else {
                 job.finish(Err(error.clone()));
-            } else if late {
-                job.give_up(error.clone(), options);
             }
             job.is_finished()
         };

@@ -305,3 +305,25 @@ async fn calls_can_be_sent_to_other_threads() {
     drop(is_send(client.follow(v1::FollowRequest::default())));
     drop(is_send(client.statuses()));
 }
+
+#[tokio::test]
+async fn member_that_is_down_hides_no_refusal() {
+    let server = one(vec![refuse(Reason::DiskFull); 10_000]).await;
+    let down = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let options = Options { deadline: Duration::from_secs(1), ..options([server.address, down]) };
+    let error =
+        Client::new(options).unwrap().append_to("a", Expect::Any, events(1)).await.unwrap_err();
+    assert_eq!(error.reason(), Some(Reason::DiskFull), "{error}");
+}
+
+#[tokio::test]
+async fn endpoints_are_asked_until_one_is_up() {
+    let client = Client::new(options(["a:1", "b:1"])).unwrap();
+    let asked = std::cell::Cell::new(0);
+    let answers = client.ask_when_up(&client.options().endpoints, |endpoint| {
+        asked.set(asked.get() + 1);
+        std::future::ready(if asked.get() == 6 { Ok(()) } else { Err(Error::ended(endpoint)) })
+    });
+    let answered: Vec<_> = answers.await.iter().map(|(_, answer)| answer.is_ok()).collect();
+    assert_eq!(answered, [false, true]);
+}

@@ -51,6 +51,9 @@ pub async fn run(
             Rest::Failure(failure) => return Err(report.failure(failure)),
         }
     }
+    if report.events == 0 {
+        output.notice(&lines::describe_empty(file, from_line))?;
+    }
     report.print(output)
 }
 

@@ -2,6 +2,7 @@
 
 mod file;
 
+use reckon_api::client::Error;
 use reckon_api::{Client, v1};
 use serde::Serialize;
 use uuid::Uuid;
@@ -9,8 +10,8 @@ use uuid::Uuid;
 use crate::arguments::expectation::Expectation;
 use crate::arguments::query::{Item, QUERY_ITEM, query};
 use crate::event_json::{JSON, is_json};
-use crate::failure::Failure;
-use crate::input::{content, json};
+use crate::failure::{Failure, hint_for};
+use crate::input::{content, is_stdin_redirected, json};
 use crate::output::{self, Output};
 
 /// Append one event to a stream, or many events from a file or standard input.
@@ -31,8 +32,8 @@ pub struct Append {
     event_type: Option<String>,
 
     /// The data of the event: a text, @FILE for the content of a file, or - for standard input.
-    #[arg(long, value_name = "JSON|@FILE|-", default_value = "", hide_default_value = true)]
-    data: String,
+    #[arg(long, value_name = "JSON|@FILE|-")]
+    data: Option<String>,
 
     /// The content type of the data. Required if the data is not JSON.
     #[arg(long, value_name = "TYPE", default_value = JSON)]
@@ -76,7 +77,7 @@ pub struct Append {
     #[arg(long, value_name = "NEXT_POSITION", requires = "if_none")]
     after: Option<u64>,
 
-    /// Append many events: JSON lines from a file, or from standard input with -. Each line has `stream`, `type` and
+    /// Append many events: JSON lines or a JSON array from a file, or from standard input with -. Each line has `stream`, `type` and
     /// `data`, and optionally the other fields that `read --output json` prints. If the lines have an `event_id`, the
     /// import can be repeated safely.
     #[arg(
@@ -103,14 +104,25 @@ impl Append {
         if let Some(file) = &self.file {
             return file::run(file, self.from_line, client, output).await;
         }
-        let (stream, event) = self.event()?;
+        let (stream, mut event) = self.event()?;
+        match self.data.as_deref() {
+            None if is_stdin_redirected() => output.notice(
+                "the event has no data: `--data -` reads standard input, and `--data ''` omits this notice",
+            )?,
+            Some(source) if !source.is_empty() && event.data.is_empty() => {
+                output.notice(&format!("the event has no data: `--data {source}` is empty"))?;
+            }
+            _ => {}
+        }
+        let event_id = self.id.unwrap_or_else(Uuid::now_v7);
+        event.event_id = Some(event_id.to_string());
         let append = v1::StreamAppend {
             stream_id: stream.to_owned(),
             expectation: Some(self.expect.to_message()),
             events: vec![event],
         };
         let request = v1::AppendRequest { appends: vec![append], condition: self.condition() };
-        let answer = client.append(request).await?;
+        let answer = client.append(request).await.map_err(|error| explain(error, event_id))?;
         print(&answer, output)
     }
 
@@ -126,7 +138,7 @@ impl Append {
         let (Some(stream), Some(event_type)) = (&self.stream, &self.event_type) else {
             return Err(Failure::usage("an append requires a stream and --type, or --file"));
         };
-        let mut data = content(&self.data, true)?;
+        let mut data = content(self.data.as_deref().unwrap_or_default(), true)?;
         if is_json(&self.content_type) {
             data = json("data", &data)?;
         }
@@ -145,6 +157,17 @@ impl Append {
         };
         Ok((stream, event))
     }
+}
+
+/// After retries, any attempt may have stored the event. Only its id makes another run of the command safe.
+fn explain(error: Error, event_id: Uuid) -> Failure {
+    if !error.retryable() {
+        return error.into();
+    }
+    let cause = hint_for(&error).map(|hint| format!("{hint}; ")).unwrap_or_default();
+    let hint =
+        format!("{cause}repeat the append with `--id {event_id}`, so that it is stored only once");
+    Failure::Hinted { source: Box::new(error), hint }
 }
 
 #[derive(Debug, Serialize)]

@@ -261,8 +261,7 @@ impl Restore {
         let volume_id = if let Some(volume_id) = self.volume_id {
             volume_id
         } else {
-            let endpoint = client.options().endpoints.first().cloned().unwrap_or_default();
-            client.status(&endpoint).await?.volume_id
+            client.ask_first_when_up(|endpoint| client.status(endpoint)).await?.volume_id
         };
         let restored = wait_for_result(client.restore(v1::RestoreRequest {
             url: self.from,

@@ -28,6 +28,7 @@ The exit code of the command decides what happens to the event:
   75                  the event is retried
   a code of --park-on the event is parked
   any other           the event is retried, with the code as the reason
+Each failure is reported on standard error.
 
 Examples:
   reckon consume billing
@@ -40,7 +41,7 @@ pub struct Consume {
     #[arg(long, value_name = "PROGRAM [ARGUMENT]...", num_args = 1.., allow_hyphen_values = true)]
     exec: Vec<OsString>,
     /// An exit code of the command that parks the event. Can be repeated.
-    #[arg(long, value_name = "CODE", requires = "exec")]
+    #[arg(long, value_name = "CODE", requires = "exec", value_parser = clap::value_parser!(i32).range(1..=255))]
     park_on: Vec<i32>,
     /// How many commands run at the same time, each for an event of a different key.
     #[arg(long, value_name = "N", default_value_t = ConsumerOptions::CONCURRENCY_DEFAULT as u32, value_parser = clap::value_parser!(u32).range(1..))]
@@ -94,7 +95,9 @@ impl Consume {
         let handler = async |delivery: v1::Delivery| {
             if let Some(exec) = &exec {
                 let unable = |source| Failure::Input { name: exec.program(), source };
-                return exec.run(&delivery).await.map_err(unable);
+                let settlement = exec.run(&delivery).await.map_err(unable)?;
+                output.borrow_mut().notices(describe_failure(&delivery, &settlement))?;
+                return Ok(settlement);
             }
             let output = &mut **output.borrow_mut();
             // Flush before the acknowledgement: an acknowledged event must have been printed.
@@ -119,4 +122,18 @@ impl Consume {
             None => Ok(ended?),
         }
     }
+}
+
+/// A notice about an event that the command did not handle.
+fn describe_failure(delivery: &v1::Delivery, settlement: &Settlement) -> Option<String> {
+    let (reason, next) = match settlement {
+        Settlement::Retry { reason, .. } => (reason, "is retried, or parked if no retry is left"),
+        Settlement::Park { reason } => (reason, "is parked"),
+        Settlement::Ack | Settlement::Skip => return None,
+    };
+    let v1::Event { stream_id, version, position, .. } = delivery.event.as_ref()?;
+    let attempt = delivery.attempt;
+    Some(format!(
+        "{stream_id}@{version} at position {position}, attempt {attempt}: {reason}; the event {next}"
+    ))
 }

@@ -70,7 +70,7 @@ impl Folder {
     pub fn open(path: PathBuf, validity: Validity) -> Result<Self, Failure> {
         let read = |name: &str| {
             let file = path.join(name);
-            fs::read_to_string(&file).map_err(inaccessible(&file))
+            fs::File::open(&file).and_then(reckon_api::text::read).map_err(inaccessible(&file))
         };
         let authority = Authority::from_pem(&read(AUTHORITIES)?, &read(AUTHORITY_KEY)?)
             .map_err(invalid("the CA"))?;

@@ -51,24 +51,30 @@ struct Agreement {
 }
 
 impl Status {
-    /// Fails if no endpoint answers, or if the store does not reach the wanted state in time.
+    /// Fails if no endpoint or only fenced members answer, or if the store does not reach the wanted state in time.
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         if let Some(Wanted::Healthy) = self.wait {
             wait_until_healthy(client).await?;
         }
-        let answers = client.statuses().await;
-        let no_answer = answers.iter().all(|(_, answer)| answer.is_err());
-        let agreement = if no_answer { Agreement::default() } else { read_agreement(client).await };
+        let endpoints = &client.options().endpoints;
+        let answers = client.ask_when_up(endpoints, |endpoint| client.status(endpoint)).await;
+        let has_member = nodes(&answers).any(|node| node.node_id != 0 && node.fence.is_none());
+        let agreement =
+            if has_member { read_agreement(client).await } else { Agreement::default() };
         print_status(&answers, &agreement, output)?;
-        if no_answer {
-            output.flush()?;
-            // A refusal, for example of the credentials, says more than a missing answer.
-            let mut errors = answers.into_iter().filter_map(|(_, answer)| answer.err());
-            let refusal = errors.find(|error| error.reason().is_some() && !error.retryable());
-            return Err(refusal.map_or(Failure::NoAnswer, Failure::from));
+        output.flush()?;
+        Failure::unless_answered(&answers)?;
+        if !has_member && nodes(&answers).any(|node| node.fence.is_some()) {
+            let message = "all members that answer are fenced".to_owned();
+            return Err(Failure::refused(Reason::Fenced, message));
         }
         Ok(())
     }
+}
+
+/// The nodes that have answered.
+fn nodes(answers: &[Answer]) -> impl Iterator<Item = &v1::StatusResponse> {
+    answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
 }
 
 /// Requests the reports. Nodes without a store and nodes of older versions do not have them; their answers are left
@@ -85,29 +91,31 @@ async fn read_agreement(client: &Client) -> Agreement {
 async fn wait_until_healthy(client: &Client) -> Result<(), Failure> {
     let waited = client.options().deadline;
     let until = Instant::now() + waited;
-    let mut last = "no node has answered".to_owned();
-    while let Ok(checked) =
-        timeout_at(until, client.check_now(v1::CheckNowRequest::default())).await
-    {
-        match checked {
+    let check = || client.check_now(v1::CheckNowRequest::default());
+    // The first check has the same deadline, and its error says more than a timeout.
+    let mut checked = check().await;
+    loop {
+        let last = match checked {
             Ok(answer) => {
                 let report = answer.report.unwrap_or_default();
                 if report.result() == v1::ConsistencyResult::Healthy {
                     return Ok(());
                 }
-                last = format!("{}: {}", report::result(report.result()), report::reasons(&report));
+                format!("{}: {}", report::result(report.result()), report::reasons(&report))
             }
             // The store may not be formed yet.
-            Err(error) if error.reason() == Some(Reason::NotInitialised) => {
-                last = error.to_string();
-            }
+            Err(error) if error.reason() == Some(Reason::NotInitialised) => error.to_string(),
             Err(error) => return Err(error.into()),
-        }
-        if timeout_at(until, tokio::time::sleep(POLL_INTERVAL)).await.is_err() {
-            break;
-        }
+        };
+        let next = async {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            check().await
+        };
+        let Ok(next) = timeout_at(until, next).await else {
+            return Err(Failure::WaitTimeout { wanted: "healthy", waited, last });
+        };
+        checked = next;
     }
-    Err(Failure::WaitTimeout { wanted: "healthy", waited, last })
 }
 
 /// The pause between two checks.
@@ -152,6 +160,14 @@ struct PrintedNode<'a> {
     feature_level_max: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     security: Option<PrintedSecurity<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fence: Option<PrintedFence<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct PrintedFence<'a> {
+    reason: &'a str,
+    at_us: u64,
 }
 
 impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
@@ -184,14 +200,18 @@ impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
             feature_level: store_level(status),
             feature_level_max: newest_supported_level(status),
             security: status.security.as_ref().map(PrintedSecurity::from),
+            fence: status
+                .fence
+                .as_ref()
+                .map(|it| PrintedFence { reason: &it.reason, at_us: it.at_us }),
         }
     }
 }
 
-/// The feature level of a node's store, or 0 without a store. Versions without feature levels report none; they have
-/// level 1.
+/// The feature level of a node's store, or 0 without a store and for a fenced member, which does not report it.
+/// Versions without feature levels report none; they have level 1.
 fn store_level(status: &v1::StatusResponse) -> u32 {
-    if status.node_id == 0 { 0 } else { status.feature_level.max(1) }
+    if status.node_id == 0 || status.fence.is_some() { 0 } else { status.feature_level.max(1) }
 }
 
 /// The newest feature level that a node supports.
@@ -227,7 +247,7 @@ fn print_status(
         Some(vec![
             endpoint.clone(),
             id_or_dash(status.node_id),
-            role(status.role()).to_owned(),
+            if status.fence.is_some() { "fenced" } else { role(status.role()) }.to_owned(),
             status.term.to_string(),
             id_or_dash(status.leader_id),
             status.committed_index.to_string(),
@@ -266,15 +286,22 @@ fn print_status(
             output.line(&error.to_string())?;
         }
     }
+    for node in nodes(answers) {
+        if let Some(fence) = &node.fence {
+            let (since, why) = (output::time(fence.at_us), output::escape_control(&fence.reason));
+            output.line(&format!("node {} is fenced since {since}: {why}", node.node_id))?;
+        }
+    }
     print_available_level(answers, output)?;
     print_agreement(agreement, output)
 }
 
 /// Prints a notice if a node supports a newer feature level than the store has.
 fn print_available_level(answers: &[Answer], output: &mut Output) -> Result<(), Failure> {
-    let nodes = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-    let members = || nodes().filter(|status| status.node_id != 0);
-    let Some(level) = members().map(store_level).max() else { return Ok(()) };
+    let members = || nodes(answers).filter(|status| status.node_id != 0);
+    let Some(level) = members().map(store_level).max().filter(|level| *level > 0) else {
+        return Ok(());
+    };
     let newest = members().map(newest_supported_level).max().unwrap_or(level);
     if newest <= level {
         return Ok(());
@@ -349,6 +376,21 @@ mod tests {
              a:7430       1  leader     4       1         12       12       9        2  yes    0.2.0        2\n\
              b:7430 is not reachable: connection refused\n"
         );
+    }
+
+    #[test]
+    fn fenced_member_is_shown_without_a_level() {
+        let fence =
+            Some(v1::FenceStatus { reason: "stale volume".to_owned(), ..Default::default() });
+        let node =
+            v1::StatusResponse { node_id: 2, fence, feature_level_max: 6, ..Default::default() };
+        let (mut output, written) = Output::to_memory(Format::Text);
+        print_status(&[("a:7430".to_owned(), Ok(node))], &Agreement::default(), &mut output)
+            .unwrap();
+        let text = written.text();
+        let lines: Vec<_> = text.lines().collect();
+        assert!(lines[1].contains(" fenced ") && lines[1].ends_with('-'), "{text}");
+        assert_eq!(lines[2..], ["node 2 is fenced since 1970-01-01T00:00:00.000Z: stale volume"]);
     }
 
     fn member(node_id: u64, feature_level: u32, feature_level_max: u32) -> Answer {

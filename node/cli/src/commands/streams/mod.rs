@@ -3,10 +3,11 @@
 pub mod life;
 
 use futures::TryStreamExt as _;
-use reckon_api::{Client, v1};
+use reckon_api::{Client, Reason, v1};
 use serde::Serialize;
 
 use crate::arguments::consistency::ConsistencyArgs;
+use crate::arguments::names::{hidden_system, literal_wildcard};
 use crate::arguments::time::{MOMENT, Moment};
 use crate::failure::Failure;
 use crate::output::answers::print_ranges;
@@ -77,6 +78,13 @@ pub struct VersionAt {
 
 impl List {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let notices = [
+            literal_wildcard("--prefix", &self.prefix),
+            literal_wildcard("--suffix", &self.suffix),
+            hidden_system("--prefix", &self.prefix, self.include_system),
+            hidden_system("--pattern", &self.pattern, self.include_system),
+        ];
+        output.notices(notices.into_iter().flatten())?;
         let request = v1::ListStreamsRequest {
             page_size: 0,
             page_token: String::new(),
@@ -117,7 +125,14 @@ impl Show {
         };
         let answer = client.get_stream_with_archives(request).await?;
         print(answer.stream.as_slice(), &answer.archived, output)?;
-        print_ranges(&answer.archived, output)
+        print_ranges(&answer.archived, output)?;
+        if let Some(stream) = answer.stream.filter(|it| !(it.exists || it.deleted || it.tombstoned))
+        {
+            output.flush()?;
+            let message = format!("stream {:?} has never had an event", stream.stream_id);
+            return Err(Failure::refused(Reason::StreamNotFound, message));
+        }
+        Ok(())
     }
 }
 

@@ -6,8 +6,14 @@ use crate::arguments::time::check_microseconds;
 
 /// Parses YAML or JSON. Missing fields get the store's defaults. The error is a message for the user.
 pub fn parse(text: &str) -> Result<v1::SubscriptionDefinition, String> {
+    // The values of conditions have no declared type. `NO`, `01234` and `12_34` are texts there, as in `--where`.
+    let options = serde_saphyr::options! {
+        strict_booleans: true,
+        leading_zero_numbers_as_strings: true,
+        underscored_numbers_as_strings: true,
+    };
     let definition: v1::SubscriptionDefinition =
-        serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+        serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
     if definition.selector.is_none() {
         return Err("missing field `selector`".to_owned());
     }
@@ -79,10 +85,24 @@ sink: {url: 'https://billing/', mode: structured, batch_max: 10, headers: {a: b}
     }
 
     #[test]
+    fn codes_are_texts_and_switches_accept_yes() {
+        let text = "{name: n, hold_key: yes, selector: {event_pattern: {fields: \
+                    {a: [NO, on, y, 01234, 12_34, 0, 0.5, true]}}}}";
+        let printed = serde_json::to_value(parse(text).unwrap()).unwrap();
+        let expected = serde_json::json!(["NO", "on", "y", "01234", "12_34", 0, 0.5, true]);
+        assert_eq!(printed["selector"]["event_pattern"]["fields"]["a"], expected);
+        assert_eq!(printed["hold_key"], true);
+        assert_eq!(
+            parse("{name: n, selector: {all: yes}}"),
+            parse("{name: n, selector: {all: true}}")
+        );
+    }
+
+    #[test]
     fn null_fields_count_as_absent() {
         let short = parse("{name: n, selector: {all: true}}").unwrap();
         let long = "{name: n, selector: {all: true}, type: null, pool_size: null, max_retries: null, \
-                    strategy: null, sink: null}";
+                    strategy: null, sink: null, hold_key: null}";
         assert_eq!(parse(long).unwrap(), short);
     }
 

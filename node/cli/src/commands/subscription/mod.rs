@@ -15,6 +15,7 @@ use parked::{Discard, Parked, Replay};
 use reckon_api::v1::ack_request::Upto;
 use reckon_api::{Client, text, v1};
 
+use crate::arguments::names::literal_wildcard;
 use crate::failure::Failure;
 use crate::input::STDIN;
 use crate::output::Output;
@@ -248,6 +249,7 @@ impl Create {
             }
             definition
         };
+        output.notices(doubts(&definition))?;
         let request = v1::CreateSubscriptionRequest { definition: Some(definition) };
         let answer = client.create_subscription(request).await?;
         let done = if answer.created { "created" } else { "unchanged" };
@@ -272,6 +274,18 @@ impl Update {
         let done = if answer.changed { "updated" } else { "unchanged" };
         show::print_change(&answer.subscription.unwrap_or_default(), done, output)
     }
+}
+
+/// Notices about names in the selector that will not match what their author meant.
+fn doubts(definition: &v1::SubscriptionDefinition) -> Vec<String> {
+    use v1::selector::Kind;
+    let (what, names) = match definition.selector.as_ref().and_then(|it| it.kind.as_ref()) {
+        Some(Kind::Stream(name)) => ("the stream", std::slice::from_ref(name)),
+        Some(Kind::EventType(name)) => ("the event type", std::slice::from_ref(name)),
+        Some(Kind::Tags(tags)) => ("the tag", tags.tags.as_slice()),
+        _ => return Vec::new(),
+    };
+    names.iter().filter_map(|name| literal_wildcard(what, name)).collect()
 }
 
 /// Reads a definition from a file.

@@ -3,6 +3,8 @@
 //! A *parked event* is not delivered again until a replay, because its deliveries failed too often or a consumer parked
 //! it.
 
+use std::collections::BTreeSet;
+
 use futures::TryStreamExt as _;
 use reckon_api::{Client, v1};
 use serde::Serialize;
@@ -72,6 +74,24 @@ struct Printed<'a> {
     parked_at_us: u64,
 }
 
+impl Events {
+    /// Fails if the store has found fewer parked events than the positions name.
+    fn check_found(&self, found: u64) -> Result<(), Failure> {
+        let named = self.positions.iter().collect::<BTreeSet<_>>().len() as u64;
+        if found >= named {
+            return Ok(());
+        }
+        Err(Failure::DecisionRefused {
+            message: format!(
+                "no event is parked at {} of the positions {:?}",
+                named - found,
+                self.positions
+            ),
+            hint: "`reckon subscription parked` lists the parked events",
+        })
+    }
+}
+
 impl Parked {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let request = v1::ListParkedRequest {
@@ -86,12 +106,16 @@ impl Parked {
 impl Replay {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let subscription = Some(self.target.reference());
-        let request = v1::ReplayParkedRequest { subscription, positions: self.events.positions };
+        let positions = self.events.positions.clone();
+        let request = v1::ReplayParkedRequest { subscription, positions };
         let replayed = client.replay_parked(request).await?.replayed;
         if output.is_json() {
-            return output.json(&serde_json::json!({ "replayed": replayed }));
+            output.json(&serde_json::json!({ "replayed": replayed }))?;
+        } else {
+            output.line(&format!("{replayed} parked events will be delivered again"))?;
         }
-        output.line(&format!("{replayed} parked events will be delivered again"))
+        output.flush()?;
+        self.events.check_found(replayed)
     }
 }
 
@@ -99,14 +123,17 @@ impl Discard {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let request = v1::DiscardParkedRequest {
             subscription: Some(self.target.reference()),
-            positions: self.events.positions,
+            positions: self.events.positions.clone(),
             all: self.events.all,
         };
         let discarded = client.discard_parked(request).await?.discarded;
         if output.is_json() {
-            return output.json(&serde_json::json!({ "discarded": discarded }));
+            output.json(&serde_json::json!({ "discarded": discarded }))?;
+        } else {
+            output.line(&format!("{discarded} parked events are discarded"))?;
         }
-        output.line(&format!("{discarded} parked events are discarded"))
+        output.flush()?;
+        self.events.check_found(discarded)
     }
 }
 
@@ -166,5 +193,13 @@ mod tests {
             "POSITION  EVENT       TYPE    ATTEMPTS  PARKED                    REASON\n      \
              12  orders-1@3  Placed        11  2023-11-14T22:13:20.000Z  400: no\\nsuch thing\n"
         );
+    }
+
+    #[test]
+    fn position_without_parked_event_is_an_error() {
+        let events = Events { positions: vec![3, 7, 3], all: false };
+        events.check_found(2).unwrap();
+        let failure = events.check_found(1).unwrap_err().to_string();
+        assert_eq!(failure, "no event is parked at 1 of the positions [3, 7, 3]");
     }
 }

@@ -85,7 +85,7 @@ fn read_token(path: &Path) -> Result<String, Failure> {
     if bytes.first() == Some(&capability::BINARY_VERSION) {
         return Ok(capability::from_binary(&bytes)?);
     }
-    Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
+    Ok(String::from_utf8_lossy(&reckon_api::text::unmarked(&bytes)).trim().to_owned())
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {

@@ -179,7 +179,7 @@ fn parse_store(text: &str) -> Result<String, policy::PolicyError> {
 }
 
 fn read_key(path: &Path) -> Result<Key, Failure> {
-    let pem = read_file(path)?;
+    let pem = reckon_api::text::unmarked(&read_file(path)?);
     Key::from_pem(&String::from_utf8_lossy(&pem))
         .map_err(|error| Failure::usage(format!("`{}`: {error}", path.display())))
 }
