@@ -56,8 +56,7 @@ impl Status {
         if let Some(Wanted::Healthy) = self.wait {
             wait_until_healthy(client).await?;
         }
-        let endpoints = &client.options().endpoints;
-        let answers = client.ask_when_up(endpoints, |endpoint| client.status(endpoint)).await;
+        let answers = read_statuses(client).await;
         let has_member = nodes(&answers).any(|node| node.node_id != 0 && node.fence.is_none());
         let agreement =
             if has_member { read_agreement(client).await } else { Agreement::default() };
@@ -69,6 +68,20 @@ impl Status {
             return Err(Failure::refused(Reason::Fenced, message));
         }
         Ok(())
+    }
+}
+
+/// Waits until an endpoint is a member of a store. After the deadline, returns the states of empty nodes too.
+async fn read_statuses(client: &Client) -> Vec<Answer> {
+    let until = Instant::now() + client.options().deadline;
+    loop {
+        let endpoints = &client.options().endpoints;
+        let answers = client.ask_when_up(endpoints, |endpoint| client.status(endpoint)).await;
+        let is_forming = nodes(&answers).map(|node| node.node_id).max() == Some(0);
+        if !is_forming || Instant::now() + POLL_INTERVAL >= until {
+            return answers;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

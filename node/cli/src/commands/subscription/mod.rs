@@ -283,6 +283,13 @@ fn doubts(definition: &v1::SubscriptionDefinition) -> Vec<String> {
         Some(Kind::Stream(name)) => ("the stream", std::slice::from_ref(name)),
         Some(Kind::EventType(name)) => ("the event type", std::slice::from_ref(name)),
         Some(Kind::Tags(tags)) => ("the tag", tags.tags.as_slice()),
+        Some(Kind::EventPattern(v1::EventPattern {
+            kind: Some(v1::event_pattern::Kind::Stream(pattern)),
+        })) if pattern.starts_with('$') => {
+            return vec![format!(
+                "the pattern `{pattern}` selects nothing: patterns leave out system streams"
+            )];
+        }
         _ => return Vec::new(),
     };
     names.iter().filter_map(|name| literal_wildcard(what, name)).collect()
