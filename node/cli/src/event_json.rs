@@ -25,6 +25,9 @@ pub struct Printed<'a> {
     event_id: &'a str,
     stream: &'a str,
     version: u64,
+    /// In the continuation of an export: the earlier events of the stream are removed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub first_readable: bool,
     position: u64,
     #[serde(rename = "type")]
     event_type: &'a str,
@@ -76,6 +79,7 @@ impl<'a> From<&'a v1::Event> for Printed<'a> {
             event_id: &event.event_id,
             stream: &event.stream_id,
             version: event.version,
+            first_readable: false,
             position: event.position,
             event_type: &event.event_type,
             data,
@@ -160,6 +164,8 @@ pub struct Line {
     #[serde(default)]
     version: serde_json::Value,
     #[serde(default)]
+    first_readable: Option<bool>,
+    #[serde(default)]
     position: Option<IgnoredAny>,
     /// When the store recorded the printed event.
     #[serde(default)]
@@ -239,6 +245,13 @@ impl Line {
             erased: line.erased.unwrap_or_default(),
             encryption_key: line.encryption_key.unwrap_or_default(),
         })
+    }
+
+    /// Whether the line says that the earlier events of its stream were removed in the exporting store.
+    pub fn is_first_readable(line: &str) -> bool {
+        line.contains("\"first_readable\"")
+            && serde_json::from_str::<Self>(line)
+                .is_ok_and(|line| line.first_readable == Some(true))
     }
 
     /// Refuses a time in seconds or milliseconds. Printed lines are not checked, because a stored event may have any

@@ -261,6 +261,12 @@ pub fn hint_for(error: &Error) -> Option<String> {
                     None => "read the stream again and decide again".to_owned(),
                 });
             }
+            Reason::EventIdReused if error.value("stream").is_some() => {
+                return Some(format!(
+                    "`reckon event {}` shows the event",
+                    error.value("event_id")?
+                ));
+            }
             Reason::EventIdReused => {
                 "an event id can be used only once: use a new one for a different event"
             }
@@ -271,6 +277,9 @@ pub fn hint_for(error: &Error) -> Option<String> {
                     ),
                     None => "read the conflicting events and decide again".to_owned(),
                 });
+            }
+            Reason::InvalidArgument if error.value("next_version").is_some() => {
+                "if the missing versions were removed, `--fill-gaps` stores erased events in their place"
             }
             Reason::StreamDeleted => "`reckon streams --include-deleted` lists such streams",
             Reason::StreamTombstoned => "the name cannot be used again: choose another one",
@@ -283,6 +292,9 @@ pub fn hint_for(error: &Error) -> Option<String> {
             }
             Reason::SnapshotNotFound => "`reckon snapshot list` shows the snapshots of a stream",
             Reason::SnapshotRequired => "save a newer snapshot first, or set `--force`",
+            Reason::EventNotFound => {
+                "a removed event is not found by its id; `reckon archive read` shows archived events"
+            }
             Reason::LinkNotFound => "`reckon link list` shows all links",
             Reason::SubscriptionNotFound => "`reckon subscription list` shows all subscriptions",
             Reason::SubscriptionExists => {

@@ -6,6 +6,7 @@ mod arguments;
 mod command_line;
 mod commands;
 mod decision;
+mod event_ids;
 mod event_json;
 mod failure;
 mod format;

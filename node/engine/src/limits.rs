@@ -212,6 +212,12 @@ pub const CONDITIONS_KEPT_MAX: usize = 32;
 /// Most streams on a page of a list; also the default.
 pub const LIST_PAGE_STREAMS_MAX: usize = 1_000;
 
+/// Most streams in notices that a read of all streams examines, to find out whether it lacks removed events.
+pub const REMOVAL_SEARCH_NAMES_MAX: usize = 2_000;
+
+/// Most notices and heads that this search reads.
+pub const REMOVAL_SEARCH_READS_MAX: usize = 256;
+
 /// Most names that are examined for a page of a list.
 pub const LIST_PAGE_NAMES_MAX: usize = 2_000;
 

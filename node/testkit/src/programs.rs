@@ -34,6 +34,13 @@ pub fn reckon(node: &NodeProcess, arguments: &[&str]) -> String {
     String::from_utf8(ran.stdout).expect("text")
 }
 
+/// Runs a command that must succeed. Returns its standard error.
+pub fn reckon_notices(node: &NodeProcess, arguments: &[&str]) -> String {
+    let ran = run(node, arguments);
+    assert!(ran.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&ran.stderr));
+    String::from_utf8(ran.stderr).expect("text")
+}
+
 /// Runs a command that must fail. Returns its standard error.
 pub fn reckon_fails(node: &NodeProcess, arguments: &[&str]) -> String {
     let ran = run(node, arguments);

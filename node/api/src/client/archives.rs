@@ -89,6 +89,7 @@ impl Client {
             let page = self.call_long(request.clone(), super::call::rpc!(archives.restore)).await?;
             total.restored += page.restored;
             total.skipped += page.skipped;
+            total.renamed += page.renamed;
             if page.next_page_token.is_empty() {
                 return Ok(total);
             }

@@ -14,6 +14,7 @@ use crate::event_json;
 use crate::failure::Failure;
 use crate::input::{content, json};
 use crate::output::Output;
+use crate::output::removed::{describe_removed, report_removed};
 
 /// Fold the data of events into one state, add up a field, or count types and fields.
 #[derive(Debug, clap::Args)]
@@ -80,12 +81,16 @@ impl Aggregate {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         output.notices(self.filter.doubts(self.include_system))?;
         let events = Some(self.selection()?);
+        let stream = self.stream.as_deref();
+        let removed = |covered: Option<&v1::CoveredEvents>| covered.and_then(|it| it.removed);
         if self.statistics {
             let answer = client.statistics(v1::StatisticsRequest { events }).await?;
+            report_removed(removed(answer.covered.as_ref()), stream, output)?;
             return print_statistics(answer, output);
         }
         if let Some(field) = self.sum {
             let answer = client.sum(v1::SumRequest { events, field }).await?;
+            report_removed(removed(answer.covered.as_ref()), stream, output)?;
             return print_sum(answer, output);
         }
         let Fold { initial, right, tagged, from_snapshot, schema_version } = self.fold;
@@ -98,7 +103,17 @@ impl Aggregate {
             from_snapshot,
             snapshot_schema_version: schema_version,
         };
-        print_state(client.aggregate(request).await?, output)
+        let answer = client.aggregate(request).await?;
+        if let Some(removed) = removed(answer.covered.as_ref()) {
+            let may_have_snapshot = stream.is_some() && !removed.deleted && !from_snapshot;
+            let hint = if may_have_snapshot {
+                "; `--from-snapshot` begins with a snapshot of them"
+            } else {
+                ""
+            };
+            output.notice(&format!("{}{hint}", describe_removed(removed, stream)))?;
+        }
+        print_state(answer, output)
     }
 
     fn selection(&self) -> Result<v1::EventSelection, Failure> {
@@ -138,6 +153,8 @@ struct Covered {
     #[serde(skip_serializing_if = "Option::is_none")]
     last: Option<PrintedEvent>,
     next_position: u64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    events_removed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     snapshot_version: Option<u64>,
 }
@@ -155,13 +172,14 @@ struct PrintedEvent {
 
 impl From<Option<v1::CoveredEvents>> for Covered {
     fn from(covered: Option<v1::CoveredEvents>) -> Self {
-        let v1::CoveredEvents { events, first, last, next_position, snapshot_version } =
+        let v1::CoveredEvents { events, first, last, next_position, removed, snapshot_version } =
             covered.unwrap_or_default();
         Self {
             events,
             first: first.map(PrintedEvent::from),
             last: last.map(PrintedEvent::from),
             next_position,
+            events_removed: removed.is_some(),
             snapshot_version,
         }
     }

@@ -5,8 +5,9 @@ use futures::TryStreamExt as _;
 use reckon_api::{Client, v1};
 use serde_json::json;
 
+use crate::event_ids::name_stream_of_id;
 use crate::failure::Failure;
-use crate::output::events::{self, Shown};
+use crate::output::removed::{print_versions, report_gap};
 use crate::output::words::count;
 use crate::output::{self, Output};
 
@@ -98,9 +99,10 @@ impl Archive {
                 output.line(if exists { "yes" } else { "no" })
             }
             ArchiveCommand::Read { selection: Selection { stream, archive }, from } => {
+                let first = archive.is_empty().then_some(from);
                 let request =
                     v1::ReadArchiveRequest { stream_id: stream, key: archive, from_version: from };
-                events::print_all(client.read_archive(request), output, Shown::Version).await
+                print_versions(client.read_archive(request), first, output).await.map(drop)
             }
             ArchiveCommand::Verify(Selection { stream, archive }) => {
                 let request = v1::VerifyArchivesRequest {
@@ -118,15 +120,7 @@ impl Archive {
                     target_stream_id: into,
                     page_token: String::new(),
                 };
-                let v1::RestoreArchiveResponse { restored, skipped, .. } =
-                    client.restore_archive(request).await?;
-                if output.is_json() {
-                    return output.json(&json!({ "restored": restored, "skipped": skipped }));
-                }
-                output.line(&format!(
-                    "{} restored, {skipped} already there",
-                    count(restored, "event")
-                ))
+                restore(client, request, output).await
             }
             ArchiveCommand::Delete { stream, before, all } => {
                 let before_version = if all { u64::MAX } else { before.unwrap_or_default() };
@@ -142,6 +136,39 @@ impl Archive {
             }
         }
     }
+}
+
+async fn restore(
+    client: &Client,
+    request: v1::RestoreArchiveRequest,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let v1::RestoreArchiveResponse { restored, skipped, renamed, .. } =
+        match client.restore_archive(request.clone()).await {
+            Ok(total) => total,
+            Err(error) => return Err(name_stream_of_id(client, error).await.into()),
+        };
+    if request.key.is_empty() {
+        let list =
+            v1::ListArchivesRequest { stream_id: request.stream_id, page_token: String::new() };
+        let (mut archives, mut next) = (client.list_archives(list), 0);
+        while let Some(archive) = archives.try_next().await? {
+            report_gap(next, archive.first_version, output)?;
+            next = archive.last_version + 1;
+        }
+    }
+    let mut report = json!({ "restored": restored, "skipped": skipped });
+    if renamed > 0 {
+        report["renamed"] = renamed.into();
+        let events = count(renamed, "event");
+        output.notice(&format!(
+            "{events} got a new id, because a different event has the archived one"
+        ))?;
+    }
+    if output.is_json() {
+        return output.json(&report);
+    }
+    output.line(&format!("{} restored, {skipped} already there", count(restored, "event")))
 }
 
 fn print_total(archives: &[v1::Archive], done: &str, output: &mut Output) -> Result<(), Failure> {

@@ -9,6 +9,7 @@ use crate::arguments::time::Times;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
+use crate::output::removed::report_removed;
 
 /// Count events.
 #[derive(Debug, clap::Args)]
@@ -90,6 +91,8 @@ impl Count {
 struct Found {
     any: bool,
     position: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    events_removed: bool,
     next_position: u64,
 }
 
@@ -108,9 +111,15 @@ impl Any {
                 consistency: range.consistency.to_message(),
             })
             .await?;
+        report_removed(answer.removed, None, output)?;
         if output.is_json() {
-            let v1::AnyResponse { any, position, next_position } = answer;
-            return output.json(&Found { any, position, next_position });
+            let v1::AnyResponse { any, position, removed, next_position } = answer;
+            return output.json(&Found {
+                any,
+                position,
+                events_removed: removed.is_some(),
+                next_position,
+            });
         }
         match answer.position {
             Some(position) => output.line(&format!("yes, at position {position}")),

@@ -1,11 +1,16 @@
 //! `reckon export`: writes events as JSON lines, up to the end that the store has when the command starts.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write as _};
+mod beginnings;
+mod history;
 
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write as _};
+
+use beginnings::Beginnings;
 use futures::TryStreamExt as _;
+use history::{COMPARED_EVENTS_MAX, Exported, check_history};
 use reckon_api::{Client, v1};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::arguments::consistency::ConsistencyArgs;
 use crate::arguments::filter::FilterArgs;
@@ -50,17 +55,14 @@ pub struct Export {
     filter: FilterArgs,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Report {
     exported: u64,
     next_position: u64,
-}
-
-/// The event in the last complete line of an export.
-#[derive(Debug, Deserialize)]
-struct LastEvent {
-    event_id: String,
-    position: u64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    events_removed: bool,
+    #[serde(skip)]
+    notices: Vec<String>,
 }
 
 impl Export {
@@ -69,27 +71,27 @@ impl Export {
             if self.resume {
                 return Err(Failure::usage("--resume needs a file; use --from instead"));
             }
-            return self.copy(client, None, |event| output.json(event)).await.map(drop);
+            let report = self.copy(client, &[], |event| output.json(event)).await?;
+            return report.notices.iter().try_for_each(|text| output.notice(text));
         }
-        let opened = self.open();
-        let (file, last) =
-            opened.map_err(|source| Failure::Input { name: self.file.clone(), source })?;
+        let (file, tail) = self.open().map_err(|source| self.unreadable(source))?;
         let mut writer = BufWriter::with_capacity(BUFFER_BYTES, &file);
-        let copying = self.copy(client, last, |event| {
+        let copying = self.copy(client, &tail, |event| {
             let written = serde_json::to_writer(&mut writer, event).map_err(io::Error::from);
             written.and_then(|()| writer.write_all(b"\n")).map_err(Failure::Output)
         });
         let report = copying.await?;
         writer.flush().and_then(|()| file.sync_all()).map_err(Failure::Output)?;
+        report.notices.iter().try_for_each(|text| output.notice(text))?;
         if output.is_json() {
             return output.json(&report);
         }
-        let Report { exported, next_position } = report;
+        let Report { exported, next_position, .. } = report;
         output.line(&format!("{exported} exported, the next position is {next_position}"))
     }
 
     /// Opens the file after its last complete line.
-    fn open(&self) -> io::Result<(File, Option<LastEvent>)> {
+    fn open(&self) -> io::Result<(File, Vec<Exported>)> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         // The file contains the data of encrypted events as plain text.
@@ -97,60 +99,82 @@ impl Export {
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         let mut file = options.open(&self.file)?;
         check_target(&file, self.resume)?;
-        let (end, last) = find_last_event(&mut file)?;
+        let (end, tail) = find_last_events(&mut file)?;
         file.set_len(end)?;
         file.seek(SeekFrom::Start(end))?;
-        Ok((file, last))
+        Ok((file, tail))
     }
 
+    /// `tail` has the last events of the file that is continued.
     async fn copy(
         &self,
         client: &Client,
-        last: Option<LastEvent>,
+        tail: &[Exported],
         mut write: impl FnMut(&Printed<'_>) -> Result<(), Failure>,
     ) -> Result<Report, Failure> {
-        // The last event is read again, to detect an export of another store.
-        let from = last.as_ref().map_or(self.from, |last| last.position.max(self.from));
-        let request = v1::ReadAllRequest {
-            from: Some(From::At(from).to_message()),
+        let from =
+            tail.last().map_or(self.from, |last| last.position.saturating_add(1).max(self.from));
+        let selected = v1::ReadAllRequest {
             consistency: self.consistency.to_message(),
-            since_us: self.times.since.map(|moment| moment.0),
-            until_us: self.times.until.map(|moment| moment.0),
             filter: self.filter.to_message(),
             ..v1::ReadAllRequest::default()
         };
-        let mut events = client.read_all(request).await?;
-        let next_position = events.header().next_position;
-        if let Some(last) = last.as_ref().filter(|last| last.position >= next_position) {
-            return Err(last.not_in_store());
-        }
-        let (mut exported, mut progress) = (0_u64, ProgressLine::start());
-        while let Some(event) = events.try_next().await? {
-            let position = event.position;
-            if let Some(last) = last.as_ref().filter(|last| last.position == position) {
-                if last.event_id != event.event_id {
-                    return Err(last.not_in_store());
-                }
-                continue;
+        check_history(client, &selected, tail).await?;
+        let beginnings = Beginnings::list(client, &selected).await?;
+        let since_us = self.times.since.map(|moment| moment.0);
+        let mut report = Report::default();
+        if let Some(last) = tail.last() {
+            if from > last.position + 1 || since_us.is_some_and(|since| since > last.epoch_us) {
+                let text = "--from or --since is after the file's last event, so the events between them are missing";
+                report.notices.push(text.to_owned());
             }
-            write(&Printed::complete(&event))?;
+            if !beginnings.is_empty() {
+                let file = BufReader::new(
+                    File::open(&self.file).map_err(|source| self.unreadable(source))?,
+                );
+                report.notices.extend(
+                    beginnings.describe_outdated(file).map_err(|source| self.unreadable(source))?,
+                );
+            }
+        }
+        let request = v1::ReadAllRequest {
+            from: Some(From::At(from).to_message()),
+            since_us,
+            until_us: self.times.until.map(|moment| moment.0),
+            ..selected
+        };
+        let mut events = client.read_all(request).await?;
+        let v1::ReadAllHeader { next_position, removed, .. } = *events.header();
+        let is_continuation = from > 0 || since_us.is_some();
+        let (mut exported, mut progress) = (0_u64, ProgressLine::start());
+        let mut example = None;
+        while let Some(event) = events.try_next().await? {
+            let mut line = Printed::complete(&event);
+            if beginnings.is_first_after_removal(&event) {
+                line.first_readable = is_continuation;
+                example.get_or_insert_with(|| {
+                    format!(" (`{}` begins at version {})", event.stream_id, event.version)
+                });
+            }
+            write(&line)?;
             exported += 1;
+            let position = event.position;
             progress
                 .show(|| format!("{exported} exported, position {position} of {next_position}"));
         }
-        Ok(Report { exported, next_position })
-    }
-}
-
-impl LastEvent {
-    fn not_in_store(&self) -> Failure {
-        let Self { event_id, position } = self;
-        Failure::Usage {
-            message: format!(
-                "the store does not have the file's last event {event_id} at position {position}"
-            ),
-            hint: Some("the file is from another store, or from before a restore: use a new file"),
+        let events_removed = removed.is_some() || example.is_some();
+        if events_removed {
+            report.notices.push(format!(
+                "the beginning of streams was removed{}. An export has neither these events nor the snapshots and \
+                 archives that replace them; `reckon backup create` copies a complete store",
+                example.unwrap_or_default()
+            ));
         }
+        Ok(Report { exported, next_position, events_removed, ..report })
+    }
+
+    fn unreadable(&self, source: io::Error) -> Failure {
+        Failure::Input { name: self.file.clone(), source }
     }
 }
 
@@ -165,8 +189,8 @@ fn check_target(file: &File, resume: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the length of the complete lines, and the last of them. Refuses other files, so that they are not truncated.
-fn find_last_event(file: &mut (impl Read + Seek)) -> io::Result<(u64, Option<LastEvent>)> {
+/// Returns the length of the complete lines, and the last ones. Refuses other files, so that they are not truncated.
+fn find_last_events(file: &mut (impl Read + Seek)) -> io::Result<(u64, Vec<Exported>)> {
     let foreign = || io::Error::other("the file does not end like a file of `reckon export`");
     let start = file.seek(SeekFrom::End(0))?.saturating_sub(2 * LINE_BYTES_MAX);
     file.seek(SeekFrom::Start(start))?;
@@ -174,14 +198,19 @@ fn find_last_event(file: &mut (impl Read + Seek)) -> io::Result<(u64, Option<Las
     file.read_to_end(&mut tail)?;
     let mut lines = tail.rsplit(|byte| *byte == b'\n');
     let torn = lines.next().unwrap_or_default();
-    let last = lines.next().map(serde_json::from_slice::<LastEvent>).transpose();
+    let last = lines.next().map(serde_json::from_slice::<Exported>).transpose();
     let last = last.map_err(|_invalid| foreign())?;
     let is_first_line =
         start == 0 && (torn.starts_with(LINE_START) || LINE_START.starts_with(torn));
     if last.is_none() && !is_first_line {
         return Err(foreign());
     }
-    Ok((start + (tail.len() - torn.len()) as u64, last))
+    // The first line of the tail may be incomplete.
+    let earlier =
+        lines.take(COMPARED_EVENTS_MAX).map_while(|line| serde_json::from_slice(line).ok());
+    let mut events: Vec<_> = last.into_iter().chain(earlier).collect();
+    events.reverse();
+    Ok((start + (tail.len() - torn.len()) as u64, events))
 }
 
 #[cfg(test)]
@@ -189,8 +218,8 @@ mod tests {
     use super::*;
 
     fn find(text: &str) -> Option<(usize, Option<u64>)> {
-        let (end, last) = find_last_event(&mut io::Cursor::new(text)).ok()?;
-        Some((end as usize, last.map(|last| last.position)))
+        let (end, tail) = find_last_events(&mut io::Cursor::new(text)).ok()?;
+        Some((end as usize, tail.last().map(|last| last.position)))
     }
 
     #[test]

@@ -2,10 +2,14 @@
 //!
 //! The import ends at the first line that the store refuses. All lines before it are stored.
 
+mod gaps;
+
+use gaps::{LateStreams, fill_gap, gap_start};
 use reckon_api::client::Error;
 use reckon_api::{Client, canonical_id, v1};
 use serde::Serialize;
 
+use crate::event_ids::name_stream_of_id;
 use crate::event_json::Line;
 use crate::failure::Failure;
 use crate::input::lines::{NumberedLine, Parse, describe_empty, read_ahead};
@@ -31,6 +35,9 @@ pub struct Import {
     /// Keep the version and the recorded time of each event. The store must be empty before the first run.
     #[arg(long)]
     preserve: bool,
+    /// Store erased events in place of versions that the file lacks, also if it does not mark them as removed.
+    #[arg(long, requires = "preserve")]
+    fill_gaps: bool,
     /// Accept events that were encrypted, also for streams that this store does not encrypt.
     #[arg(long)]
     allow_plain: bool,
@@ -39,38 +46,58 @@ pub struct Import {
     from_line: u64,
 }
 
+/// The event of a line.
+#[derive(Debug)]
+struct Parsed {
+    event: v1::Event,
+    /// The exporting store had removed the earlier events of the stream.
+    is_first_readable: bool,
+}
+
+impl Parsed {
+    fn of(line: &str, preserve: bool) -> Result<Self, String> {
+        let event = Line::parse_recorded(line, preserve)?;
+        Ok(Self { event, is_first_readable: Line::is_first_readable(line) })
+    }
+}
+
 impl Import {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let parse: Parse<v1::Event> = if self.preserve {
-            |line| Line::parse_recorded(line, true)
+        let parse: Parse<Parsed> = if self.preserve {
+            |line| Parsed::of(line, true)
         } else {
-            |line| Line::parse_recorded(line, false)
+            |line| Parsed::of(line, false)
         };
         let mut input = read_ahead(&self.file, self.from_line, parse)?;
         let (mut report, mut progress) = (Report::default(), ProgressLine::start());
         let (mut lines, mut bytes) = (Vec::new(), 0);
         let mut invalid = None;
+        let mut late = LateStreams::default();
         while let Some(next) = input.recv().await {
             match next {
                 Ok(line) => {
-                    bytes += payload_bytes(&line.read);
+                    bytes += payload_bytes(&line.read.event);
+                    late.add(&line.read.event);
                     lines.push(line);
                 }
                 Err(failure) => invalid = Some(failure),
             }
             if input.is_empty() || lines.len() == REQUEST_EVENTS_MAX || bytes >= REQUEST_BYTES {
-                self.send(client, &lines, &mut report).await?;
+                self.send(client, &lines, &mut report, output).await?;
                 lines.clear();
                 bytes = 0;
                 progress.show(|| report.text());
             }
         }
-        self.send(client, &lines, &mut report).await?;
+        self.send(client, &lines, &mut report, output).await?;
         if let Some((line, failure)) = invalid {
             return Err(report.failure(line, failure));
         }
         if report.imported + report.skipped == 0 {
             output.notice(&describe_empty(&self.file, self.from_line))?;
+        }
+        if let Some(text) = late.describe().filter(|_| self.from_line <= 1) {
+            output.notice(&text)?;
         }
         if output.is_json() { output.json(&report) } else { output.line(&report.text()) }
     }
@@ -79,28 +106,64 @@ impl Import {
     async fn send(
         &self,
         client: &Client,
-        mut lines: &[NumberedLine<v1::Event>],
+        mut lines: &[NumberedLine<Parsed>],
         report: &mut Report,
+        output: &mut Output,
     ) -> Result<(), Failure> {
         let mut count = lines.len();
         while !lines.is_empty() {
             let (sent, rest) = lines.split_at(count);
-            let events = sent.iter().map(|line| line.read.clone()).collect();
+            let events = sent.iter().map(|line| line.read.event.clone()).collect();
             let (preserve, allow_plain) = (self.preserve, self.allow_plain);
             match client.import(v1::ImportRequest { events, preserve, allow_plain }).await {
                 Ok(answer) => {
                     report.imported += answer.imported;
                     report.skipped += answer.skipped;
+                    for line in sent.iter().filter(|line| line.read.is_first_readable) {
+                        output.notice(&self.describe_removal(&line.read.event))?;
+                    }
                     (lines, count) = (rest, rest.len());
                 }
                 Err(error) if count == 1 || error.retryable() => {
-                    return Err(report.failure(sent[0].line, error.into()));
+                    let filled = self.fill_or_fail(client, &sent[0].read, error).await;
+                    output.notice(
+                        &filled.map_err(|failure| report.failure(sent[0].line, failure))?,
+                    )?;
                 }
                 // Smaller requests find the line, also if the refusal does not name it.
                 Err(error) => count = find_refused_line(&error, sent).unwrap_or(count / 2).max(1),
             }
         }
         Ok(())
+    }
+
+    /// Fills the gap for which the store has refused a line, if that is permitted. Returns a notice.
+    async fn fill_or_fail(
+        &self,
+        client: &Client,
+        line: &Parsed,
+        error: Error,
+    ) -> Result<String, Failure> {
+        match gap_start(&error, &line.event) {
+            Some(first) if line.is_first_readable || self.fill_gaps => {
+                fill_gap(client, first, &line.event).await
+            }
+            _ => Err(name_stream_of_id(client, error).await.into()),
+        }
+    }
+
+    /// An import removes nothing, because a store accepts no preserved events after a removal.
+    fn describe_removal(&self, first: &v1::Event) -> String {
+        let v1::Event { stream_id, version, event_id, .. } = first;
+        let how = if self.preserve {
+            format!("run `reckon stream truncate {stream_id} --before {version}`")
+        } else {
+            format!("truncate it before event {event_id}")
+        };
+        format!(
+            "the exporting store has removed the events of stream `{stream_id}` below version {version}; to remove \
+             them here too, {how} after the last import"
+        )
     }
 }
 
@@ -109,9 +172,9 @@ fn payload_bytes(event: &v1::Event) -> usize {
 }
 
 /// The index of the first line with the event id that a refusal names.
-fn find_refused_line(error: &Error, lines: &[NumberedLine<v1::Event>]) -> Option<usize> {
+fn find_refused_line(error: &Error, lines: &[NumberedLine<Parsed>]) -> Option<usize> {
     let event_id = error.value("event_id")?;
-    lines.iter().position(|line| canonical_id(&line.read.event_id) == event_id)
+    lines.iter().position(|line| canonical_id(&line.read.event.event_id) == event_id)
 }
 
 #[derive(Debug, Default, Serialize)]

@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::events::{Shown, Until, print_all, print_until};
+use crate::output::removed::{ask_and_report_removed, print_versions, report_gap, report_removed};
 
 /// Read the events of one stream.
 #[derive(Debug, clap::Args)]
@@ -90,10 +91,23 @@ impl Read {
                 consistency: self.options.consistency.to_message(),
                 since_us: self.options.times.since.map(|moment| moment.0),
                 until_us: self.options.times.until.map(|moment| moment.0),
-                stream_id: self.stream,
+                stream_id: self.stream.clone(),
             })
             .await?;
-        print_all(reading, output, Shown::Version).await
+        let header = *reading.header();
+        report_removed(header.removed, Some(&self.stream), output)?;
+        let last = print_versions(reading, None, output).await?;
+        // A removal during the read ends it early, if no event remains in its direction.
+        let ReadOptions { backward, limit, times, .. } = self.options;
+        match last.filter(|_| limit.is_none()) {
+            Some(last) if backward && times.since.is_none() => {
+                report_gap(header.first_version.cast_unsigned(), last, output)
+            }
+            Some(last) if !backward && times.until.is_none() => {
+                report_gap(last + 1, header.last_version.cast_unsigned() + 1, output)
+            }
+            _ => Ok(()),
+        }
     }
 }
 
@@ -107,6 +121,7 @@ impl ReadAll {
             return self.count(client, output).await;
         }
         let reading = client.read_all(self.request()).await?;
+        report_removed(reading.header().removed, None, output)?;
         print_all(reading, output, Shown::Position).await
     }
 
@@ -152,6 +167,7 @@ impl ReadAll {
     }
 
     async fn follow(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        ask_and_report_removed(client, self.request(), output).await?;
         let since = self.options.times.since;
         let from = match (self.from, since) {
             // Start at the time: `print_until` would drop older events anyway.

@@ -5,23 +5,31 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::output::Output;
+use crate::output::removed::report_removed;
 use crate::output::words::count;
 
 /// A count, as it is printed.
 #[derive(Debug, Serialize)]
 pub struct Counted {
     events: u64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    events_removed: bool,
     next_position: u64,
 }
 
 impl From<&v1::CountResponse> for Counted {
     fn from(answer: &v1::CountResponse) -> Self {
-        Self { events: answer.events, next_position: answer.next_position }
+        Self {
+            events: answer.events,
+            events_removed: answer.removed.is_some(),
+            next_position: answer.next_position,
+        }
     }
 }
 
 /// Prints a count. The text format has only the number.
 pub fn print_count(counted: &Counted, output: &mut Output) -> Result<(), Failure> {
+    report_removed(counted.events_removed.then(v1::RemovedEvents::default), None, output)?;
     if output.is_json() { output.json(counted) } else { output.line(&counted.events.to_string()) }
 }
 

@@ -6,6 +6,7 @@ pub mod logging;
 pub mod member_health;
 pub mod memory;
 pub mod progress;
+pub mod removed;
 pub mod report;
 pub mod uncovered;
 pub mod words;

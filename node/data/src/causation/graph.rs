@@ -60,7 +60,9 @@ impl Graph {
             nodes.iter().enumerate().map(|(index, node)| (node.event_id, index)).collect();
         let cause = |node: &Node| {
             let causation_id = node.causation_id.as_deref()?;
-            indexes.get(&reckon_api::event_id(causation_id)).copied()
+            let cause_id = reckon_api::event_id(causation_id);
+            // An event that names itself is a first event.
+            indexes.get(&cause_id).copied().filter(|_| cause_id != node.event_id)
         };
         let causes: Vec<Option<usize>> = nodes.iter().map(cause).collect();
         let mut effects = vec![Vec::new(); nodes.len()];
@@ -200,9 +202,9 @@ mod tests {
     fn each_cycle_is_listed_once() {
         // 0 → 1 → 2 → 0 with the attached 3, the self-reference 4, and the tree 5 → 6
         let graph = graph(&[Some(2), Some(0), Some(1), Some(1), Some(4), None, Some(5)]);
-        assert_eq!(graph.cycles(), [vec![1, 2, 0], vec![4]]);
+        assert_eq!(graph.cycles(), [vec![1, 2, 0]]);
         assert_eq!((graph.topological_order(), graph.depth()), (None, 1));
-        assert_eq!(graph.roots().collect::<Vec<_>>(), [5]);
+        assert_eq!(graph.roots().collect::<Vec<_>>(), [4, 5]);
     }
 
     #[test]
@@ -218,7 +220,7 @@ mod tests {
             causes in proptest::collection::vec(proptest::option::of(0..20_usize), 0..20),
         ) {
             let graph = graph(&causes);
-            let cause = |index: usize| causes[index].filter(|cause| *cause < causes.len());
+            let cause = |index: usize| causes[index].filter(|cause| *cause < causes.len() && *cause != index);
             let ancestor = |index: usize, steps: usize| {
                 (0..steps).try_fold(index, |at, _| cause(at))
             };

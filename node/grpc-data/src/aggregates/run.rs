@@ -57,6 +57,7 @@ impl Run<'_> {
                 aggregate,
                 covered: v1::CoveredEvents {
                     next_position: events.next_position,
+                    removed: events.removed,
                     snapshot_version,
                     ..v1::CoveredEvents::default()
                 },

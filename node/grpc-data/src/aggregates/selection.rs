@@ -40,6 +40,8 @@ pub(super) struct Events {
     /// The version or position at which to begin. `None`: there are no events.
     pub first: Option<u64>,
     pub next_position: u64,
+    /// Selected events that were removed earlier.
+    pub removed: Option<v1::RemovedEvents>,
     /// The state before the first event.
     pub snapshot: Option<Snapshot>,
 }
@@ -104,7 +106,8 @@ impl Selection {
                     to: versions.to,
                 });
                 let first = part.begin(reader, start).map_err(wire::read_failed)?;
-                Ok(Events { range: Range::Stream(part), first, next_position, snapshot })
+                let removed = part.removed(reader, start, u64::MAX).map_err(wire::read_failed)?;
+                Ok(Events { range: Range::Stream(part), first, next_position, removed, snapshot })
             }
             Selected::Store { positions, filter, include_system } => {
                 let removals = reader.removals().map_err(wire::read_failed)?;
@@ -114,8 +117,10 @@ impl Selection {
                 scan.filter.clone_from(filter);
                 scan.include_system = *include_system;
                 let first = scan.begin(reader, start).map_err(wire::read_failed)?;
+                let removed = scan.removed(reader, start, None).map_err(wire::read_failed)?;
                 Ok(Events {
                     range: Range::Store { scan, removals },
+                    removed,
                     first,
                     next_position,
                     snapshot: None,

@@ -6,11 +6,12 @@ use reckon_api::v1;
 use reckon_member::raft::Member;
 use reckon_requests::leading::Leading;
 use reckon_requests::refusals::OrStatus as _;
-use reckon_requests::wire;
+use reckon_requests::{admission, wire};
 use reckon_retention::archive::ArchiveError;
 use tokio::time::Instant;
 use tonic::Status;
 
+use super::restored::Restored;
 use super::selection::Selection;
 use super::{ArchivesService, page_end};
 
@@ -55,10 +56,14 @@ impl ArchivesService {
             let mut rest =
                 self.archiver.download(&archive.entry, from, deadline).await.or_status()?;
             while !rest.is_finished() {
-                let outcome = self
-                    .importer
-                    .restore_events(&leading, &target_stream_id, rest.take_page())
-                    .await?;
+                let (target, archived) = (target_stream_id.clone(), rest.take_page());
+                let prepared = admission::read_state(member, deadline, move |reader| {
+                    Ok(Restored::of(reader, &target, archived))
+                });
+                let Restored { events, renamed } = prepared.await??;
+                let outcome =
+                    self.importer.restore_events(&leading, &target_stream_id, events).await?;
+                page.renamed += renamed;
                 page.restored += outcome.imported;
                 page.skipped += outcome.skipped;
                 if Instant::now() >= end {

@@ -2,6 +2,7 @@
 
 mod changes;
 mod reads;
+mod restored;
 mod selection;
 
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use tonic::Status;
 use uuid::Uuid;
 
-use super::find_event;
+use super::{find_event, named_cause};
 
 /// A chain in progress, from an event to its causes.
 #[derive(Debug)]
@@ -69,10 +69,10 @@ impl Chain {
                     self.answer.truncated = true;
                     break;
                 }
+                self.next = named_cause(&event).map(str::to_owned);
                 let event = wire::detached_event(&event);
                 self.found.insert(reckon_api::event_id(&event.event_id));
                 self.bytes += event.encoded_len();
-                self.next.clone_from(&event.causation_id);
                 self.answer.events.push(event);
             } else if !self.answer.events.is_empty() {
                 self.answer.external_cause_id = Some(id);

@@ -73,7 +73,8 @@ impl CausationService {
         let referrers = Referrers::of_cause(&event_id);
         let asked = Asked { referrers, include_system, events_max, from };
         self.answer(ReadKind::Effects, consistency, deadline, move |member| async move {
-            let page = asked.page(&member, deadline).await?;
+            let mut page = asked.page(&member, deadline).await?;
+            page.events.retain(|event| named_cause(event).is_some());
             let has_none = page.events.is_empty() && page.next.is_none() && page_token.is_empty();
             if has_none {
                 let id = event_id.clone();
@@ -224,9 +225,15 @@ fn find_event(
 fn cause_of(reader: &StateReader, id: &str, include_system: bool) -> Result<RecordedEvent, Status> {
     let find = |id: &str| find_event(reader, id, include_system).map_err(wire::read_failed);
     let effect = find(id)?.ok_or_else(|| wire::unknown_event(id))?;
-    let effect = effect.event();
-    let causation_id = effect.causation_id.ok_or_else(|| wire::no_cause(effect.event_id))?;
-    find(causation_id)?.ok_or_else(|| wire::cause_not_in_store(effect.event_id, causation_id))
+    let event_id = effect.event().event_id;
+    let causation_id = named_cause(&effect).ok_or_else(|| wire::no_cause(event_id))?;
+    find(causation_id)?.ok_or_else(|| wire::cause_not_in_store(event_id, causation_id))
+}
+
+/// The id of an event's cause. An event that names itself is a first event.
+fn named_cause(recorded: &RecordedEvent) -> Option<&str> {
+    let event = recorded.event();
+    event.causation_id.filter(|id| reckon_api::event_id(id) != event.event_id)
 }
 
 /// Returns the first and the last position within the times. If there is none, the first is above the last.

@@ -6,7 +6,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
 use reckon_member::raft::Member;
-use reckon_requests::wire::{Positions, Times};
+use reckon_requests::wire::{Positions, Start, Times};
 use reckon_requests::{admission, wire};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -30,6 +30,7 @@ struct Begun {
     member: Arc<Member>,
     scan: Arc<Scan>,
     next_position: u64,
+    removed: Option<v1::RemovedEvents>,
     /// The number of events, if the engine can return it without a scan.
     known: Option<u64>,
 }
@@ -60,9 +61,9 @@ impl StreamsService {
         deadline: Instant,
     ) -> Result<v1::CountResponse, Status> {
         let begun = self.begin(asked, deadline).await?;
-        let next_position = begun.next_position;
+        let Begun { next_position, removed, .. } = begun;
         if let Some(events) = begun.known {
-            return Ok(v1::CountResponse { events, next_position });
+            return Ok(v1::CountResponse { events, removed, next_position });
         }
         let mut events = 0;
         let mut cursor = begun.scan.first();
@@ -75,7 +76,7 @@ impl StreamsService {
             events += counted.events;
             cursor = counted.next;
         }
-        Ok(v1::CountResponse { events, next_position })
+        Ok(v1::CountResponse { events, removed, next_position })
     }
 
     pub(super) async fn any(
@@ -110,15 +111,15 @@ impl StreamsService {
             position = found.position;
             cursor = found.next;
         }
-        let next_position = begun.next_position;
-        Ok(v1::AnyResponse { any: position.is_some(), position, next_position })
+        let Begun { next_position, removed, .. } = begun;
+        Ok(v1::AnyResponse { any: position.is_some(), position, removed, next_position })
     }
 
     async fn begin(&self, asked: Asked, deadline: Instant) -> Result<Begun, Status> {
         let filter = self.admission.compile_filter(asked.filter).await?;
         let (slot, member) = self.admission.admit_read(asked.consistency, deadline).await?;
         let Asked { positions, times, include_system, .. } = asked;
-        let (scan, next_position, known) =
+        let (scan, next_position, removed, known) =
             admission::read_state(&member, deadline, move |reader| {
                 let totals = reader.totals();
                 let everything = filter.is_none()
@@ -128,10 +129,11 @@ impl StreamsService {
                 let mut scan = Scan::new(reader, totals.next_position, positions, times)?;
                 scan.include_system = include_system;
                 scan.filter = filter;
-                Ok((scan, totals.next_position, everything.then_some(totals.events)))
+                let removed = scan.removed(reader, Start::First, None)?;
+                Ok((scan, totals.next_position, removed, everything.then_some(totals.events)))
             })
             .await?;
-        Ok(Begun { _slot: slot, member, scan: Arc::new(scan), next_position, known })
+        Ok(Begun { _slot: slot, member, scan: Arc::new(scan), next_position, removed, known })
     }
 
     pub(super) async fn has_events(

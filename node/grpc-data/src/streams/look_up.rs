@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use tonic::{Request, Status};
 
 use super::StreamsService;
+use super::stream_part::removed_below;
 use crate::archives::archived_ranges;
 
 impl StreamsService {
@@ -45,9 +46,12 @@ impl StreamsService {
         wire::check_stream_id(&stream_id)?;
         self.look_up(ReadKind::VersionAt, consistency, deadline, move |reader| {
             let state = reader.stream(&stream_id).map_err(wire::read_failed)?;
-            wire::require_live_stream(&stream_id, &state)?;
+            let first_version = wire::require_live_stream(&stream_id, &state)?.first_version;
             let version = reader.version_at(&stream_id, time_us).map_err(wire::read_failed)?;
-            Ok(v1::VersionAtResponse { version: version.map_or(-1, u64::cast_signed) })
+            let removed = (version.is_none() && first_version > 0)
+                .then(|| removed_below(reader, &stream_id, first_version));
+            let removed = removed.transpose().map_err(wire::read_failed)?;
+            Ok(v1::VersionAtResponse { removed, version: version.map_or(-1, u64::cast_signed) })
         })
         .await
     }

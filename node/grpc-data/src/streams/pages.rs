@@ -20,6 +20,13 @@ pub(super) struct SentPage {
     next: Option<u64>,
 }
 
+impl SentPage {
+    /// The position of the last event, if this page has all events that the limit of a read permits.
+    pub fn limited_at(&self, limit: u64) -> Option<u64> {
+        self.events.last().filter(|_| self.events.len() as u64 == limit).map(|last| last.position)
+    }
+}
+
 impl From<Page> for SentPage {
     fn from(page: Page) -> Self {
         Self { events: page.events.iter().map(wire::event).collect(), next: page.next }

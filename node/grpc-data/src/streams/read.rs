@@ -50,11 +50,10 @@ impl StreamsService {
                 let first = first_page(part.begin(reader, start)?, limit, |from, events_max| {
                     part.page(reader, from, events_max).map(&convert)
                 });
+                let header = part.header(next_position, part.removed(reader, start, limit)?);
                 // Repeat if events were removed meanwhile, because header and events would reflect different states.
                 if !reader.stream(&stream_id)?.was_removed_or_reopened_since(&before) {
-                    return Ok(
-                        first.map(|first| (part.header(next_position), part, convert, first))
-                    );
+                    return Ok(first.map(|first| (header, part, convert, first)));
                 }
             }
         });
@@ -102,9 +101,12 @@ impl StreamsService {
             let first = first_page(scan.begin(reader, start)?, limit, |from, events_max| {
                 scan.page(reader, from, events_max).map(&convert)
             });
-            Ok(first.map(|first| (next_position, scan, convert, first)))
+            let limited_at = first.as_ref().ok().and_then(|first| first.limited_at(limit));
+            let removed = scan.removed(reader, start, limited_at)?;
+            let header = v1::ReadAllHeader { removed, next_position };
+            Ok(first.map(|first| (header, scan, convert, first)))
         });
-        let (observed, (next_position, scan, convert, first)) =
+        let (observed, (header, scan, convert, first)) =
             continue_read(observed, opened.await.flatten())?;
         let pages = PageSource {
             member,
@@ -113,7 +115,7 @@ impl StreamsService {
                 scan.page(reader, from, events_max).map(&convert)
             },
         };
-        let header = v1::read_all_response::Message::Header(v1::ReadAllHeader { next_position });
+        let header = v1::read_all_response::Message::Header(header);
         let wrap = |message| v1::ReadAllResponse { message: Some(message) };
         Ok(pages.stream(slot, observed, wrap(header), first, move |events| {
             wrap(v1::read_all_response::Message::Events(v1::EventBatch { events }))

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::{AllRead, Direction, Page, ReadError, Select, StateReader};
+use reckon_engine::event::is_system_stream;
 use reckon_engine::filter::Filter;
 use reckon_requests::wire::{self, Positions, Start, Times};
 use tonic::Status;
@@ -13,6 +15,9 @@ use tonic::Status;
 pub(crate) struct Scan {
     /// The first and the last position of the range. `None`: the range is empty.
     bounds: Option<(u64, u64)>,
+    /// The lower bounds as they were requested. Removed events may be outside of `bounds`.
+    from_position: u64,
+    since_us: u64,
     pub direction: Direction,
     pub include_system: bool,
     /// `None`: all events.
@@ -28,7 +33,15 @@ impl Scan {
         times: Times,
     ) -> Result<Self, ReadError> {
         let bounds = bounds(reader, next_position, positions, times)?;
-        Ok(Self { bounds, direction: Direction::Forward, include_system: false, filter: None })
+        let (from_position, since_us) = (positions.from.unwrap_or(0), times.since_us.unwrap_or(0));
+        Ok(Self {
+            bounds,
+            from_position,
+            since_us,
+            direction: Direction::Forward,
+            include_system: false,
+            filter: None,
+        })
     }
 
     /// Returns the position at which to begin. `None`: there are no events to read.
@@ -43,6 +56,30 @@ impl Scan {
             Start::Time(time_us) => reader.last_position_at(time_us)?,
         };
         Ok(from.filter(|&from| if forward { from <= last } else { from >= first }))
+    }
+
+    /// Reports removed events that the scan may have selected from `start` on. `limited_at` is the position at which
+    /// the limit of a read ends it, if that is known.
+    pub fn removed(
+        &self,
+        reader: &StateReader,
+        start: Start,
+        limited_at: Option<u64>,
+    ) -> Result<Option<v1::RemovedEvents>, ReadError> {
+        let (position, since_us) = match (self.direction, start) {
+            (Direction::Backward, _) => (limited_at.unwrap_or(0), 0),
+            (Direction::Forward, Start::First) => (0, 0),
+            (Direction::Forward, Start::At(position)) => (position, 0),
+            (Direction::Forward, Start::Time(time_us)) => (0, time_us),
+            (Direction::Forward, Start::Last) => return Ok(None),
+        };
+        let is_selected = |stream_id: &str| {
+            (self.include_system || !is_system_stream(stream_id))
+                && self.filter.as_ref().is_none_or(|filter| !filter.rules_out_stream(stream_id))
+        };
+        let (position, since_us) = (position.max(self.from_position), since_us.max(self.since_us));
+        let may_lack = reader.may_lack_events_from(position, since_us, &is_selected)?;
+        Ok(may_lack.then(v1::RemovedEvents::default))
     }
 
     /// Returns the first position of the range, for a forward scan.

@@ -18,6 +18,8 @@ pub(crate) struct StreamPart {
     last_version: u64,
     /// The first and the last version of the range. `None`: the range is empty.
     bounds: Option<(u64, u64)>,
+    /// No removed event is younger, in microseconds since 1970 UTC. `None`: the range has no removed events.
+    removed_until_us: Option<u64>,
 }
 
 impl StreamPart {
@@ -34,11 +36,19 @@ impl StreamPart {
         let last_version = summary.last_version.unwrap_or(0);
         let bounds = bounds(reader, &stream_id, (summary.first_version, last_version), times)?;
         let first_version = summary.first_version;
-        Ok(Self { stream_id, direction, first_version, last_version, bounds })
+        let until_us =
+            if summary.events == 0 { summary.last_epoch_us } else { summary.first_epoch_us };
+        let is_in_range = first_version > 0 && times.since_us.is_none_or(|since| since <= until_us);
+        let removed_until_us = is_in_range.then_some(until_us);
+        Ok(Self { stream_id, direction, first_version, last_version, bounds, removed_until_us })
     }
 
     /// Excludes events outside of these versions.
     pub fn limit_versions(&mut self, versions: Versions) {
+        let (first_version, from) = (self.first_version, versions.from.unwrap_or(0));
+        if from >= first_version || versions.to.is_some_and(|to| to < from) {
+            self.removed_until_us = None;
+        }
         self.bounds = self.bounds.and_then(|(first, last)| {
             let first = versions.from.map_or(first, |from| first.max(from));
             let last = versions.to.map_or(last, |to| last.min(to));
@@ -53,8 +63,30 @@ impl StreamPart {
         Ok(matches!(state, StreamState::Live(summary) if summary.first_version <= first))
     }
 
-    pub fn header(&self, next_position: u64) -> v1::ReadHeader {
+    /// Reports removed events that a read of at most `limit` events would have returned.
+    pub fn removed(
+        &self,
+        reader: &StateReader,
+        start: Start,
+        limit: u64,
+    ) -> Result<Option<v1::RemovedEvents>, ReadError> {
+        let Some(until_us) = self.removed_until_us else { return Ok(None) };
+        let first_version = self.first_version;
+        let is_reached = match (self.direction, start) {
+            (Direction::Forward, Start::First) => true,
+            (Direction::Forward, Start::At(version)) => version < first_version,
+            (Direction::Forward, Start::Time(time_us)) => time_us <= until_us,
+            (Direction::Forward, Start::Last) => false,
+            (Direction::Backward, _) => {
+                self.begin(reader, start)?.is_none_or(|from| from - first_version + 1 < limit)
+            }
+        };
+        is_reached.then(|| removed_below(reader, &self.stream_id, first_version)).transpose()
+    }
+
+    pub fn header(&self, next_position: u64, removed: Option<v1::RemovedEvents>) -> v1::ReadHeader {
         v1::ReadHeader {
+            removed,
             first_version: self.first_version.cast_signed(),
             last_version: self.last_version.cast_signed(),
             next_position,
@@ -104,6 +136,19 @@ impl StreamPart {
         }
         Ok(page)
     }
+}
+
+/// Describes the removed events of a stream that begins above version 0.
+pub(super) fn removed_below(
+    reader: &StateReader,
+    stream_id: &str,
+    first_version: u64,
+) -> Result<v1::RemovedEvents, ReadError> {
+    Ok(v1::RemovedEvents {
+        first_version,
+        deleted: reader.snapshots(stream_id)?.first_version() == first_version,
+        archived: reader.last_archive(stream_id)?.is_some(),
+    })
 }
 
 fn bounds(

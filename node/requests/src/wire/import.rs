@@ -78,7 +78,11 @@ pub(super) fn import_refusal(refusal: &ImportRefusal) -> Status {
         ("value", value.to_string()),
         ("event_id", event_id.to_string()),
     ];
-    Reason::InvalidArgument.status(message, values)
+    let next_version = match refusal {
+        ImportRefusal::VersionGap { next, .. } => Some(("next_version", next.to_string())),
+        _ => None,
+    };
+    Reason::InvalidArgument.status(message, values.into_iter().chain(next_version))
 }
 
 fn check_names(index: usize, event: &v1::Event) -> Result<(), Status> {

@@ -116,9 +116,15 @@ async fn chain_ends_at_a_cycle() {
     store.ready().await;
     let events = vec![event(1, Some(&id(2))), event(2, Some(&id(1))), event(3, Some(&id(3)))];
     append(&store.nodes[0], "orders", events).await;
-    for (event, expected) in [(1, vec![2, 1]), (3, vec![3])] {
+    for (event, expected, cyclic) in [(1, vec![2, 1], true), (3, vec![3], false)] {
         let request = v1::ChainRequest { event_id: id(event), ..v1::ChainRequest::default() };
         let chain = causation(&store.nodes[0]).chain(request).await.unwrap().into_inner();
-        assert_eq!((ids(&chain.events), chain.cyclic), (expected, true));
+        assert_eq!((ids(&chain.events), chain.cyclic), (expected, cyclic));
     }
+    let mut calls = causation(&store.nodes[0]);
+    let request = v1::EffectsRequest { event_id: id(3), ..Default::default() };
+    assert_eq!(calls.effects(request).await.unwrap().into_inner().events, []);
+    let request = v1::CauseRequest { event_id: id(3), ..Default::default() };
+    let status = calls.cause(request).await.unwrap_err();
+    assert_eq!(reckon_api::Reason::of(&status), Some(reckon_api::Reason::NoCause));
 }

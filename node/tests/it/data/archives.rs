@@ -7,7 +7,7 @@ use futures::TryStreamExt as _;
 use reckon_api::client::{Client, Error};
 use reckon_api::v1::scavenge_client::ScavengeClient;
 use reckon_api::{Reason, v1};
-use reckon_testkit::{eventually, one_node, reckon, three_nodes};
+use reckon_testkit::{eventually, one_node, reckon, reckon_fails, three_nodes};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -214,4 +214,33 @@ async fn stream_with_longest_name_is_archived() {
     assert_eq!(read(&client, &name, "").await.unwrap().len(), 1);
     let request = v1::DeleteArchivesRequest { stream_id: name, before_version: 1 };
     assert_eq!(client.delete_archives(request).await.unwrap().archives.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_renames_events_whose_id_is_taken() {
+    let (folder, keys) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    fs::write(keys.path().join("1"), "5a".repeat(32)).unwrap();
+    let keys = format!("encryption.master_keys_dir={}", keys.path().display());
+    let (store, client) = one_node(&[&setting(folder.path()), &keys]).await;
+    let node = &store.nodes[0];
+    reckon(node, &["key", "encrypt", "--stream", "a"]);
+    let event_id = Some(uuid::Uuid::from_u128(1).to_string());
+    let with_id = |data| vec![v1::NewEvent { event_id: event_id.clone(), ..event("T", data) }];
+    for (version, data) in [(1, "1"), (2, "2")] {
+        append(&client, "a", with_id(data)).await;
+        archive(&client, version).await.unwrap();
+    }
+    assert_eq!(restore(&client, "old").await.unwrap(), (2, 0));
+    assert_eq!(restore(&client, "old").await.unwrap(), (0, 2));
+    let restored = read_stream(&client, "old").await;
+    assert!(restored.iter().map(|it| &it.data).eq(["1", "2"]));
+    assert!(restored.iter().all(|it| it.encryption_key == "a"));
+    let error = reckon_fails(node, &["archive", "restore", "a", "--into", "other"]);
+    assert!(error.contains("stream \"old\" has it"), "{error}");
+
+    reckon(node, &["stream", "delete", "old"]);
+    append(&client, "a", with_id("3")).await;
+    client.erase_stream("a").await.unwrap();
+    assert_eq!(restore(&client, "other").await.unwrap(), (2, 0));
+    assert!(read_stream(&client, "other").await.iter().all(|it| it.erased));
 }

@@ -3,7 +3,9 @@
 use std::fs;
 
 use reckon_api::{Reason, v1};
-use reckon_testkit::{NodeProcess, one_node, read_all, reckon, reckon_fails, three_nodes};
+use reckon_testkit::{
+    NodeProcess, one_node, read_all, reckon, reckon_fails, reckon_notices, three_nodes,
+};
 use tempfile::TempDir;
 use uuid::Uuid;
 
@@ -86,6 +88,47 @@ async fn export_resumes_after_a_torn_line() {
         fs::write(&file, format!("{{\"event_id\":\"x\",\"position\":{position}}}\n")).unwrap();
         assert!(reckon_fails(node, &["export", &file, "--resume"]).contains("another store"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_resumes_only_on_the_same_history() {
+    let ((first, client), (second, other)) = tokio::join!(one_node(&[]), one_node(&[]));
+    let (first, second, (_folder, file)) = (&first.nodes[0], &second.nodes[0], new_file());
+    for stream in ["a", "b", "a"] {
+        append(&client, stream, vec![event("T", "1")]).await;
+    }
+    reckon(first, &["export", &file, "--prefix", "a"]);
+    let resume = ["export", &file, "--resume", "--prefix", "a"];
+    // The filter selects no event at the position of the last line.
+    append(&other, "b", vec![event("T", "1"); 3]).await;
+    assert!(reckon_fails(second, &resume).contains("another store"));
+    assert!(reckon_fails(first, &resume[..3]).contains("other filters"));
+    reckon(first, &["stream", "delete", "a"]);
+    assert!(reckon_notices(first, &resume).contains("`a` below version 2"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn preserved_move_continues_over_removed_events() {
+    let ((source, client), (target, _)) = tokio::join!(one_node(&[]), one_node(&[]));
+    let (source, target, (_folder, file)) = (&source.nodes[0], &target.nodes[0], new_file());
+    let import = ["import", &file, "--preserve"];
+    append(&client, "cart", vec![event("T", "0")]).await;
+    reckon(source, &["export", &file]);
+    reckon(target, &import);
+    append(&client, "cart", vec![event("T", "1"); 2]).await;
+    reckon(source, &["stream", "delete", "cart"]);
+    append(&client, "cart", vec![event("T", "3")]).await;
+    append(&client, "order", vec![event("T", "0")]).await;
+    reckon(source, &["export", &file, "--resume"]);
+    let marked = fs::read_to_string(&file).unwrap();
+    fs::write(&file, marked.replace("\"first_readable\":true,", "")).unwrap();
+    assert!(reckon_fails(target, &import).contains("--fill-gaps"));
+    fs::write(&file, marked).unwrap();
+    for _ in 0..2 {
+        assert!(reckon_notices(target, &import).contains("stream truncate cart --before 3"));
+    }
+    reckon(target, &["stream", "truncate", "cart", "--before", "3"]);
+    assert_eq!(without_positions(target).await, without_positions(source).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,5 +1,6 @@
 //! Tests every call of `reckon.v1.Scavenge` against real nodes: its success and each of its refusals.
 
+mod answers;
 mod calls;
 mod links;
 mod members;

@@ -274,6 +274,7 @@ impl Streams for Scripted {
             0,
         );
         let header = v1::ReadHeader {
+            removed: None,
             first_version: if all.is_empty() { -1 } else { 0 },
             last_version: i64::try_from(all.len()).unwrap() - 1,
             next_position: self.store.lock().unwrap().events.len() as u64,
@@ -301,8 +302,10 @@ impl Streams for Scripted {
             request.from.and_then(|from| from.kind),
             request.consistency.and_then(|consistency| consistency.kind)
         ));
-        let header =
-            v1::ReadAllHeader { next_position: self.store.lock().unwrap().events.len() as u64 };
+        let header = v1::ReadAllHeader {
+            removed: None,
+            next_position: self.store.lock().unwrap().events.len() as u64,
+        };
         let events = self.select(
             |event| event.position,
             None,

@@ -91,6 +91,7 @@ impl Graph {
             consistency: self.options.consistency.to_message(),
         };
         let answer = client.causation_graph(request).await?;
+        self.options.report_removed(client, output).await?;
         match &answer.graph {
             None => output.bytes(answer.text.as_bytes()),
             Some(graph) => print(graph, answer.truncated, output),

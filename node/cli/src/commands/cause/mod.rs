@@ -12,6 +12,7 @@ use crate::arguments::consistency::ConsistencyArgs;
 use crate::event_json::Printed;
 use crate::failure::Failure;
 use crate::output::events::{self, Shown};
+use crate::output::removed::ask_and_report_removed;
 use crate::output::{self, Output};
 
 /// Show the causes and effects of events.
@@ -125,6 +126,18 @@ struct Limit {
     limit: Option<u64>,
 }
 
+impl Options {
+    /// Related events may have been in any stream.
+    async fn report_removed(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let request = v1::ReadAllRequest {
+            include_system: self.include_system,
+            consistency: self.consistency.to_message(),
+            ..v1::ReadAllRequest::default()
+        };
+        ask_and_report_removed(client, request, output).await
+    }
+}
+
 impl Limit {
     fn events_max(self) -> usize {
         self.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
@@ -178,7 +191,8 @@ impl Effects {
             consistency: self.options.consistency.to_message(),
         };
         let effects = client.effects(request).take(self.limit.events_max());
-        events::print_all(effects, output, Shown::Position).await
+        events::print_all(effects, output, Shown::Position).await?;
+        self.options.report_removed(client, output).await
     }
 }
 
@@ -192,7 +206,8 @@ impl Correlated {
             consistency: self.options.consistency.to_message(),
         };
         let correlated = client.correlated(request).take(self.limit.events_max());
-        events::print_all(correlated, output, Shown::Position).await
+        events::print_all(correlated, output, Shown::Position).await?;
+        self.options.report_removed(client, output).await
     }
 }
 
@@ -213,7 +228,11 @@ impl Chain {
             include_system: self.options.include_system,
             consistency: self.options.consistency.to_message(),
         };
-        print_chain(&client.cause_chain(request).await?, output)
+        let chain = client.cause_chain(request).await?;
+        if chain.external_cause_id.is_some() {
+            self.options.report_removed(client, output).await?;
+        }
+        print_chain(&chain, output)
     }
 }
 

@@ -11,6 +11,7 @@ use crate::arguments::names::{hidden_system, literal_wildcard};
 use crate::arguments::time::{MOMENT, Moment};
 use crate::failure::Failure;
 use crate::output::answers::print_ranges;
+use crate::output::removed::report_removed;
 use crate::output::{self, Output};
 
 /// The maximum number of rows in a table. A long list is printed as several tables, to limit memory.
@@ -140,6 +141,8 @@ impl Show {
 struct At<'a> {
     stream: &'a str,
     version: i64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    events_removed: bool,
 }
 
 impl VersionAt {
@@ -150,10 +153,17 @@ impl VersionAt {
             consistency: self.consistency.to_message(),
         };
         let answer = client.version_at(request).await?;
+        report_removed(answer.removed, Some(&self.stream), output)?;
+        let events_removed = answer.removed.is_some();
         if output.is_json() {
-            return output.json(&At { stream: &self.stream, version: answer.version });
+            return output.json(&At {
+                stream: &self.stream,
+                version: answer.version,
+                events_removed,
+            });
         }
         match answer.version {
+            ..0 if events_removed => output.line("unknown"),
             ..0 => output.line("none yet"),
             version => output.line(&version.to_string()),
         }

@@ -1,0 +1,80 @@
+//! The streams whose first events are removed.
+
+use std::collections::{BTreeMap, HashMap};
+use std::io::{self, BufRead};
+
+use futures::TryStreamExt as _;
+use reckon_api::v1::filter_term::Kind;
+use reckon_api::{Client, v1};
+
+use super::history::Exported;
+use crate::failure::Failure;
+
+/// The most streams that a notice names.
+const STREAMS_NAMED_MAX: usize = 20;
+
+/// The first readable version of each stream that does not begin at 0. Includes deleted streams.
+#[derive(Debug)]
+pub struct Beginnings(HashMap<String, u64>);
+
+impl Beginnings {
+    /// Lists the streams by the prefix and the pattern of the read, so that it needs the same rights.
+    pub async fn list(client: &Client, selected: &v1::ReadAllRequest) -> Result<Self, Failure> {
+        let consistency = selected.consistency;
+        let mut request =
+            v1::ListStreamsRequest { include_deleted: true, consistency, ..Default::default() };
+        let terms = selected.filter.iter().flat_map(|filter| &filter.terms);
+        for term in terms.filter(|term| !term.negate) {
+            match &term.kind {
+                Some(Kind::StreamPrefix(prefix)) => request.prefix.clone_from(prefix),
+                Some(Kind::StreamPattern(pattern)) => request.pattern.clone_from(pattern),
+                _ => {}
+            }
+        }
+        let (mut streams, mut first_versions) = (client.list_streams(request), HashMap::new());
+        loop {
+            match streams.try_next().await {
+                Ok(Some(stream)) if stream.first_version > 0 => {
+                    first_versions.insert(stream.stream_id, stream.first_version.cast_unsigned());
+                }
+                Ok(Some(_)) => {}
+                Err(error) if error.retryable() => return Err(error.into()),
+                // The read reports invalid filters and missing rights. A right on single streams permits no list.
+                Ok(None) | Err(_) => return Ok(Self(first_versions)),
+            }
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn is_first_after_removal(&self, event: &v1::Event) -> bool {
+        self.0.get(&event.stream_id) == Some(&event.version)
+    }
+
+    /// Names the streams of which an export has events that the store has removed since.
+    pub fn describe_outdated(&self, export: impl BufRead) -> io::Result<Option<String>> {
+        let mut outdated = BTreeMap::new();
+        for line in export.split(b'\n') {
+            if let Ok(Exported { stream, version, .. }) = serde_json::from_slice(&line?)
+                && let Some(&first) = self.0.get(&stream).filter(|first| version < **first)
+            {
+                outdated.insert(stream, first);
+            }
+        }
+        let named = outdated.iter().take(STREAMS_NAMED_MAX);
+        let mut named: Vec<_> =
+            named.map(|(stream, first)| format!("`{stream}` below version {first}")).collect();
+        if outdated.len() > named.len() {
+            named.push(format!("and {} more", outdated.len() - named.len()));
+        }
+        Ok((!named.is_empty()).then(|| {
+            format!(
+                "the file has events that the store has removed since: {}. An import stores them; delete or \
+                 truncate these streams after the last import",
+                named.join(", ")
+            )
+        }))
+    }
+}

@@ -1,0 +1,94 @@
+//! Checks that a file is the beginning of what the store would export. Another store, or a restored one, has other
+//! events at the same positions, and a resumed export would skip them.
+
+use futures::TryStreamExt as _;
+use reckon_api::{Client, v1};
+use serde::Deserialize;
+
+use crate::arguments::read_from::From;
+use crate::failure::Failure;
+
+/// The most events at the end of a file that are compared with the store.
+pub const COMPARED_EVENTS_MAX: usize = 1_000;
+
+/// An event in a line of an export.
+#[derive(Debug, Deserialize)]
+pub struct Exported {
+    event_id: String,
+    pub position: u64,
+    #[serde(default)]
+    pub stream: String,
+    #[serde(default)]
+    pub version: u64,
+    #[serde(default)]
+    pub epoch_us: u64,
+}
+
+impl Exported {
+    fn is(&self, event: &v1::Event) -> bool {
+        (&self.event_id, self.position) == (&event.event_id, event.position)
+    }
+}
+
+/// Refuses to continue a file that ends with `tail`, unless it has each event that `selected` selects in these
+/// positions, and the store has or had its last event.
+pub async fn check_history(
+    client: &Client,
+    selected: &v1::ReadAllRequest,
+    tail: &[Exported],
+) -> Result<(), Failure> {
+    let (Some(first), Some(last)) = (tail.first(), tail.last()) else { return Ok(()) };
+    let request = v1::ReadAllRequest {
+        direction: v1::Direction::Backward.into(),
+        from: Some(From::At(last.position).to_message()),
+        limit: tail.len() as u64,
+        ..selected.clone()
+    };
+    let mut stored = client.read_all(request).await?;
+    let (mut has_last, next_position) = (false, stored.header().next_position);
+    while let Some(event) = stored.try_next().await? {
+        has_last |= last.is(&event);
+        let is_before_tail = event.position < first.position && event.epoch_us <= first.epoch_us;
+        if is_before_tail {
+            break;
+        }
+        if !tail.iter().any(|line| line.is(&event)) {
+            let v1::Event { event_id, position, .. } = event;
+            return Err(other_history(format!(
+                "the file does not have the store's event {event_id} at position {position}"
+            )));
+        }
+    }
+    if has_last || (last.position < next_position && was_removed(client, selected, last).await?) {
+        return Ok(());
+    }
+    let Exported { event_id, position, .. } = last;
+    Err(other_history(format!(
+        "the export of this store does not have the file's last event {event_id} at position {position}"
+    )))
+}
+
+/// Whether the store has removed this version of the stream, and its times permit that it was this event.
+async fn was_removed(
+    client: &Client,
+    selected: &v1::ReadAllRequest,
+    event: &Exported,
+) -> Result<bool, Failure> {
+    if event.stream.is_empty() {
+        return Ok(false);
+    }
+    let (stream_id, consistency) = (event.stream.clone(), selected.consistency);
+    let stream = client.get_stream(v1::GetStreamRequest { stream_id, consistency }).await?;
+    let version = event.version.cast_signed();
+    let has_its_time = if stream.last_version == version {
+        stream.last_epoch_us == event.epoch_us
+    } else {
+        stream.last_epoch_us >= event.epoch_us
+    };
+    Ok(stream.first_version > version && has_its_time)
+}
+
+fn other_history(message: String) -> Failure {
+    let hint = "the file is from another store, from before a restore, or has other filters: use a new file";
+    Failure::Usage { message, hint: Some(hint) }
+}

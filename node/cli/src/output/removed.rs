@@ -1,0 +1,73 @@
+//! Says that an answer lacks events because they were removed.
+
+use futures::{Stream, TryStreamExt as _};
+use reckon_api::{Client, client, v1};
+
+use crate::failure::Failure;
+use crate::output::Output;
+use crate::output::events::{self, Shown};
+
+/// Reports the removed events of one stream, or with `None` those of an answer about all streams.
+pub fn report_removed(
+    removed: Option<v1::RemovedEvents>,
+    stream: Option<&str>,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    removed.map_or(Ok(()), |removed| output.notice(&describe_removed(removed, stream)))
+}
+
+pub fn describe_removed(removed: v1::RemovedEvents, stream: Option<&str>) -> String {
+    let Some(stream) = stream else {
+        return "the beginning of streams was removed, so this answer may lack events; `reckon streams` shows the \
+                first version of each"
+            .to_owned();
+    };
+    let v1::RemovedEvents { first_version, deleted, archived } = removed;
+    let how = if deleted { "deleted with the stream" } else { "removed" };
+    let archives = if archived { "; `reckon archive read` shows the archived ones" } else { "" };
+    format!(
+        "stream `{stream}` begins at version {first_version}: the earlier events were {how}, and this answer does \
+         not include them{archives}"
+    )
+}
+
+/// Asks the store about removed events, for a command whose own answer does not report them. That command reports the
+/// errors, and may need other rights than this read.
+pub async fn ask_and_report_removed(
+    client: &Client,
+    request: v1::ReadAllRequest,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let reading = client.read_all(v1::ReadAllRequest { limit: 1, ..request }).await;
+    report_removed(reading.ok().and_then(|reading| reading.header().removed), None, output)
+}
+
+/// Prints the events of one stream, and reports the versions that are missing between them. `first` is the version
+/// with which they should begin, if that is known. Returns the last version.
+pub async fn print_versions(
+    mut reading: impl Stream<Item = Result<v1::Event, client::Error>> + Unpin,
+    first: Option<u64>,
+    output: &mut Output,
+) -> Result<Option<u64>, Failure> {
+    let mut last = None;
+    while let Some(event) = reading.try_next().await? {
+        if let Some(expected) = last.map(|last| last + 1).or(first) {
+            report_gap(expected, event.version, output)?;
+        }
+        events::print(&event, output, Shown::Version)?;
+        last = Some(event.version);
+    }
+    Ok(last)
+}
+
+/// Reports the versions from `from` to below `before`, if there are any.
+pub fn report_gap(from: u64, before: u64, output: &mut Output) -> Result<(), Failure> {
+    match before.saturating_sub(from) {
+        0 => Ok(()),
+        1 => output.notice(&format!("version {from} was removed and is missing here")),
+        _ => output.notice(&format!(
+            "versions {from} to {} were removed and are missing here",
+            before - 1
+        )),
+    }
+}

@@ -1,0 +1,60 @@
+//! Answers say that they lack removed events, and only then.
+
+use reckon_testkit::{one_node, reckon, reckon_notices};
+
+use super::{below, scavenge};
+use crate::client_calls::append;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn answers_report_a_removed_beginning() {
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    for stream in ["cut", "cut", "cut", "cut", "whole", "gone", "reused"] {
+        reckon(node, &["append", stream, "--type", "T", "--data", "{}"]);
+    }
+    reckon(node, &["snapshot", "save", "cut", "--version", "1", "--data", "{}"]);
+    scavenge(&client, below("cut", 2)).await;
+    reckon(node, &["stream", "delete", "gone"]);
+    reckon(node, &["stream", "delete", "reused"]);
+    append(&client, &["reused"]).await;
+    let (cut, any) = ("`cut` begins at version 2", "the beginning of streams was removed");
+    for (command, expected) in [
+        ("read cut", cut),
+        ("read cut --from 1", cut),
+        ("read cut --from 2", ""),
+        ("read cut --since -1h", cut),
+        ("read cut --since now", ""),
+        ("read cut --until -1h", cut),
+        ("read cut --backward --limit 2", ""),
+        ("read cut --backward --limit 3", cut),
+        ("read reused", "deleted with the stream"),
+        ("read whole", ""),
+        ("follow --stream cut --until-caught-up", cut),
+        ("version-at cut -1h", cut),
+        ("version-at cut now", ""),
+        ("version-at whole -1h", ""),
+        ("aggregate cut", "--from-snapshot"),
+        ("aggregate cut --sum n", cut),
+        ("aggregate cut --statistics --to 0", cut),
+        ("aggregate cut --from 2", ""),
+        ("aggregate cut --from-snapshot", ""),
+        ("aggregate --prefix cu --sum n", any),
+        ("read-all", any),
+        ("read-all --prefix cu --from 1", any),
+        ("read-all --prefix cu --from 2", ""),
+        ("read-all --backward --limit 1 --prefix cu", ""),
+        ("read-all --since now", ""),
+        ("count", any),
+        ("count --prefix whole", ""),
+        ("count --prefix gone", ""),
+        ("any --type Other", any),
+        ("cause correlated process", any),
+        ("export -", cut),
+        ("export - --prefix whole", ""),
+    ] {
+        let notices = reckon_notices(node, &command.split(' ').collect::<Vec<_>>());
+        let is_expected = notices.contains(expected) && notices.is_empty() == expected.is_empty();
+        assert!(is_expected, "{command}: {notices}");
+    }
+    assert_eq!(reckon(node, &["version-at", "cut", "-1h"]), "unknown\n");
+}
