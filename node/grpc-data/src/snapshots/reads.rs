@@ -22,11 +22,14 @@ impl SnapshotsService {
         let schema_version = wire::snapshot_schema_version(schema_version)?;
         let wanted = stream_id.clone();
         let found = self.read(consistency, deadline, move |reader| {
-            reader.load_snapshot(&wanted, at, schema_version)
+            Ok(match reader.load_snapshot(&wanted, at, schema_version)? {
+                Some(snapshot) => Ok(snapshot),
+                None => Err(removed_below(reader, &wanted)?),
+            })
         });
-        let Some(snapshot) = found.await? else {
-            return Err(wire::no_snapshot(&stream_id, at, schema_version));
-        };
+        let snapshot = found
+            .await?
+            .map_err(|removed| wire::no_snapshot(&stream_id, at, schema_version, removed))?;
         self.admission.metrics().snapshots().count_loaded(snapshot.data.len());
         Ok(v1::LoadSnapshotResponse { snapshot: Some(wire::snapshot(stream_id, snapshot)) })
     }
@@ -86,4 +89,11 @@ impl SnapshotsService {
         level::require(&member, FeatureLevel::SNAPSHOTS)?;
         admission::read_state(&member, deadline, read).await
     }
+}
+
+/// The first readable version of a stream, if it has lost events since it was created or opened again.
+fn removed_below(reader: &StateReader, stream_id: &str) -> Result<Option<u64>, ReadError> {
+    let state = reader.stream(stream_id)?;
+    let opened_at = reader.snapshots(stream_id)?.first_version();
+    Ok(state.summary().map(|it| it.first_version).filter(|first| *first > opened_at))
 }

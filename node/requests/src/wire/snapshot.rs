@@ -155,7 +155,7 @@ pub(super) fn snapshot_refusal(refusal: &SnapshotRefusal) -> Status {
             &format!("is too low: the stream was deleted and begins again at {first_version}"),
         ),
         SnapshotRefusal::NotFound { stream_id, version } => {
-            no_snapshot(stream_id, SnapshotAt::Version(*version), None)
+            no_snapshot(stream_id, SnapshotAt::Version(*version), None, None)
         }
         SnapshotRefusal::Required { stream_id, first_version } => Reason::SnapshotRequired.status(
             format!(
@@ -180,7 +180,13 @@ pub(super) fn snapshot_refusal(refusal: &SnapshotRefusal) -> Status {
 }
 
 /// The refusal of a request for a snapshot that does not exist.
-pub fn no_snapshot(stream_id: &str, at: SnapshotAt, schema_version: Option<u32>) -> Status {
+/// `removed_below`: the first readable version, if the stream lacks events that its state needs.
+pub fn no_snapshot(
+    stream_id: &str,
+    at: SnapshotAt,
+    schema_version: Option<u32>,
+    removed_below: Option<u64>,
+) -> Status {
     let mut values = vec![("stream", stream_id.to_owned())];
     let at = match at {
         SnapshotAt::Latest => String::new(),
@@ -201,9 +207,14 @@ pub fn no_snapshot(stream_id: &str, at: SnapshotAt, schema_version: Option<u32>)
         values.push(("schema_version", schema_version.to_string()));
         format!(" with schema version {schema_version}")
     });
-    let message = format!(
-        "stream {:?} has no snapshot{at}{schema}; read the stream from its beginning",
-        shortened(stream_id)
-    );
+    values.extend(removed_below.map(|version| ("first_version", version.to_string())));
+    let advice = match removed_below {
+        Some(version) => {
+            format!("its events below version {version} are removed, so a read cannot replace it")
+        }
+        None => "read the stream from its beginning".to_owned(),
+    };
+    let message =
+        format!("stream {:?} has no snapshot{at}{schema}; {advice}", shortened(stream_id));
     Reason::SnapshotNotFound.status(message, values)
 }

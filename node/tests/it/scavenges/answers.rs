@@ -1,6 +1,6 @@
 //! Answers say that they lack removed events, and only then.
 
-use reckon_testkit::{one_node, reckon, reckon_notices};
+use reckon_testkit::{one_node, reckon, reckon_fails, reckon_notices};
 
 use super::{below, scavenge};
 use crate::client_calls::append;
@@ -57,4 +57,7 @@ async fn answers_report_a_removed_beginning() {
         assert!(is_expected, "{command}: {notices}");
     }
     assert_eq!(reckon(node, &["version-at", "cut", "-1h"]), "unknown\n");
+    let error = reckon_fails(node, &["snapshot", "load", "cut", "--version", "0"]);
+    assert!(error.contains("below version 2 are removed"), "{error}");
+    assert!(reckon_fails(node, &["snapshot", "load", "reused"]).contains("from its beginning"));
 }
