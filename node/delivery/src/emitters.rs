@@ -96,7 +96,10 @@ impl Emitters {
             stop: leading.stop.clone(),
         };
         let started = Emitter::start(context, name, &state).await?;
-        leading.active.retain(|_, handle| !handle.has_ended());
+        // Only before the map grows, so that a start does not check all other emitters.
+        if leading.active.len() == leading.active.capacity() {
+            leading.active.retain(|_, handle| !handle.has_ended());
+        }
         leading.active.insert(name.to_owned(), started.clone());
         Ok(started)
     }

@@ -248,11 +248,10 @@ impl Node {
 
     /// The answer to a peer's probe while a store forms.
     pub fn probe(&self) -> v1::ProbeResponse {
-        let (member, fenced_member) = (self.member(), self.fenced_member());
+        let (member, fenced) = (self.member(), self.fenced_member());
         let identity = member.as_ref().map(|member| member.identity());
         // A fenced member reports its identity too: no store may be founded on its volume.
-        let identity =
-            identity.or(fenced_member.as_ref().map(|fenced_member| &fenced_member.identity));
+        let identity = identity.or(fenced.as_ref().map(|fenced| &fenced.identity));
         v1::ProbeResponse {
             volume_id: self.volume_id(),
             cluster_id: identity.map(|identity| identity.cluster_id.clone()).unwrap_or_default(),
@@ -260,6 +259,7 @@ impl Node {
             expects: self.shared.expects.lock().clone(),
             client_address: self.options().client_address.clone(),
             expect: self.options().expect,
+            now_us: (self.environment().clock)(),
         }
     }
 

@@ -29,6 +29,15 @@ pub const RETENTION_MS_MAX: u64 = 100 * 366 * 24 * 3_600_000;
 pub const RETENTION_PAUSE_PARTS: u32 = 2;
 /// Longest time for one page of such a pass.
 pub const RETENTION_PAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How far the clock of the leader may be ahead of the other voters, or jump forward between two passes, before the
+/// retention rules stop using it. The shortest age in a rule has this length.
+pub const RETENTION_CLOCK_ERROR_MAX: Duration = Duration::from_mins(1);
+/// The longest time since the last write of a store with one member that does not count as a jump at its start.
+pub const RETENTION_DOWNTIME_MAX: Duration = Duration::from_hours(24);
+/// How long the retention rules ignore a jump of the clock, so that a wrong clock can be corrected.
+pub const RETENTION_CLOCK_JUMP_WAIT: Duration = Duration::from_hours(6);
+/// How long the leader waits for the clock of another voter.
+pub const RETENTION_CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// A subscription that holds back events and makes no progress for this long is reported: it may be forgotten, and the
 /// disk fills up meanwhile.
 pub const RETENTION_IDLE_MAX: Duration = Duration::from_hours(1);

@@ -114,9 +114,13 @@ impl Retention {
             RetentionCommand::Clear => None,
         };
         let request = v1::SetRetentionRequest { retention };
-        let v1::SetRetentionResponse { changed } = client.set_retention(request).await?;
+        let v1::SetRetentionResponse { changed, unmatched_patterns } =
+            client.set_retention(request).await?;
+        for pattern in &unmatched_patterns {
+            output.notice(&format!("the pattern `{pattern}` matches no stream at the moment"))?;
+        }
         if output.is_json() {
-            return output.json(&serde_json::json!({ "changed": changed }));
+            return output.json(&serde_json::json!({ "changed": changed, "unmatched_patterns": unmatched_patterns }));
         }
         let done = if changed { "changed" } else { "unchanged" };
         output.line(&format!("the retention rules are {done}"))
@@ -137,6 +141,10 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
             "streams_held": status.streams_held,
             "holding_subscription": status.holding_subscription,
             "held_since_us": status.held_since_us,
+            "progress_at_us": status.progress_at_us,
+            "streams_with_recent_events": status.streams_with_recent_events,
+            "suspended_links": status.suspended_links,
+            "clock_problem": status.clock_problem,
             "error": status.error,
         }));
     }
@@ -158,21 +166,47 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
     if let (false, Some(window)) = (rules.schedule.is_empty(), &rules.window) {
         output.line(&format!("applied for {window} from each `{}` (UTC)", rules.schedule))?;
     }
-    if status.finished_at_us > 0 {
-        let v1::RetentionStatus { events, streams, .. } = status;
+    if let Some(max_hold) = &rules.max_hold {
+        output.line(&format!(
+            "max_hold: subscriptions and links hold events back for at most {max_hold}"
+        ))?;
+    }
+    describe(&status).iter().try_for_each(|line| output.line(&output::escape_control(line)))
+}
+
+/// What the last pass has removed, and why it has not removed more.
+fn describe(status: &v1::RetentionStatus) -> Vec<String> {
+    let mut lines = vec![if status.finished_at_us > 0 {
         let finished = output::time(status.finished_at_us);
-        let (events, streams) = (count(events, "event"), count(streams, "stream"));
-        output.line(&format!("last pass at {finished}: {events} of {streams} removed"))?;
+        let (events, streams) = (count(status.events, "event"), count(status.streams, "stream"));
+        format!("last pass at {finished}: {events} of {streams} removed")
+    } else {
+        "no pass has ended since the last change of the leader".to_owned()
+    }];
+    for (streams, why) in [
+        (status.streams_without_snapshot, "no usable snapshot includes them; see require_snapshot"),
+        (status.streams_held, "subscriptions or links have still to deliver them; see max_hold"),
+        (status.streams_with_recent_events, "they are so new that clients may retry their appends"),
+    ] {
+        if streams > 0 {
+            lines.push(format!("events of {} remain: {why}", count(streams, "stream")));
+        }
     }
     if !status.holding_subscription.is_empty() {
         let holder = describe_holder(&status.holding_subscription);
         let since = output::time(status.held_since_us);
-        output.line(&format!("{holder} holds back events since {since}"))?;
+        lines.push(format!("{holder} holds back events since {since}"));
+    }
+    lines.extend(status.suspended_links.iter().map(|link| {
+        format!("link {link} comes from a backup: its limits apply only while the store has rules")
+    }));
+    if !status.clock_problem.is_empty() {
+        lines.push(status.clock_problem.clone());
     }
     if !status.error.is_empty() {
-        output.line(&format!("the last pass failed: {}", output::escape_control(&status.error)))?;
+        lines.push(format!("the last pass failed: {}", status.error));
     }
-    Ok(())
+    lines
 }
 
 /// Reads the rules from the bytes of a file in UTF-8 or UTF-16.
@@ -191,7 +225,12 @@ fn parse(text: &str) -> Result<v1::Retention, String> {
         hold_ms_max: milliseconds("max_hold", rules.max_hold.as_deref())?,
         rules: Vec::with_capacity(rules.rules.len()),
     };
-    for rule in rules.rules {
+    for (index, rule) in rules.rules.into_iter().enumerate() {
+        if rule.max_events == Some(0) {
+            return Err(format!(
+                "rules[{index}].max_events is 0, must be at least 1; omit it to keep any number of events"
+            ));
+        }
         message.rules.push(v1::RetentionRule {
             age_ms_max: milliseconds("max_age", rule.max_age.as_deref())?,
             events_max: rule.max_events.unwrap_or_default(),
@@ -247,6 +286,25 @@ max_hold: 1500ms
     }
 
     #[test]
+    fn status_says_why_events_remain() {
+        assert!(describe(&v1::RetentionStatus::default())[0].starts_with("no pass"));
+        let lines = describe(&v1::RetentionStatus {
+            finished_at_us: 1,
+            streams_without_snapshot: 2,
+            streams_with_recent_events: 1,
+            suspended_links: vec!["copy".to_owned()],
+            clock_problem: "the clock is ahead".to_owned(),
+            ..v1::RetentionStatus::default()
+        });
+        let parts =
+            ["0 events", "2 streams remain: no usable snapshot", "retry", "link copy", "clock"];
+        assert_eq!(lines.len(), parts.len(), "{lines:?}");
+        for (line, part) in lines.iter().zip(parts) {
+            assert!(line.contains(part), "{line}");
+        }
+    }
+
+    #[test]
     fn rules_are_read_with_any_byte_order_mark() {
         let marked = "\u{feff}rules:\r\n  - pattern: café-*\r\n";
         let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -267,6 +325,7 @@ max_hold: 1500ms
             ("{}", "rules"),
             ("{rules: [{max_age: 1d}]}", "pattern"),
             ("{rules: [{pattern: a, max_age: soon}]}", "max_age"),
+            ("{rules: [{pattern: a, max_events: 0}]}", "rules[0].max_events is 0"),
             ("{rules: [], window: soon}", "window"),
             ("{rules: [{pattern: a, age: 1d}]}", "age"),
         ] {

@@ -85,22 +85,46 @@ struct PrintedKept<'a> {
 
 impl Scavenge {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let dry_run = self.dry_run;
+        let (dry_run, is_one_stream) = (self.dry_run, self.stream.is_some());
         let mut scavenged = client.scavenge(self.into_request());
         let (mut streams, mut events) = (0_u64, 0_u64);
         // A stream with several archives has consecutive entries.
         let mut previous = String::new();
+        let (mut incomplete, mut last_kept) = (0_u64, None);
         while let Some(stream) = scavenged.try_next().await? {
             streams += u64::from(stream.events > 0 && stream.stream_id != previous);
             events += stream.events;
             print(&stream, dry_run, output)?;
             previous = stream.stream_id;
+            incomplete += u64::from(stream.kept.is_some());
+            last_kept = stream.kept.or(last_kept);
         }
-        if output.is_json() {
-            return Ok(());
+        if !output.is_json() {
+            let done = if dry_run { "would be removed" } else { "removed" };
+            output.line(&format!(
+                "{} of {} {done}",
+                count(events, "event"),
+                count(streams, "stream")
+            ))?;
         }
-        let done = if dry_run { "would be removed" } else { "removed" };
-        output.line(&format!("{} of {} {done}", count(events, "event"), count(streams, "stream")))
+        let Some(kept) = last_kept else { return Ok(()) };
+        if dry_run || !is_one_stream {
+            let streams = count(incomplete, "stream");
+            return output.notice(&format!("selected events of {streams} remain"));
+        }
+        output.flush()?;
+        Err(Failure::DecisionRefused {
+            message: format!("not all selected events were removed{}", describe_kept(&kept)),
+            hint: match kept.reason() {
+                v1::KeptReason::NoSnapshot => {
+                    "save a snapshot with data, or add --without-snapshot"
+                }
+                v1::KeptReason::Subscription => {
+                    "wait for the delivery, or add --ignore-subscriptions"
+                }
+                v1::KeptReason::Changed | v1::KeptReason::Unspecified => "repeat the command",
+            },
+        })
     }
 
     fn into_request(self) -> v1::ScavengeRequest {
@@ -154,7 +178,7 @@ fn print(stream: &v1::ScavengedStream, dry_run: bool, output: &mut Output) -> Re
 
 fn describe_kept(kept: &v1::KeptEvents) -> String {
     let why = match kept.reason() {
-        v1::KeptReason::NoSnapshot => "no snapshot includes the later ones".to_owned(),
+        v1::KeptReason::NoSnapshot => "no usable snapshot includes the later ones".to_owned(),
         v1::KeptReason::Subscription => {
             format!("{} has still to deliver later ones", describe_holder(&kept.subscription))
         }
@@ -195,7 +219,7 @@ mod tests {
             (None, ""),
             (
                 Some(kept(v1::KeptReason::NoSnapshot, "")),
-                "; kept from version 8: no snapshot includes the later ones",
+                "; kept from version 8: no usable snapshot includes the later ones",
             ),
             (
                 Some(kept(v1::KeptReason::Subscription, "mail")),

@@ -181,6 +181,11 @@ impl Save {
         if is_json(&self.content_type) {
             data = json("data", &data)?;
         }
+        if data.is_empty() {
+            output.notice(
+                "the data is empty: this snapshot permits no scavenge, and folds ignore it",
+            )?;
+        }
         let request = v1::SaveSnapshotRequest {
             stream_id: self.stream.clone(),
             version: self.version,

@@ -1,4 +1,4 @@
-//! The registered interests, indexed by stream, type and tag.
+//! The registered interests, indexed by stream, prefix, type and tag.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,6 +18,9 @@ pub(super) struct Registry {
     everything: Waiters,
     everything_with_system: Waiters,
     streams: ByName,
+    prefixes: ByName,
+    /// The length of the longest prefix that was ever registered, in bytes.
+    prefix_bytes_max: usize,
     types: ByName,
     tags: ByName,
 }
@@ -70,6 +73,10 @@ impl Registry {
             Interest::Everything { system: false } => Lists::All(&mut self.everything),
             Interest::Everything { system: true } => Lists::All(&mut self.everything_with_system),
             Interest::Stream(name) => Lists::Named(&mut self.streams, std::slice::from_ref(name)),
+            Interest::Prefix(prefix) => {
+                self.prefix_bytes_max = self.prefix_bytes_max.max(prefix.len());
+                Lists::Named(&mut self.prefixes, std::slice::from_ref(prefix))
+            }
             Interest::Types(names) => Lists::Named(&mut self.types, names),
             Interest::Tags(names) => Lists::Named(&mut self.tags, names),
         }
@@ -82,7 +89,7 @@ impl Registry {
     /// The number of names for which at least one task waits.
     #[cfg(test)]
     pub fn names(&self) -> usize {
-        self.streams.len() + self.types.len() + self.tags.len()
+        self.streams.len() + self.prefixes.len() + self.types.len() + self.tags.len()
     }
 
     /// Notifies all tasks that are interested in the record.
@@ -93,6 +100,12 @@ impl Registry {
             return;
         }
         notify_waiters(&self.everything);
+        if !self.prefixes.is_empty() {
+            let ends = 1..=self.prefix_bytes_max.min(record.stream_id().len());
+            for prefix in ends.filter_map(|end| record.stream_id().get(..end)) {
+                notify_named(&self.prefixes, prefix);
+            }
+        }
         if self.types.is_empty() && self.tags.is_empty() {
             return;
         }
@@ -114,7 +127,8 @@ impl Registry {
     /// Notifies all tasks in the order of their ids. The order of the maps is random, and a simulation must run in the
     /// same way each time.
     pub fn notify_all(&self) {
-        let named = [&self.streams, &self.types, &self.tags].into_iter().flat_map(HashMap::values);
+        let named = [&self.streams, &self.prefixes, &self.types, &self.tags];
+        let named = named.into_iter().flat_map(HashMap::values);
         let lists = named.chain([&self.everything, &self.everything_with_system]);
         let mut waiters: Waiters = lists.flatten().cloned().collect();
         waiters.sort_unstable_by_key(|(id, _)| *id);

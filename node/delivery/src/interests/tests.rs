@@ -173,6 +173,7 @@ fn interest() -> impl Strategy<Value = Interest> {
     prop_oneof![
         any::<bool>().prop_map(|system| Interest::Everything { system }),
         prop::sample::select(STREAMS.to_vec()).prop_map(|name| Interest::Stream(name.to_owned())),
+        prop::sample::select(STREAMS.to_vec()).prop_map(|name| Interest::Prefix(name.to_owned())),
         some_names().prop_map(|some| Interest::Types(names(&some))),
         some_names().prop_map(|some| Interest::Tags(names(&some))),
     ]
@@ -189,6 +190,7 @@ fn wants(interest: &Interest, stream_id: &str, events: &[Event]) -> bool {
     match interest {
         Interest::Everything { system: with_system } => *with_system || !system,
         Interest::Stream(name) => name == stream_id,
+        Interest::Prefix(prefix) => !system && stream_id.starts_with(prefix),
         Interest::Types(types) => {
             !system && events.iter().any(|(of_type, _)| types.iter().any(|name| name == of_type))
         }

@@ -101,7 +101,7 @@ pub use stamp::with_schema_revision;
 pub use subscriptions::{
     Advance, Dropped, HeldKeys, JournalEntry, Parked, Pending, Progress, SUBSCRIPTIONS_STREAM,
     SubscriptionCommand, SubscriptionNotice, SubscriptionState, SubscriptionTarget, Subscriptions,
-    Unpark, UnparkedEntry, VersionSet, journal_stream,
+    Unpark, UnparkedEntry, VersionSet, journal_stream, subscription_key,
 };
 
 /// The shared engine. Apply writes to it; a [`StateReader`] reads bounded pages.

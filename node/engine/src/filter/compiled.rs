@@ -8,7 +8,7 @@ use reckon_api::v1;
 use super::candidates::{candidates, common_name};
 use super::error::{FilterError, Limit};
 use super::expression::{EventValues, OverBudget};
-use super::term::Term;
+use super::term::{Condition, Term};
 use crate::engine::{QueryItem, RecordedEvent, Select, SelectError};
 use crate::limits;
 
@@ -76,6 +76,17 @@ impl Filter {
             }
         }
         selects
+    }
+
+    /// The text with which the names of all selected streams begin.
+    pub(crate) fn stream_prefix(&self) -> String {
+        let positive = self.terms.iter().filter(|term| !term.negate);
+        let prefixes = positive.filter_map(|term| match &term.condition {
+            Condition::StreamPrefix(prefix) => Some(prefix.clone()),
+            Condition::StreamPattern(pattern) => Some(pattern.literal_prefix()),
+            _ => None,
+        });
+        prefixes.max_by_key(String::len).unwrap_or_default()
     }
 
     /// Whether the filter parses JSON, which takes time in proportion to the size of the event.

@@ -87,6 +87,47 @@ impl Pattern {
         }
     }
 
+    /// Whether this pattern matches every name that the other one matches. Matches the tokens of the other pattern as
+    /// [`Self::matches`] matches characters. In rare cases it returns false although that is so.
+    pub fn covers(&self, other: &Self) -> bool {
+        let (own, mut other) = (self.with_runs_last(), other.with_runs_last());
+        if other == [Token::Run] {
+            // No name is empty.
+            other.insert(0, Token::One);
+        }
+        let (mut at_own, mut at_other, mut run) = (0, 0, None);
+        loop {
+            match (own.get(at_own), other.get(at_other)) {
+                (None, None) => return true,
+                (Some(Token::Run), _) => {
+                    at_own += 1;
+                    run = Some((at_own, at_other));
+                }
+                (Some(token), Some(covered))
+                    if token == covered || (*token == Token::One && *covered != Token::Run) =>
+                {
+                    (at_own, at_other) = (at_own + 1, at_other + 1);
+                }
+                _ => match run {
+                    Some((behind, taken)) if taken < other.len() => {
+                        (at_own, at_other) = (behind, taken + 1);
+                        run = Some((at_own, at_other));
+                    }
+                    _ => return false,
+                },
+            }
+        }
+    }
+
+    /// The tokens with `?*` in place of `*?`, which matches the same names.
+    fn with_runs_last(&self) -> Vec<Token> {
+        let mut tokens = self.tokens.clone();
+        for part in tokens.split_mut(|token| matches!(token, Token::Literal(_))) {
+            part.sort_by_key(|token| *token == Token::Run);
+        }
+        tokens
+    }
+
     /// The literal text with which every matching name begins.
     pub fn literal_prefix(&self) -> String {
         let literals = self.tokens.iter().map_while(|token| match token {
@@ -152,6 +193,25 @@ mod tests {
         }
     }
 
+    #[test]
+    fn wider_pattern_covers_narrower_one() {
+        for (wide, narrow, expected) in [
+            ("*", "audit-*", true),
+            ("a*", "a*", true),
+            ("a-*", "a-?-*", true),
+            ("*-v2", "a*-v2", true),
+            ("*?", "*", true),
+            ("a?*", "a*?", true),
+            ("a-?", "a-*", false),
+            ("a-*", "*", false),
+            ("a-*", "*-v2", false),
+            (r"a\*", "a*", false),
+        ] {
+            let covers = Pattern::new(wide).unwrap().covers(&Pattern::new(narrow).unwrap());
+            assert_eq!(covers, expected, "{wide} {narrow}");
+        }
+    }
+
     /// A simple and slow matcher for comparison.
     fn covers(tokens: &[Token], name: &[char]) -> bool {
         match (tokens.split_first(), name.split_first()) {
@@ -181,6 +241,16 @@ mod tests {
             if compiled.matches(&name) {
                 prop_assert!(name.starts_with(&compiled.literal_prefix()));
             }
+        }
+
+        #[test]
+        fn covering_pattern_matches_the_same_names(
+            wide in "[ab*?]{1,4}",
+            narrow in "[ab*?]{1,4}",
+            name in "[ab]{1,4}",
+        ) {
+            let (wide, narrow) = (Pattern::new(&wide).unwrap(), Pattern::new(&narrow).unwrap());
+            prop_assert!(!wide.covers(&narrow) || !narrow.matches(&name) || wide.matches(&name));
         }
 
         #[test]

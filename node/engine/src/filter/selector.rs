@@ -43,6 +43,8 @@ pub enum Interest {
     Everything { system: bool },
     /// Records of this stream, which may be one of the server's own.
     Stream(String),
+    /// Records of the streams whose names begin with this text, without the server's own.
+    Prefix(String),
     /// Records with an event of any of these types.
     Types(Vec<String>),
     /// Records with an event that carries any of these tags.
@@ -93,6 +95,11 @@ impl Selector {
         self.stream.as_deref()
     }
 
+    /// The text with which the names of all selected streams begin. Empty if there is none, or with [`Self::stream`].
+    pub fn stream_prefix(&self) -> String {
+        self.filter.stream_prefix()
+    }
+
     /// Whether events of the server's own streams are included.
     pub const fn includes_system(&self) -> bool {
         self.includes_system
@@ -123,11 +130,14 @@ impl Selector {
         if let Some(stream) = &self.stream {
             return Interest::Stream(stream.clone());
         }
-        let everything = Interest::Everything { system: self.includes_system };
+        let by_name = match self.stream_prefix() {
+            prefix if !prefix.is_empty() && !self.includes_system => Interest::Prefix(prefix),
+            _ => Interest::Everything { system: self.includes_system },
+        };
         // The indexes include the server's own records, but notifications about them go only to interests in
         // everything.
         let Some(items) = self.filter.candidates().filter(|_| !self.includes_system) else {
-            return everything;
+            return by_name;
         };
         // An event has all tags of an item, so an interest in one tag is enough. The longest tag is likely to be the
         // rarest.
@@ -138,7 +148,7 @@ impl Selector {
         if items.iter().all(|item| !item.types.is_empty()) {
             return Interest::Types(items.iter().flat_map(|item| item.types.clone()).collect());
         }
-        everything
+        by_name
     }
 }
 

@@ -60,6 +60,11 @@ impl StreamNameFilter {
             && self.regex.as_ref().is_none_or(|regex| regex.is_match(name))
     }
 
+    /// Whether the pattern of this filter matches every name that the pattern of the other one matches.
+    pub fn pattern_covers(&self, other: &Self) -> bool {
+        self.pattern.as_ref().zip(other.pattern.as_ref()).is_some_and(|(own, it)| own.covers(it))
+    }
+
     /// The text with which all selected names begin. A listing needs to read only these names.
     pub fn literal_prefix(&self) -> &str {
         &self.literal_prefix

@@ -29,7 +29,9 @@ impl FromSnapshot {
             let first_version = wire::require_live_stream(stream_id, &state)?.first_version;
             let saved = reader.snapshots(stream_id).map_err(wire::read_failed)?;
             let latest = saved.entries().iter().rfind(|entry| {
-                is_in_bounds(entry.version)
+                // An empty snapshot has no state: the program that saved it has probably failed.
+                entry.data_bytes > 0
+                    && is_in_bounds(entry.version)
                     && until_us.is_none_or(|until_us| entry.version_at_us <= until_us)
                     && self.schema_version.is_none_or(|wanted| entry.schema_version == wanted)
             });

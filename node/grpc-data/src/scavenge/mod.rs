@@ -122,7 +122,8 @@ impl ScavengeService {
     ) -> Result<Page, Status> {
         // The first page reads the current progress of subscriptions. The next ones may use that of an earlier page,
         // because subscriptions need fewer events since.
-        let needs = after.and_then(|_continued| self.needs.lock().clone());
+        let needs = self.needs.lock().clone();
+        let needs = needs.map(|it| if after.is_some() { it } else { Arc::new(it.renewed()) });
         let mut scavenger =
             Scavenger::new(Arc::clone(&leading.member), self.archiver.clone(), needs);
         let page = scavenger.next_page(job, after, leading.deadline);

@@ -18,8 +18,14 @@ impl ScavengeService {
     ) -> Result<v1::SetRetentionResponse, Status> {
         leading.require_level(FeatureLevel::SCAVENGES)?;
         let retention = request.retention.unwrap_or_default();
-        let offload = leading.member.offload();
-        let definition = offload.run(move || wire::checked_retention(&retention)).await?;
+        let reader = leading.member.reader();
+        let checking = move || {
+            let (definition, compiled) = wire::checked_retention(&retention)?;
+            let unmatched = compiled.unmatched_rules(&reader).map_err(wire::read_failed)?;
+            let patterns = unmatched.iter().map(|rule| retention.rules[*rule].pattern.clone());
+            Ok::<_, Status>((definition, patterns.collect()))
+        };
+        let (definition, unmatched_patterns) = leading.member.offload().run(checking).await?;
         let command = Command::SetRetention { definition }.encode();
         // Accepted while appends are refused: the rules free space.
         let proposing = leading.member.proposer().propose_removal(command);
@@ -27,7 +33,7 @@ impl ScavengeService {
         match outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)? {
             Outcome::RetentionSet { changed } => {
                 self.keeper.begin_now();
-                Ok(v1::SetRetentionResponse { changed })
+                Ok(v1::SetRetentionResponse { changed, unmatched_patterns })
             }
             _ => Err(wire::outcome_mismatch()),
         }

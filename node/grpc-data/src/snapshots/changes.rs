@@ -1,10 +1,11 @@
 //! `Save` and `Delete`. The leader proposes them; other nodes forward them.
 
-use reckon_api::v1;
+use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, Outcome};
 use reckon_requests::decide::{Arrival, Decision, Effect};
-use reckon_requests::wire;
+use reckon_requests::{admission, wire};
+use tokio::time::Instant;
 use tonic::Status;
 
 use super::{SnapshotsService, client};
@@ -18,6 +19,9 @@ impl SnapshotsService {
         let command = wire::save_snapshot_command(&request)?;
         let data_bytes = request.data.len();
         let stream_id = request.stream_id.clone();
+        if data_bytes == 0 {
+            self.check_empty_snapshot(stream_id.clone(), arrival.deadline).await?;
+        }
         let answer = self.executor.execute(
             Decision { request, command, effect: Effect::UsesSpace },
             arrival,
@@ -48,6 +52,29 @@ impl SnapshotsService {
             }
         }
         Ok(answer)
+    }
+
+    /// Refuses an empty snapshot of a stream whose removed events are only in its snapshots. It could replace them, or
+    /// permit their deletion.
+    async fn check_empty_snapshot(
+        &self,
+        stream_id: String,
+        deadline: Instant,
+    ) -> Result<(), Status> {
+        let Some(member) = self.admission.node().member() else { return Ok(()) };
+        let depends_on_snapshots = admission::read_state(&member, deadline, move |reader| {
+            let (stream, saved) = (reader.stream(&stream_id)?, reader.snapshots(&stream_id)?);
+            let is_truncated =
+                stream.summary().is_some_and(|it| it.first_version > saved.first_version());
+            Ok(is_truncated && saved.entries().iter().any(|entry| entry.data_bytes > 0))
+        });
+        if !depends_on_snapshots.await? {
+            return Ok(());
+        }
+        Err(Reason::InvalidArgument.status(
+            "data is empty, but the first events of the stream are removed, so its snapshot must have their state",
+            [("field", "data"), ("value", "")],
+        ))
     }
 
     pub(super) async fn delete_snapshots(

@@ -53,10 +53,10 @@ pub(super) fn find(
         }
         Some(Kind::Key(key)) => {
             let key = key.to_ascii_lowercase();
-            let subscriptions = reader.subscriptions();
-            let found = subscriptions.iter().find(|(name, _)| wire::subscription_key(name) == key);
-            let (name, state) = found.ok_or_else(|| wire::subscription_not_found(&key))?;
-            Ok(FoundSubscription { name: name.to_owned(), state: Arc::clone(state) })
+            let name = key.parse().ok().and_then(|key| reader.subscription_name(key));
+            let found = name.and_then(|name| Some((reader.subscription(&name)?, name)));
+            let (state, name) = found.ok_or_else(|| wire::subscription_not_found(&key))?;
+            Ok(FoundSubscription { name, state })
         }
     }
 }
@@ -135,13 +135,11 @@ impl SubscriptionsService {
     ) -> Result<v1::ListSubscriptionsResponse, Status> {
         let page_size = page_size(request.page_size)?;
         let wanted = wire::subscription_type(&request.r#type)?;
-        let all = leading.member.reader().subscriptions();
+        let (reader, mut after) = (leading.member.reader(), request.page_token);
         let (mut subscriptions, mut bytes) = (Vec::new(), 0);
         let mut next_page_token = String::new();
-        for (name, state) in all.after(&request.page_token) {
-            if !name.starts_with(&request.prefix) {
-                continue;
-            }
+        while let Some((name, state)) = reader.next_subscription(&request.prefix, &after) {
+            after = name;
             let definition = wire::decode_definition(&state.definition)?;
             if wanted.is_some_and(|wanted| wanted != definition.r#type) {
                 continue;
@@ -151,7 +149,7 @@ impl SubscriptionsService {
                 break;
             }
             bytes += state.definition.len();
-            subscriptions.push(self.describe(name, state).await?);
+            subscriptions.push(self.describe(&after, &state).await?);
         }
         Ok(v1::ListSubscriptionsResponse { subscriptions, next_page_token })
     }

@@ -17,7 +17,7 @@ const RULES: Limit = Limit { name: "retention_rules_max", maximum: limits::RETEN
 
 /// Checks retention rules and encodes them with all defaults, so that equal rules have equal bytes. Compiling the
 /// patterns can take long, so this must not run on a thread of the async runtime.
-pub fn checked_retention(retention: &v1::Retention) -> Result<Bytes, Status> {
+pub fn checked_retention(retention: &v1::Retention) -> Result<(Bytes, Retention), Status> {
     let mut retention = retention.clone();
     if retention.rules.len() > RULES.maximum {
         return Err(limit_exceeded("retention.rules", RULES, retention.rules.len(), "rules", ""));
@@ -43,8 +43,8 @@ pub fn checked_retention(retention: &v1::Retention) -> Result<Bytes, Status> {
         }
         (false, _) | (true, 0) => {}
     }
-    Retention::compile(&retention).map_err(retention_refused)?;
-    Ok(retention.encode_to_vec().into())
+    let compiled = Retention::compile_new(&retention).map_err(retention_refused)?;
+    Ok((retention.encode_to_vec().into(), compiled))
 }
 
 /// Checks a time in milliseconds; 0 means that it is not set.
@@ -73,13 +73,16 @@ fn retention_refused(error: RetentionError) -> Status {
         RetentionError::Schedule { schedule, why } => {
             invalid_field("retention.schedule", &schedule, &format!("is not valid: {why}"))
         }
+        RetentionError::WithoutEffect { rule, field, value, why } => {
+            invalid_field(&format!("retention.rules[{rule}].{field}"), &value, &why)
+        }
         RetentionError::Decode(_) => Reason::Internal.plain(error.to_string()),
     }
 }
 
 /// Converts the report of the last pass.
 pub fn retention_status(report: Report) -> v1::RetentionStatus {
-    let Report { finished_at_us, tally, held, error } = report;
+    let Report { finished_at_us, tally, held, error, .. } = report;
     let Tally { events, streams, streams_without_snapshot, streams_held } = tally;
     let mut status = v1::RetentionStatus {
         finished_at_us,
@@ -88,6 +91,9 @@ pub fn retention_status(report: Report) -> v1::RetentionStatus {
         streams_without_snapshot,
         streams_held,
         error: error.unwrap_or_default(),
+        streams_with_recent_events: report.streams_with_recent_events,
+        suspended_links: report.suspended_links,
+        clock_problem: report.clock_problem.unwrap_or_default(),
         ..v1::RetentionStatus::default()
     };
     if let Some(held) = held {

@@ -50,7 +50,7 @@ pub fn scavenge_job(request: &v1::ScavengeRequest) -> Result<Job, Status> {
         streams,
         rules: vec![Rule { names, removal, needs_snapshot, archive: request.archive }],
         holding: if request.ignore_subscriptions { Holding::Ignored } else { Holding::Since(0) },
-        retried_since_us: None,
+        recent: None,
         dry_run: request.dry_run,
         retention: None,
     })
@@ -81,6 +81,8 @@ fn scavenged_stream(stream: Scavenged) -> v1::ScavengedStream {
         let (reason, subscription) = match why {
             Kept::NoSnapshot => (v1::KeptReason::NoSnapshot, String::new()),
             Kept::Subscription(name) => (v1::KeptReason::Subscription, name.as_ref().to_owned()),
+            // Only retention rules keep recent events.
+            Kept::Recent => (v1::KeptReason::Unspecified, String::new()),
             Kept::Changed => (v1::KeptReason::Changed, String::new()),
         };
         v1::KeptEvents { reason: reason.into(), first_version: cut.before, subscription }

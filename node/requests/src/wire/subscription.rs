@@ -8,7 +8,6 @@ use reckon_delivery::definition::DefinitionError;
 use reckon_engine::engine::SubscriptionState;
 use reckon_engine::filter::selector::{SelectorError, SelectorKind};
 use tonic::Status;
-use uuid::Uuid;
 
 use super::refusal::{Limit, check_name, check_text, invalid_field, limit_exceeded};
 use super::selector::{key_refused, selector_refused};
@@ -23,9 +22,6 @@ const URL: Limit = Limit { name: "sink_url_bytes_max", maximum: limits::SINK_URL
 const HEADERS: Limit = Limit { name: "sink_headers_max", maximum: limits::SINK_HEADERS_MAX };
 const HEADER: Limit =
     Limit { name: "sink_header_bytes_max", maximum: limits::SINK_HEADER_BYTES_MAX };
-
-/// The UUIDv5 namespace for the keys of subscriptions.
-const SUBSCRIPTION_KEYS: Uuid = Uuid::from_u128(0x6f1d_80a2_3c57_4c0b_a1a6_7be8_0e55_1f90);
 
 /// Returns the canonical name of a requested type. Empty: any type.
 pub fn subscription_type(name: &str) -> Result<Option<&'static str>, Status> {
@@ -50,7 +46,7 @@ pub fn definition_status(error: DefinitionError) -> Status {
 
 /// Returns the key of a subscription: the UUIDv5 of its name.
 pub fn subscription_key(name: &str) -> String {
-    Uuid::new_v5(&SUBSCRIPTION_KEYS, name.as_bytes()).to_string()
+    reckon_engine::engine::subscription_key(name).to_string()
 }
 
 /// Checks a definition and fills in all defaults, so that equal definitions have equal bytes. The selector is checked

@@ -33,8 +33,10 @@ pub struct Versions {
 /// Why events remain although they are to be removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kept {
-    /// No snapshot includes them.
+    /// No usable snapshot includes them.
     NoSnapshot,
+    /// Clients may still retry their appends.
+    Recent,
     /// This subscription has still to deliver one of them.
     Subscription(Arc<str>),
     /// The stream has changed since its cut was chosen.

@@ -16,13 +16,21 @@ pub struct Job {
     pub rules: Vec<Rule>,
     /// Whether the events remain that subscriptions have still to deliver.
     pub holding: Holding,
-    /// Events stored since this time remain, because clients may still retry their appends. In microseconds since 1970
-    /// UTC. `None`: they are removed.
-    pub retried_since_us: Option<u64>,
+    /// The events that remain because clients may still retry their appends. `None`: they are removed.
+    pub recent: Option<Recent>,
     /// Chooses the events but removes none.
     pub dry_run: bool,
     /// The encoded retention rules that the job applies. `None`: it does not depend on them.
     pub retention: Option<Bytes>,
+}
+
+/// The events that are at or after both a time and a position. The time alone does not suffice: after a clock was
+/// ahead, new events have times in the future.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Recent {
+    /// In microseconds since 1970 UTC.
+    pub since_us: u64,
+    pub position: u64,
 }
 
 /// The streams of a job.
@@ -103,16 +111,16 @@ impl Job {
         let versions = Versions { first: stream.first_version, next };
         let at_time = rule.removal.time_us().map(|time_us| first_since(reader, &stream, time_us));
         let mut cut = rule.removal.cut(versions, at_time.transpose()?);
-        if let Some(time_us) = self.retried_since_us
-            && cut.before > versions.first
-        {
-            let recent = first_since(reader, &stream, time_us)?;
-            cut.before = cut.before.min(recent.max(versions.first));
-        }
         let is_requested = cut.before > versions.first;
         if rule.needs_snapshot && is_requested {
-            let latest = reader.snapshots(&stream.stream_id)?.entries().last().map(|it| it.version);
-            cut.keep_without_snapshot(versions, latest);
+            cut.keep_without_snapshot(versions, usable_snapshot(reader, &stream.stream_id)?);
+        }
+        if let Some(recent) = self.recent.filter(|_| cut.before > versions.first) {
+            let by_time = first_since(reader, &stream, recent.since_us)?;
+            if by_time < cut.before {
+                let by_position = reader.first_version_from(&stream.stream_id, recent.position)?;
+                cut.keep_from(versions, by_time.max(by_position), Kept::Recent);
+            }
         }
         if let (Some(needs), Holding::Since(time_us)) = (needs, self.holding) {
             let released = first_since(reader, &stream, time_us)?.max(versions.first);
@@ -154,6 +162,16 @@ impl Choice {
             needs_snapshot: self.needs_snapshot,
         })
     }
+}
+
+/// The version of the latest snapshot of a stream, unless it is empty or erased. Earlier snapshots do not count, because
+/// programs load the latest one.
+fn usable_snapshot(reader: &StateReader, stream_id: &str) -> Result<Option<u64>, ReadError> {
+    let snapshots = reader.snapshots(stream_id)?;
+    let Some(latest) = snapshots.entries().last().filter(|it| it.data_bytes > 0) else {
+        return Ok(None);
+    };
+    Ok(reader.snapshot_key(latest)?.map(|_key| latest.version))
 }
 
 /// The first version of a stream that is not older than a time. Reads no file if the times of the first and the last

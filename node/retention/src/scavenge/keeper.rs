@@ -18,8 +18,9 @@ use reckon_member::raft::Member;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
+use super::clock::{CheckedTime, ClockWatch, clocks_of_other_voters, microseconds};
 use super::cut::Kept;
-use super::job::{Holding, Job};
+use super::job::{Holding, Job, Recent};
 use super::page::{Page, ScavengeError, Scavenger};
 use super::retention::{Retention, RetentionError, link_job_at, notices_job_at};
 use crate::archive::Archiver;
@@ -51,6 +52,12 @@ pub struct Report {
     pub tally: Tally,
     /// The oldest event that remains only because a subscription has still to deliver it.
     pub held: Option<Held>,
+    /// Number of streams of which events remain because clients may still retry their appends.
+    pub streams_with_recent_events: u64,
+    /// The links from a backup whose limits are not applied.
+    pub suspended_links: Vec<String>,
+    /// Why ages were not counted by the clock of this node, or why some events do not age.
+    pub clock_problem: Option<String>,
     /// Why the last pass failed; the other values are those of the pass before, unless only archiving failed.
     pub error: Option<String>,
 }
@@ -101,6 +108,8 @@ enum PassError {
     Scavenge(#[from] ScavengeError),
     #[error("a batch of streams took longer than {} s", limits::RETENTION_PAGE_TIMEOUT.as_secs())]
     Timeout,
+    #[error("no majority of the voters has reported its clock")]
+    NoClocks,
 }
 
 impl Shared {
@@ -120,12 +129,17 @@ impl Keeper {
     pub async fn run(self) {
         let mut progress = PassProgress::default();
         let mut wait = self.interval;
+        let mut watch = self.clock_watch();
         loop {
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
                 () = self.shared.changed.notified() => {}
             }
             wait = self.interval;
+            // Followers watch their clocks too, for the time when they lead.
+            let time = watch.check((self.clock)(), Instant::now());
+            let end = self.member.reader().next_position();
+            let old_position = watch.position_older_than(self.retries(), end, Instant::now());
             if !self.member.leads() || self.member.levels().current() < FeatureLevel::SCAVENGES {
                 *self.shared.report.lock() = Report::default();
                 self.metrics.set_held_back(Duration::ZERO);
@@ -135,7 +149,7 @@ impl Keeper {
             if self.pauses_for_memory() {
                 continue;
             }
-            match self.pass(&mut progress).await {
+            match self.pass(&mut progress, time, old_position).await {
                 Ok(PassEnd::Complete(report)) => self.publish(report),
                 // A window may be shorter than the interval.
                 Ok(PassEnd::Postponed(Some(until_open))) => wait = wait.min(until_open),
@@ -152,18 +166,47 @@ impl Keeper {
         }
     }
 
-    /// Applies all rules once, or continues an interrupted pass.
-    async fn pass(&self, progress: &mut PassProgress) -> Result<PassEnd, PassError> {
-        let now_us = (self.clock)();
+    fn clock_watch(&self) -> ClockWatch {
+        if self.member.membership().members.len() > 1 {
+            return ClockWatch::default();
+        }
+        let reader = self.member.reader();
+        ClockWatch::since_last_write(reader.epoch_us().max(reader.restored_us()), Instant::now())
+    }
+
+    /// How long the rules keep every event.
+    fn retries(&self) -> Duration {
+        self.interval.min(limits::RETENTION_RETRIES)
+    }
+
+    /// Applies all rules once, or continues an interrupted pass. The events below `old_position` are not recent.
+    async fn pass(
+        &self,
+        progress: &mut PassProgress,
+        time: CheckedTime,
+        old_position: u64,
+    ) -> Result<PassEnd, PassError> {
         let definition = self.member.reader().retention();
         progress.use_rules(&definition);
         let retention = Retention::decode(definition)?;
-        let retries = self.interval.min(limits::RETENTION_RETRIES);
-        let job = Arc::new(retention.job_at(now_us, retries));
+        let agreed = time.agreed_with(&clocks_of_other_voters(&self.member).await);
+        let Some(CheckedTime { now_us, problem }) = agreed else {
+            // Without rules, only the limits of links wait for the next pass.
+            let postponed = retention.is_empty().then_some(PassEnd::Postponed(None));
+            return postponed.ok_or(PassError::NoClocks);
+        };
+        let since_us = now_us.saturating_sub(microseconds(self.retries()));
+        let job =
+            Arc::new(retention.job_at(now_us, Some(Recent { since_us, position: old_position })));
         self.remove_old_notices(now_us, job.holding).await?;
+        let (link_jobs, suspended_links) = self.link_jobs(now_us, &retention, &job);
+        progress.report.suspended_links = suspended_links;
+        if !retention.is_empty() || !link_jobs.is_empty() {
+            progress.report.clock_problem = problem.or_else(|| self.describe_future_events());
+        }
         let mut scavenger = self.scavenger();
         if progress.after.is_none() {
-            for link_job in self.link_jobs(now_us, &job) {
+            for link_job in link_jobs {
                 if let Some(postponed) = self.postponed(&retention) {
                     return Ok(postponed);
                 }
@@ -206,9 +249,35 @@ impl Keeper {
             .then(|| PassEnd::Postponed(retention.time_until_open(now_us)))
     }
 
-    fn link_jobs(&self, now_us: u64, of_rules: &Job) -> Vec<Job> {
-        let links = self.member.reader().links();
-        links.iter().filter_map(|(name, link)| link_job_at(now_us, name, link, of_rules)).collect()
+    /// The jobs of the links with limits, and the names of those whose limits are suspended.
+    fn link_jobs(
+        &self,
+        now_us: u64,
+        retention: &Retention,
+        of_rules: &Job,
+    ) -> (Vec<Job>, Vec<String>) {
+        let (reader, mut jobs, mut suspended) = (self.member.reader(), Vec::new(), Vec::new());
+        for (name, link) in reader.links().iter() {
+            let Some(job) = link_job_at(now_us, name, link, of_rules) else { continue };
+            if retention.suspends(link, reader.restored_us()) {
+                suspended.push(name.to_owned());
+            } else {
+                jobs.push(job);
+            }
+        }
+        (jobs, suspended)
+    }
+
+    /// A message if the newest events have times in the future, because a clock was ahead.
+    fn describe_future_events(&self) -> Option<String> {
+        let ahead_us = self.member.reader().epoch_us().saturating_sub((self.clock)());
+        let ahead = Duration::from_micros(ahead_us);
+        (ahead > limits::RETENTION_CLOCK_ERROR_MAX).then(|| {
+            format!(
+                "new events are dated {} s ahead of the clock of the leader: they reach an age that much later",
+                ahead.as_secs()
+            )
+        })
     }
 
     /// When a subscription or a link last made progress; `None`: it does not exist.
@@ -258,6 +327,7 @@ impl Keeper {
     fn add(&self, report: &mut Report, page: &Page) {
         page.add_to(&mut report.tally);
         for stream in &page.streams {
+            report.streams_with_recent_events += u64::from(stream.cut.kept == Some(Kept::Recent));
             let Some(Kept::Subscription(subscription)) = &stream.cut.kept else { continue };
             let since_us = stream.remains_since_us.unwrap_or_default();
             if report.held.as_ref().is_some_and(|held| held.since_us <= since_us) {
@@ -281,6 +351,9 @@ impl Keeper {
                 held_since_us = held.since_us,
                 "a subscription without progress holds back events that the retention rules would remove"
             );
+        }
+        if let Some(problem) = &report.clock_problem {
+            tracing::warn!(problem, "a clock delays the retention rules");
         }
         let Tally { events, streams, .. } = report.tally;
         if events > 0 {

@@ -4,7 +4,9 @@
 //! subscriptions have still to deliver. Then it proposes the removal from up to a thousand streams as one command.
 //! Apply compares what the leader saw, so nothing is removed that a subscription needs after a reset in between.
 
+mod clock;
 pub mod cut;
+mod holders;
 pub mod job;
 pub mod keeper;
 pub mod needs;

@@ -5,15 +5,17 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use reckon_base::limits;
-use reckon_delivery::definition::{Definition, DefinitionError};
-use reckon_delivery::links::definition::source_of;
+use reckon_delivery::definition::DefinitionError;
 use reckon_delivery::source::{Source, Start};
-use reckon_engine::engine::links::{LinkState, link_stream};
+use reckon_engine::engine::links::link_stream;
 use reckon_engine::engine::{
     ReadError, RecordedEvent, Select as _, SelectError, StateReader, StreamRead, SubscriptionState,
 };
 use reckon_engine::filter::selector::Selector;
+
+use super::holders::{Holder, Holders};
 
 /// Why the needs of subscriptions are unknown.
 #[derive(Debug, thiserror::Error)]
@@ -24,12 +26,27 @@ pub enum NeedsError {
     Read(#[from] ReadError),
 }
 
-/// The events that subscriptions needed at one moment. Later they need fewer, unless a subscription is created,
-/// changed, reset or replayed.
-#[derive(Debug, Default)]
+/// The events that subscriptions need. They are read when a stream is first asked for. Later the subscriptions need
+/// fewer, unless one is created, changed, reset or replayed.
+#[derive(Debug)]
 pub struct Needs {
-    /// The counter of such changes at that moment.
-    changes: u64,
+    holders: Arc<Holders>,
+    known: Mutex<KnownNeeds>,
+}
+
+#[derive(Debug, Default)]
+struct KnownNeeds {
+    /// By the number of the group.
+    groups: BTreeMap<usize, Arc<GroupNeeds>>,
+    /// Number of single events in all groups.
+    events: usize,
+}
+
+/// The events that the subscriptions of one group needed at one moment.
+#[derive(Debug, Default)]
+struct GroupNeeds {
+    /// The most single events that this group remembers.
+    events_max: usize,
     /// What each subscription has not read, in ascending order of positions.
     unread: Vec<Unread>,
     /// Single events, by stream and version, each with a subscription.
@@ -56,28 +73,23 @@ pub struct Needed {
 }
 
 impl Needs {
-    /// Reads what all subscriptions need. Reads files and compiles definitions: do not call it on a thread that drives
-    /// requests.
+    /// Compiles the definitions of all subscriptions: do not call it on a thread that drives requests.
     pub fn read(reader: &StateReader) -> Result<Self, NeedsError> {
-        let subscriptions = reader.subscriptions();
-        let mut needs = Self { changes: subscriptions.changes(), ..Self::default() };
-        for (name, state) in subscriptions.iter() {
-            needs.add(reader, name, state)?;
-        }
-        // Must follow the counter: apply refuses the removal if a link is created after the counter was read.
-        for (name, state) in reader.links().iter() {
-            needs.add_link(reader, name, state)?;
-        }
-        needs.unread.sort_by_key(|unread| unread.from);
-        Ok(needs)
+        Ok(Self { holders: Arc::new(Holders::read(reader)?), known: Mutex::default() })
     }
 
-    /// The counter of the subscriptions' changes when the needs were read.
-    pub const fn changes(&self) -> u64 {
-        self.changes
+    /// The needs of the same subscriptions, by their current progress.
+    #[must_use]
+    pub fn renewed(&self) -> Self {
+        Self { holders: Arc::clone(&self.holders), known: Mutex::default() }
     }
 
-    /// The first event of a stream within these versions that a subscription needs.
+    /// The counter of the subscriptions' changes when the definitions were read.
+    pub fn changes(&self) -> u64 {
+        self.holders.changes
+    }
+
+    /// The first event of a stream within these versions that a subscription needs. May read files.
     pub fn first_in(
         &self,
         reader: &StateReader,
@@ -85,6 +97,62 @@ impl Needs {
         versions: Range<u64>,
     ) -> Result<Option<Needed>, ReadError> {
         let mut first = First { end: versions.end, needed: None };
+        for (number, holders) in self.holders.groups_of(stream_id) {
+            self.of_group(reader, number, holders)?
+                .find(reader, stream_id, &versions, &mut first)?;
+        }
+        Ok(first.needed)
+    }
+
+    fn of_group(
+        &self,
+        reader: &StateReader,
+        number: usize,
+        holders: &[Holder],
+    ) -> Result<Arc<GroupNeeds>, ReadError> {
+        let mut known = self.known.lock();
+        if let Some(group) = known.groups.get(&number) {
+            return Ok(Arc::clone(group));
+        }
+        let events_max = limits::SCAVENGE_NEEDED_EVENTS_MAX - known.events;
+        let group = Arc::new(GroupNeeds::read(reader, holders, events_max)?);
+        known.events += group.events.len();
+        known.groups.insert(number, Arc::clone(&group));
+        Ok(group)
+    }
+}
+
+impl GroupNeeds {
+    fn read(
+        reader: &StateReader,
+        holders: &[Holder],
+        events_max: usize,
+    ) -> Result<Self, ReadError> {
+        let mut needs = Self { events_max, ..Self::default() };
+        // A holder that was deleted meanwhile needs nothing.
+        for holder in holders {
+            match holder {
+                Holder::Subscription { name, selector, start } => {
+                    if let Some(state) = reader.subscription(name) {
+                        needs.add(reader, name, selector, *start, &state)?;
+                    }
+                }
+                Holder::Link { name, selector } => {
+                    needs.add_link(reader, name, selector.as_ref())?;
+                }
+            }
+        }
+        needs.unread.sort_by_key(|unread| unread.from);
+        Ok(needs)
+    }
+
+    fn find(
+        &self,
+        reader: &StateReader,
+        stream_id: &str,
+        versions: &Range<u64>,
+        first: &mut First,
+    ) -> Result<(), ReadError> {
         let stream: Arc<str> = stream_id.into();
         let events = (Arc::clone(&stream), versions.start)..(stream, versions.end);
         if let Some(((_, version), subscription)) = self.events.range(events).next() {
@@ -114,31 +182,27 @@ impl Needs {
                 first.add(version, subscription);
             }
         }
-        Ok(first.needed)
+        Ok(())
     }
 
     fn add(
         &mut self,
         reader: &StateReader,
-        name: &str,
+        name: &Arc<str>,
+        selector: &Arc<Selector>,
+        start: Start,
         state: &SubscriptionState,
-    ) -> Result<(), NeedsError> {
-        let subscription: Arc<str> = name.into();
-        let failed = |error| NeedsError::Definition { name: name.to_owned(), error };
-        let definition = Definition::of(state).map_err(failed)?;
-        let start = match &state.progress {
-            None => definition.start(state),
-            Some(progress) => Start::Position(progress.next_position),
-        };
-        let from = first_unread(reader, &definition.selector, start)?;
-        let selector = definition.selector;
-        self.unread.push(Unread { subscription: Arc::clone(&subscription), selector, from });
+    ) -> Result<(), ReadError> {
+        let start = state.progress.as_ref().map_or(start, |it| Start::Position(it.next_position));
+        let from = first_unread(reader, selector, start)?;
+        let selector = Arc::clone(selector);
+        self.unread.push(Unread { subscription: Arc::clone(name), selector, from });
         let pending = state.progress.iter().flat_map(|progress| &progress.pending);
         let pending = pending.map(|pending| pending.position);
         for position in pending.chain(state.replaying.iter().copied()) {
             // An event that was removed meanwhile is not delivered.
-            if let Some(event) = Source::event_at(reader, position)? {
-                self.add_event(event.stream_id(), event.version, position, &subscription);
+            if let Some(event) = Source::event_at(&reader.without_decryption(), position)? {
+                self.add_event(event.stream_id(), event.version, position, name);
             }
         }
         let mut from = state.parked.first_from(0);
@@ -147,7 +211,7 @@ impl Needs {
             from = parked.last().and_then(|last| state.parked.first_from(last.version + 1));
             for entry in parked {
                 let parked = entry.parked;
-                self.add_event(&parked.stream_id, parked.version, parked.position, &subscription);
+                self.add_event(&parked.stream_id, parked.version, parked.position, name);
             }
         }
         Ok(())
@@ -157,11 +221,13 @@ impl Needs {
         &mut self,
         reader: &StateReader,
         name: &str,
-        state: &LinkState,
+        selector: Option<&Arc<Selector>>,
     ) -> Result<(), ReadError> {
-        let Some(position) = state.next_position else { return Ok(()) };
+        let Some(position) = reader.link(name).and_then(|link| link.next_position) else {
+            return Ok(());
+        };
         let subscription: Arc<str> = link_stream(name).into();
-        if let Ok(selector) = source_of(state) {
+        if let Some(selector) = selector.cloned() {
             let from = first_unread(reader, &selector, Start::Position(position))?;
             self.unread.push(Unread { subscription, selector, from });
         } else {
@@ -171,7 +237,7 @@ impl Needs {
     }
 
     fn add_event(&mut self, stream_id: &str, version: u64, position: u64, by: &Arc<str>) {
-        if self.events.len() < limits::SCAVENGE_NEEDED_EVENTS_MAX {
+        if self.events.len() < self.events_max {
             self.events.insert((stream_id.into(), version), Arc::clone(by));
         } else {
             self.add_rest(position, by);
@@ -205,7 +271,13 @@ impl First {
 /// Entries of parked events that are read at once.
 const PARKED_PAGE: usize = limits::SUBSCRIPTIONS_PAGE_MAX as usize;
 
-/// The position of the first event that a subscription has not read, or an earlier one if that takes too long to find.
+/// A reader that decrypts only if the selector looks into events. Other selectors then need no master key.
+fn reader_for(reader: &StateReader, selector: &Selector) -> StateReader {
+    if selector.is_costly() { reader.clone() } else { reader.without_decryption() }
+}
+
+/// The position of the first event that a subscription has not read, or an earlier one if that takes too long to find
+/// or needs a missing key.
 /// If it has read all its events, the end of the store: it needs the events that are appended while a scavenge runs.
 fn first_unread(
     reader: &StateReader,
@@ -213,8 +285,10 @@ fn first_unread(
     start: Start,
 ) -> Result<u64, ReadError> {
     let mut source = Source::new(Arc::clone(selector), start);
+    source.begin(&reader.without_decryption())?;
+    let reader = reader_for(reader, selector);
     for _ in 0..limits::SCAVENGE_NEEDS_PAGES_MAX {
-        match source.page(reader, 1, limits::READ_PAGE_BYTES_MAX) {
+        match source.page(&reader, 1, limits::READ_PAGE_BYTES_MAX) {
             Ok(page) => {
                 if let Some(event) = page.events.first() {
                     return Ok(event.position);
@@ -225,23 +299,29 @@ fn first_unread(
             }
             // The subscription parks this event when it reaches it.
             Err(ReadError::Select(SelectError::TooCostly { position, .. })) => return Ok(position),
+            Err(ReadError::KeyUnavailable(_)) => break,
             Err(error) => return Err(error),
         }
     }
     Ok(source.next_position())
 }
 
-/// The first event within these versions that the selector selects, or an earlier one if that takes too long to find.
+/// The first event within these versions that the selector selects, or an earlier one if that takes too long to find
+/// or needs a missing key.
 fn first_selected(
     reader: &StateReader,
     selector: &Selector,
     stream_id: &str,
     versions: Range<u64>,
 ) -> Result<Option<u64>, ReadError> {
-    let mut from = versions.start;
+    let (reader, mut from) = (reader_for(reader, selector), versions.start);
     for _ in 0..limits::SCAVENGE_NEEDS_PAGES_MAX {
         let last = versions.end - 1;
-        let page = reader.read_stream(&StreamRead { from, last, ..StreamRead::of(stream_id) })?;
+        let page = match reader.read_stream(&StreamRead { from, last, ..StreamRead::of(stream_id) })
+        {
+            Err(ReadError::KeyUnavailable(_)) => break,
+            page => page?,
+        };
         let is_selected = |event: &&RecordedEvent| {
             // An event about which the selector cannot decide is parked, not skipped.
             !selector.rules_out(event.encoded()) && selector.selects(event).unwrap_or(true)

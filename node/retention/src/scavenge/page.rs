@@ -58,7 +58,7 @@ impl Page {
             match stream.cut.kept {
                 Some(Kept::NoSnapshot) => tally.streams_without_snapshot += 1,
                 Some(Kept::Subscription(_)) => tally.streams_held += 1,
-                Some(Kept::Changed) | None => {}
+                Some(Kept::Changed | Kept::Recent) | None => {}
             }
         }
     }

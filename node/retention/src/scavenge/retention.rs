@@ -8,11 +8,12 @@ use prost::Message as _;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::links::LinkState;
-use reckon_engine::engine::{NOTICES_STREAM, StreamSummary};
+use reckon_engine::engine::{Listing, NOTICES_STREAM, ReadError, StateReader, StreamSummary};
+use reckon_engine::event::is_system_stream;
 use reckon_engine::filter::{FilterError, StreamNameFilter};
 
 use super::cut::Removal;
-use super::job::{Holding, Job, Rule, Streams};
+use super::job::{Holding, Job, Recent, Rule, Streams};
 
 /// The retention rules of a store, ready to be applied.
 #[derive(Debug, Default)]
@@ -53,6 +54,9 @@ pub enum RetentionError {
     Pattern { rule: usize, error: FilterError },
     #[error("retention.schedule {schedule:?} is not valid: {why}")]
     Schedule { schedule: String, why: String },
+    /// A field of the rule with this index can never have an effect.
+    #[error("retention.rules[{rule}].{field} {value:?} {why}")]
+    WithoutEffect { rule: usize, field: &'static str, value: String, why: String },
 }
 
 impl Retention {
@@ -88,6 +92,63 @@ impl Retention {
         Ok(Self { rules, window, hold_us_max: microseconds(message.hold_ms_max), definition: None })
     }
 
+    /// Compiles new rules, and refuses those that can never have an effect. Stored rules may have such defects.
+    pub fn compile_new(message: &v1::Retention) -> Result<Self, RetentionError> {
+        let compiled = Self::compile(message)?;
+        for (index, rule) in compiled.rules.iter().enumerate() {
+            let refuse = |field, value: &str, why: String| {
+                Err(RetentionError::WithoutEffect {
+                    rule: index,
+                    field,
+                    value: value.to_owned(),
+                    why,
+                })
+            };
+            let pattern = &message.rules[index].pattern;
+            let mut earlier = compiled.rules[..index].iter();
+            if let Some(first) = earlier.position(|it| it.names.pattern_covers(&rule.names)) {
+                let why = format!(
+                    "never applies: the earlier rule for {:?} matches all its streams; put the narrower rule first",
+                    message.rules[first].pattern
+                );
+                return refuse("pattern", pattern, why);
+            }
+            if is_system_stream(rule.names.literal_prefix()) {
+                let why = "never applies: rules do not apply to system streams, and a link has its own limits";
+                return refuse("pattern", pattern, why.to_owned());
+            }
+            if rule.archive && rule.age_us_max.is_none() && rule.events_max.is_none() {
+                let why =
+                    "archives nothing: only removed events are archived, and the rule has no limit";
+                return refuse("archive", "true", why.to_owned());
+            }
+        }
+        Ok(compiled)
+    }
+
+    /// The indexes of the rules that certainly match no stream. Reads at most one page of names for each.
+    pub fn unmatched_rules(&self, reader: &StateReader) -> Result<Vec<usize>, ReadError> {
+        let mut unmatched = Vec::new();
+        for (index, CompiledRule { names, .. }) in self.rules.iter().enumerate() {
+            let page = reader.list_streams(&Listing {
+                prefix: names.literal_prefix(),
+                accepts: Some(&|name| names.matches(name)),
+                streams_max: 1,
+                ..Listing::default()
+            })?;
+            if page.streams.is_empty() && page.next_after.is_none() {
+                unmatched.push(index);
+            }
+        }
+        Ok(unmatched)
+    }
+
+    /// Whether the limits of a link are suspended: it comes from a backup, which may have been restored for its old
+    /// events, and the store has no rules. `restored_us`: when the store was restored; 0: never.
+    pub const fn suspends(&self, link: &LinkState, restored_us: u64) -> bool {
+        self.is_empty() && link.created_at_us < restored_us
+    }
+
     /// Whether there are no rules.
     pub const fn is_empty(&self) -> bool {
         self.rules.is_empty()
@@ -106,9 +167,9 @@ impl Retention {
         Some(wait + Duration::from_secs(1))
     }
 
-    /// The removal of all events that the rules exclude at a time, in microseconds since 1970 UTC. `retries`: how long
-    /// clients may retry an append. Younger events remain.
-    pub fn job_at(&self, now_us: u64, retries: Duration) -> Job {
+    /// The removal of all events that the rules exclude at a time, in microseconds since 1970 UTC, except the recent
+    /// ones.
+    pub fn job_at(&self, now_us: u64, recent: Option<Recent>) -> Job {
         let rules = self.rules.iter().map(|rule| Rule {
             names: rule.names.clone(),
             removal: Removal::Expired {
@@ -119,12 +180,11 @@ impl Retention {
             archive: rule.archive,
         });
         let held_since = self.hold_us_max.map_or(0, |longest| now_us.saturating_sub(longest));
-        let retries_us = u64::try_from(retries.as_micros()).unwrap_or(u64::MAX);
         Job {
             streams: Streams::Matching,
             rules: rules.collect(),
             holding: Holding::Since(held_since),
-            retried_since_us: Some(now_us.saturating_sub(retries_us)),
+            recent,
             dry_run: false,
             retention: self.definition.clone(),
         }
@@ -147,7 +207,7 @@ pub fn link_job_at(now_us: u64, name: &str, link: &LinkState, of_rules: &Job) ->
             archive: false,
         }],
         holding: of_rules.holding,
-        retried_since_us: None,
+        recent: None,
         dry_run: false,
         retention: of_rules.retention.clone(),
     })
@@ -177,7 +237,7 @@ pub fn notices_job_at(now_us: u64, notices: &StreamSummary, holding: Holding) ->
             archive: false,
         }],
         holding,
-        retried_since_us: None,
+        recent: None,
         dry_run: false,
         retention: None,
     })
@@ -246,9 +306,8 @@ mod tests {
             hold_ms_max: 120_000,
             ..v1::Retention::default()
         });
-        let job = retention.unwrap().job_at(HOUR_US, Duration::from_secs(10));
+        let job = retention.unwrap().job_at(HOUR_US, None);
         assert_eq!(job.holding, Holding::Since(HOUR_US - 120_000_000));
-        assert_eq!(job.retried_since_us, Some(HOUR_US - 10_000_000));
         let chosen = |name: &str| job.rule_of(name).map(|rule| (rule.removal, rule.needs_snapshot));
         let count = Removal::Expired { time_us: None, events_max: Some(5) };
         let age = Removal::Expired { time_us: Some(HOUR_US - 60_000_000), events_max: None };
@@ -328,5 +387,34 @@ mod tests {
         let message = v1::Retention { rules: vec![rule("a"), rule("b\\")], ..Default::default() };
         let error = Retention::compile(&message).unwrap_err().to_string();
         assert!(error.starts_with("retention.rules[1].pattern "), "{error}");
+    }
+
+    #[test]
+    fn only_new_rules_without_effect_are_refused() {
+        let archiving = v1::RetentionRule { archive: true, ..rule("a") };
+        for (rules, expected) in [
+            (vec![rule("audit-*"), rule("*")], None),
+            (vec![rule("a"), rule("*"), rule("audit-*")], Some("rules[2].pattern")),
+            (vec![rule("a"), rule("a")], Some("rules[1].pattern")),
+            (vec![rule("$link:*")], Some("system streams")),
+            (vec![archiving], Some("rules[0].archive")),
+        ] {
+            let message = v1::Retention { rules, ..Default::default() };
+            Retention::decode(message.encode_to_vec().into()).unwrap();
+            let error = Retention::compile_new(&message).err().map(|error| error.to_string());
+            assert_eq!(error.is_some(), expected.is_some(), "{error:?}");
+            assert!(error.unwrap_or_default().contains(expected.unwrap_or_default()));
+        }
+    }
+
+    #[test]
+    fn restored_link_is_suspended_without_rules() {
+        let link = LinkState { created_at_us: 10, ..LinkState::default() };
+        let message = v1::Retention { rules: vec![rule("*")], ..Default::default() };
+        assert!(Retention::default().suspends(&link, 11));
+        assert!(
+            !Retention::default().suspends(&link, 0) && !Retention::default().suspends(&link, 9)
+        );
+        assert!(!Retention::compile(&message).unwrap().suspends(&link, 11));
     }
 }

@@ -1,7 +1,6 @@
 //! Choices on a store in memory: which events remain although they are to be removed.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use prost::Message as _;
 use reckon_api::v1;
@@ -14,7 +13,8 @@ use reckon_engine::filter::StreamNameFilter;
 use uuid::Uuid;
 
 use super::cut::Removal;
-use super::job::{Holding, Job, Rule, Streams};
+use super::holders::Holders;
+use super::job::{Holding, Job, Recent, Rule, Streams};
 use super::needs::{Needed, Needs};
 use super::retention::Retention;
 
@@ -42,8 +42,14 @@ impl Tested {
 
     /// Creates the subscription `mail` of all events.
     fn subscribe(&mut self) {
-        let definition = v1::SubscriptionDefinition::default().encode_to_vec().into();
-        let create = SubscriptionCommand::Create { name: "mail".to_owned(), definition };
+        self.subscribe_to("mail", None);
+    }
+
+    fn subscribe_to(&mut self, name: &str, kind: Option<v1::selector::Kind>) {
+        let selector = kind.map(|kind| v1::Selector { kind: Some(kind) });
+        let definition = v1::SubscriptionDefinition { selector, ..Default::default() };
+        let definition = definition.encode_to_vec().into();
+        let create = SubscriptionCommand::Create { name: name.to_owned(), definition };
         self.apply(1, &Command::Subscription(create));
     }
 
@@ -64,7 +70,7 @@ fn all_but_newest() -> Job {
             archive: false,
         }],
         holding: Holding::Ignored,
-        retried_since_us: None,
+        recent: None,
         dry_run: true,
         retention: None,
     }
@@ -88,11 +94,12 @@ fn events_of_possible_retries_remain() {
         tested.append(epoch_us);
     }
     let reader = tested.reader();
-    for (retried_since_us, before) in [(None, 2), (Some(31), 2), (Some(20), 1), (Some(0), 0)] {
-        let job = Job { retried_since_us, ..all_but_newest() };
+    // In the last two cases, the events have times in the future.
+    for (since_us, position, before) in [(31, 0, 2), (20, 0, 1), (0, 0, 0), (0, 1, 1), (0, 3, 2)] {
+        let job = Job { recent: Some(Recent { since_us, position }), ..all_but_newest() };
         let stream = reader.stream("a").unwrap().summary().cloned().unwrap();
         let choice = job.choose(&reader, None, stream).unwrap().unwrap();
-        assert_eq!(choice.cut.before, before, "{retried_since_us:?}");
+        assert_eq!(choice.cut.before, before, "{since_us} {position}");
     }
 }
 
@@ -123,9 +130,32 @@ fn job_of_replaced_rules_is_outdated() {
     let reader = tested.reader();
     tested.apply(1, &Command::RaiseLevel(FeatureLevel::SCAVENGES));
     tested.apply(2, &set(60_000));
-    let job = Retention::decode(reader.retention()).unwrap().job_at(3, Duration::ZERO);
+    let job = Retention::decode(reader.retention()).unwrap().job_at(3, None);
     assert!(!job.is_outdated(&reader));
     tested.apply(4, &set(0));
     assert!(job.is_outdated(&reader));
     assert!(!all_but_newest().is_outdated(&reader), "a request does not depend on the rules");
+}
+
+#[test]
+fn stream_is_compared_only_with_related_subscriptions() {
+    use v1::selector::Kind;
+    let pattern = |text: &str| {
+        let kind = Some(v1::event_pattern::Kind::Stream(text.to_owned()));
+        Some(Kind::EventPattern(v1::EventPattern { kind }))
+    };
+    let mut tested = Tested::default();
+    tested.subscribe_to("one", Some(Kind::Stream("order-1".to_owned())));
+    tested.subscribe_to("orders", pattern("order-*"));
+    tested.subscribe_to("short", pattern("a*"));
+    tested.subscribe_to("suffix", pattern("*-1"));
+    tested.append(2);
+    let reader = tested.reader();
+    let holders = Holders::read(&reader).unwrap();
+    for (stream_id, related) in [("order-1", 3), ("order-2", 2), ("a", 2), ("ähnlich", 1)] {
+        let groups = holders.groups_of(stream_id);
+        assert_eq!(groups.map(|(_, group)| group.len()).sum::<usize>(), related, "{stream_id}");
+    }
+    let needed = Needs::read(&reader).unwrap().first_in(&reader, "a", 0..1).unwrap();
+    assert_eq!(needed, Some(Needed { version: 0, subscription: "short".into() }));
 }

@@ -99,3 +99,20 @@ async fn pattern_covers_streams_of_all_pages() {
     assert_eq!(reported.iter().sum::<usize>(), STREAMS);
     assert!((2..STREAMS / 10).contains(&reported.len()), "one notice for each page: {reported:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn empty_snapshot_permits_no_scavenge() {
+    let (_store, client) = one_node(&[]).await;
+    append_events(&client, "s", 2).await;
+    let request = v1::ScavengeRequest { require_snapshot: None, dry_run: true, ..below("s", 2) };
+    let removable = async || scavenge(&client, request.clone()).await[0].events;
+    let empty =
+        v1::SaveSnapshotRequest { stream_id: "s".to_owned(), version: 1, ..Default::default() };
+    client.save_snapshot(empty.clone()).await.expect("a snapshot");
+    assert_eq!(removable().await, 0);
+    save_snapshot(&client, "s", 1).await;
+    assert_eq!(removable().await, 2);
+    scavenge(&client, below("s", 2)).await;
+    let error = client.save_snapshot(empty).await.expect_err("the state would be lost");
+    assert_eq!(error.value("field"), Some("data"));
+}

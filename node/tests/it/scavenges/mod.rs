@@ -18,7 +18,8 @@ use crate::client_calls;
 /// Saves a snapshot of a stream.
 async fn save_snapshot(client: &Client, stream: &str, version: u64) {
     let stream_id = stream.to_owned();
-    let request = v1::SaveSnapshotRequest { stream_id, version, ..Default::default() };
+    let data = "{}".into();
+    let request = v1::SaveSnapshotRequest { stream_id, version, data, ..Default::default() };
     client.save_snapshot(request).await.expect("a snapshot");
 }
 

@@ -79,6 +79,7 @@ async fn invalid_retention_is_refused_with_field() {
         (rules(vec![rule("a", 0), rule("", 0)]), InvalidArgument, "retention.rules[1].pattern"),
         (rules(vec![rule("a\\", 0)]), InvalidPattern, "retention.rules[0].pattern"),
         (rules(vec![rule("a", 59_999)]), LimitExceeded, "retention.rules[0].age_ms_max"),
+        (rules(vec![rule("*", 0), rule("a", 0)]), InvalidArgument, "retention.rules[1].pattern"),
         (hold, LimitExceeded, "retention.hold_ms_max"),
         (window("0 2 * * *", 1), LimitExceeded, "retention.window_ms"),
         (window("0 2 * * *", 0), InvalidArgument, "retention.window_ms"),

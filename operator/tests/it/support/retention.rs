@@ -34,7 +34,7 @@ impl Scavenge for FakeRetention {
         request: Request<SetRetentionRequest>,
     ) -> Result<Response<SetRetentionResponse>, Status> {
         self.lock().retention = request.into_inner().retention;
-        Ok(Response::new(SetRetentionResponse { changed: true }))
+        Ok(Response::new(SetRetentionResponse { changed: true, ..Default::default() }))
     }
 
     async fn get_retention(

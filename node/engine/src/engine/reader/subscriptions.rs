@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 use super::{StateReader, StreamRead};
 use crate::engine::error::ReadError;
 use crate::engine::subscriptions::{
@@ -14,7 +16,23 @@ impl StateReader {
         self.engine.read().subscriptions().get(name).cloned()
     }
 
-    /// The current state of all subscriptions.
+    /// The name of the subscription with this key.
+    pub fn subscription_name(&self, key: Uuid) -> Option<String> {
+        self.engine.read().subscriptions().name_of(key).map(str::to_owned)
+    }
+
+    /// The first subscription whose name begins with a prefix and is after a name.
+    pub fn next_subscription(
+        &self,
+        prefix: &str,
+        after: &str,
+    ) -> Option<(String, Arc<SubscriptionState>)> {
+        let engine = self.engine.read();
+        let next = engine.subscriptions().after(prefix, after).next();
+        next.map(|(name, state)| (name.to_owned(), Arc::clone(state)))
+    }
+
+    /// The current state of all subscriptions. Takes time in proportion to their number.
     pub fn subscriptions(&self) -> Subscriptions {
         self.engine.read().subscriptions().clone()
     }

@@ -115,7 +115,7 @@ impl Engine {
             self.delete(&journal, Expectation::Any)?;
         }
         self.write_subscription_notice(DefinitionChange::Deleted, &state.definition)?;
-        self.state.subscriptions.by_name.remove(target.name.as_str());
+        self.state.subscriptions.remove(&target.name);
         Ok(Outcome::Subscription { state, changed: true })
     }
 

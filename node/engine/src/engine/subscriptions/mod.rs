@@ -21,6 +21,8 @@ use std::collections::btree_map::Entry;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 pub use command::{
     Advance, Dropped, Parked, SubscriptionCommand, SubscriptionTarget, Unpark, UnparkedEntry,
 };
@@ -29,10 +31,20 @@ pub use journal::{JournalEntry, SUBSCRIPTIONS_STREAM, SubscriptionNotice, journa
 pub use state::{HeldKeys, Pending, Progress, SubscriptionState};
 pub use version_set::VersionSet;
 
-/// All subscriptions of the store, by name. Cheap to clone: clones share names and states until they change.
+/// The UUIDv5 namespace for the keys of subscriptions.
+const SUBSCRIPTION_KEYS: Uuid = Uuid::from_u128(0x6f1d_80a2_3c57_4c0b_a1a6_7be8_0e55_1f90);
+
+/// The key of the subscription with this name.
+pub fn subscription_key(name: &str) -> Uuid {
+    Uuid::new_v5(&SUBSCRIPTION_KEYS, name.as_bytes())
+}
+
+/// All subscriptions of the store, by name. A clone copies one entry for each, and shares its name and state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Subscriptions {
     by_name: BTreeMap<Arc<str>, Arc<SubscriptionState>>,
+    /// The names by their keys. Derived from `by_name`, and not stored.
+    by_key: Arc<BTreeMap<Uuid, Arc<str>>>,
     /// Incremented by every change of a definition, every reset and every replay, so that the leader notices them.
     /// Progress does not change it, because the leader itself reports progress. New retention rules count too.
     changes: u64,
@@ -66,10 +78,20 @@ impl Subscriptions {
         self.by_name.iter().map(|(name, state)| (&**name, state))
     }
 
-    /// The subscriptions whose names are after this one.
-    pub fn after(&self, name: &str) -> impl Iterator<Item = (&str, &Arc<SubscriptionState>)> {
-        let range = (Bound::Excluded(name), Bound::Unbounded);
-        self.by_name.range::<str, _>(range).map(|(name, state)| (&**name, state))
+    /// The name of the subscription with this key.
+    pub fn name_of(&self, key: Uuid) -> Option<&str> {
+        self.by_key.get(&key).map(|name| &**name)
+    }
+
+    /// The subscriptions whose names begin with a prefix and are after a name.
+    pub fn after<'a>(
+        &'a self,
+        prefix: &'a str,
+        name: &str,
+    ) -> impl Iterator<Item = (&'a str, &'a Arc<SubscriptionState>)> {
+        let start = if name < prefix { Bound::Included(prefix) } else { Bound::Excluded(name) };
+        let later = self.by_name.range::<str, _>((start, Bound::Unbounded));
+        later.map(|(name, state)| (&**name, state)).take_while(move |it| it.0.starts_with(prefix))
     }
 
     fn get_mut(&mut self, name: &str) -> Option<&mut SubscriptionState> {
@@ -83,9 +105,16 @@ impl Subscriptions {
         }
     }
 
+    fn remove(&mut self, name: &str) {
+        self.by_name.remove(name);
+        Arc::make_mut(&mut self.by_key).remove(&subscription_key(name));
+    }
+
     fn insert(&mut self, name: String, state: SubscriptionState) {
         match self.by_name.entry(name.into()) {
             Entry::Vacant(entry) => {
+                let name = Arc::clone(entry.key());
+                Arc::make_mut(&mut self.by_key).insert(subscription_key(&name), name);
                 entry.insert(Arc::new(state));
             }
             Entry::Occupied(mut entry) => *entry.get_mut() = Arc::new(state),

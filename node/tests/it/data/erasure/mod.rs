@@ -4,6 +4,7 @@ mod backups;
 mod calls;
 mod copies;
 mod master_keys;
+mod scavenges;
 mod uncovered;
 mod versions;
 

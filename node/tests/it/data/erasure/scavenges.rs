@@ -1,0 +1,55 @@
+//! Scavenges of stores with erased or unavailable keys.
+
+use futures::TryStreamExt as _;
+use reckon_testkit::eventually;
+
+use super::*;
+use crate::client_calls::{all_events, create};
+
+/// The number of events that a scavenge of all events of a stream would remove.
+async fn removable(client: &Client, stream: &str, require_snapshot: bool) -> u64 {
+    let request = v1::ScavengeRequest {
+        streams: Some(v1::scavenge_request::Streams::StreamId(stream.to_owned())),
+        before_version: Some(100),
+        require_snapshot: Some(require_snapshot),
+        dry_run: true,
+        ..Default::default()
+    };
+    let streams: Vec<_> = client.scavenge(request).try_collect().await.expect("a scavenge");
+    streams[0].events
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erased_snapshot_permits_no_scavenge() {
+    let (store, client) = start_with_users(1, &[]).await;
+    let (stream_id, data) = ("user-1".to_owned(), SECRET.into());
+    let save = v1::SaveSnapshotRequest { stream_id, data, ..Default::default() };
+    client.save_snapshot(save).await.expect("a snapshot");
+    assert_eq!(removable(&client, "user-1", true).await, 1);
+    let target = Some(v1::erase_request::Target::StreamId("user-1".to_owned()));
+    store.nodes[0].streams().erase(v1::EraseRequest { target }).await.expect("an erasure");
+    assert_eq!(removable(&client, "user-1", true).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missing_master_key_stops_no_scavenge() {
+    let (store, client) = start_with_users(1, &[]).await;
+    append(&client, "clicks", vec![event("Clicked", "1")]).await;
+    let expression = "event.event_type == 'Registered' && event.data != 1".to_owned();
+    let kind =
+        v1::selector::Kind::EventPayload(v1::EventPayload { expression, ..Default::default() });
+    let selector = Some(v1::Selector { kind: Some(kind) });
+    let definition = v1::SubscriptionDefinition { selector, ..all_events("mail") };
+    create(&client, definition).await.expect("a subscription");
+    fs::remove_file(master_folder(&store.nodes[0]).join("key-1")).expect("a removal");
+    eventually("the node lacks the master key", || async {
+        let request = v1::ReadRequest { stream_id: "user-1".to_owned(), ..Default::default() };
+        match client.read(request).await {
+            Ok(read) => read.try_collect::<Vec<_>>().await.err(),
+            Err(error) => Some(error),
+        }
+    })
+    .await;
+    assert_eq!(removable(&client, "clicks", false).await, 1);
+    assert_eq!(removable(&client, "user-1", false).await, 0);
+}
