@@ -35,4 +35,9 @@ pub struct ArchiveSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub volume: Option<String>,
+
+    /// If true, `url` and `volume` can be changed, and a later update can remove `archive`. The store then cannot read
+    /// archives that were not copied to the new location.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_change: Option<bool>,
 }

@@ -46,6 +46,8 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
     derive = "PartialEq",
     doc = "A replicated event store: an odd number of nodes that hold the same events in the same order.",
     annotation("helm.sh/resource-policy", "keep"),
+    annotation("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+    annotation("kustomize.toolkit.fluxcd.io/prune", "disabled"),
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -94,6 +96,10 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
         .message("spec.restoreFrom is immutable: only a new store can be restored"),
     validation = Rule::new("!has(oldSelf.spec.encryption) || has(self.spec.encryption)")
         .message("spec.encryption cannot be removed: encrypted events need their master key"),
+    validation = Rule::new("!has(oldSelf.spec.archive) || has(self.spec.archive) || (has(oldSelf.spec.archive.allowChange) && oldSelf.spec.archive.allowChange)")
+        .message("spec.archive cannot be removed: its archives would become unreadable. To remove it anyway, first apply archive.allowChange: true"),
+    validation = Rule::new("!has(oldSelf.spec.archive) || !has(self.spec.archive) || (has(self.spec.archive.allowChange) && self.spec.archive.allowChange) || (self.spec.archive.url == oldSelf.spec.archive.url && (!has(self.spec.archive.volume) || !has(oldSelf.spec.archive.volume) || self.spec.archive.volume == oldSelf.spec.archive.volume))")
+        .message("archive.url and archive.volume cannot be changed: no archive is moved. Copy the objects to the new location, and set archive.allowChange: true"),
     validation = Rule::new("has(self.spec.archive) || !has(self.spec.retention) || self.spec.retention.rules.all(rule, !has(rule.archive) || !rule.archive)")
         .message("retention.rules[].archive needs spec.archive")
 )]

@@ -3,7 +3,9 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
     helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: eventstores.reckon.dev
 spec:
   group: reckon.dev
@@ -199,6 +201,12 @@ spec:
                 description: "Where the store archives events before it removes them. Absent: it cannot write or read archives."
                 nullable: true
                 properties:
+                  allowChange:
+                    description: |-
+                      If true, `url` and `volume` can be changed, and a later update can remove `archive`. The store then cannot read
+                      archives that were not copied to the new location.
+                    nullable: true
+                    type: boolean
                   credentials:
                     description: |-
                       A Secret in the same namespace. Its keys become environment variables of the nodes. If the credentials of
@@ -1982,6 +1990,10 @@ spec:
             (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)
         - message: "spec.encryption cannot be removed: encrypted events need their master key"
           rule: "!has(oldSelf.spec.encryption) || has(self.spec.encryption)"
+        - message: "spec.archive cannot be removed: its archives would become unreadable. To remove it anyway, first apply archive.allowChange: true"
+          rule: "!has(oldSelf.spec.archive) || has(self.spec.archive) || (has(oldSelf.spec.archive.allowChange) && oldSelf.spec.archive.allowChange)"
+        - message: "archive.url and archive.volume cannot be changed: no archive is moved. Copy the objects to the new location, and set archive.allowChange: true"
+          rule: "!has(oldSelf.spec.archive) || !has(self.spec.archive) || (has(self.spec.archive.allowChange) && self.spec.archive.allowChange) || (self.spec.archive.url == oldSelf.spec.archive.url && (!has(self.spec.archive.volume) || !has(oldSelf.spec.archive.volume) || self.spec.archive.volume == oldSelf.spec.archive.volume))"
         - message: retention.rules[].archive needs spec.archive
           rule: >-
             has(self.spec.archive) || !has(self.spec.retention) ||

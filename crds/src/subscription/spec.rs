@@ -29,6 +29,8 @@ pub const SUBSCRIPTION_NAME_LENGTH_MAX: usize = 58;
     derive = "PartialEq",
     doc = "A subscription of a store: it delivers selected events to consumers that connect, or to an HTTP endpoint.",
     annotation("helm.sh/resource-policy", "keep"),
+    annotation("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+    annotation("kustomize.toolkit.fluxcd.io/prune", "disabled"),
     printcolumn(name = "Store", type_ = "string", json_path = ".spec.storeRef.name"),
     printcolumn(name = "Type", type_ = "string", json_path = ".status.type"),
     printcolumn(

@@ -80,7 +80,10 @@ fn yaml_parses_to_the_same_definition() {
 fn definitions_have_short_names_and_columns() {
     for (definition, short) in definitions().iter().zip(["evs", "rsub"]) {
         let definition = serde_json::to_value(definition).unwrap();
-        assert_eq!(definition["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
+        let annotations = &definition["metadata"]["annotations"];
+        assert_eq!(annotations["helm.sh/resource-policy"], "keep");
+        assert_eq!(annotations["argocd.argoproj.io/sync-options"], "Prune=false,Delete=false");
+        assert_eq!(annotations["kustomize.toolkit.fluxcd.io/prune"], "disabled");
         assert_eq!(definition["spec"]["names"]["shortNames"][0], short);
     }
     let version = version::<EventStore>();

@@ -347,6 +347,22 @@ fn encryption_cannot_be_removed() {
 }
 
 #[test]
+fn archive_location_changes_only_with_permission() {
+    let at = |url: &str, allowed: bool| {
+        spec(json!({ "archive": { "url": url, "allowChange": allowed } }))
+    };
+    let on =
+        |claim: &str| spec(json!({ "archive": { "url": "file:///archives", "volume": claim } }));
+    check_update(|_| {}, on("a"), None);
+    check_update(on("a"), on("a"), None);
+    check_update(on("a"), on("b"), Some("cannot be changed"));
+    check_update(on("a"), |_| {}, Some("cannot be removed"));
+    check_update(at("s3://one", false), at("s3://two", false), Some("cannot be changed"));
+    check_update(at("s3://one", false), at("s3://two", true), None);
+    check_update(at("s3://one", true), |_| {}, None);
+}
+
+#[test]
 fn encryption_rule_names_stream_or_prefix() {
     for (rule, expect) in [
         (json!({ "stream": "a" }), None),

@@ -24,19 +24,33 @@ pub async fn definitions_follow_the_specification(fixture: Arc<Fixture>) -> Resu
     let removal = r#"--patch={"spec":{"encryption":null}}"#;
     let removed = fixture.kubectl(&["patch", "evs/orders", "--type=merge", removal]).await;
     check_refusal(removed, "cannot be removed")?;
+    let moved = r#"--patch={"spec":{"archive":{"url":"file:///archives/other"}}}"#;
+    let moved = fixture.kubectl(&["patch", "evs/orders", "--type=merge", moved]).await;
+    check_refusal(moved, "archive.allowChange")?;
 
-    // The refusal of a changed version must not delay the deletion of the link.
+    // The refusal of a changed version delays the deletion of the link.
     let changed = json!([{ "eventType": "Paid", "versions": [{ "version": 1 }] }]);
     let patch = format!("--patch={}", json!({ "spec": { "schemas": changed, "links": null } }));
     fixture.kubectl(&["patch", "evs/orders", "--type=merge", &patch]).await?;
-    wait_until("the version is refused and the link is deleted", SOON, || async {
+    wait_until("the version is refused", SOON, || async {
         let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
         let status = &store["status"];
         let is_expected = condition(&store, "Stalled") == Some("True")
-            && condition(&store, "RetentionApplied") == Some("True")
-            && status.to_string().contains("did not register version 1 of `Paid`")
-            && status["links"].is_null();
+            && status.to_string().contains("did not register version 1 of `Paid`");
         ensure!(is_expected, "{status}");
+        Ok(Some(()))
+    })
+    .await?;
+    reader.run("kubectl reckon orders link get large").await.context("the link must stay")?;
+    let patch = r#"--patch={"spec":{"schemas":null}}"#;
+    fixture.kubectl(&["patch", "evs/orders", "--type=merge", patch]).await?;
+    wait_until("the link is deleted", SOON, || async {
+        let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
+        let status = &store["status"];
+        ensure!(
+            condition(&store, "RetentionApplied") == Some("True") && status["links"].is_null(),
+            "{status}"
+        );
         Ok(Some(()))
     })
     .await?;

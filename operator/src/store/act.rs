@@ -3,6 +3,7 @@
 //! This module decides nothing. Every action carries the state that it was planned for (a UID, a resource version or a
 //! membership), and its receiver refuses it if that state has changed. Before each action the lease is checked.
 
+mod claims;
 mod node;
 mod objects;
 
@@ -172,6 +173,9 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
     // created together with the objects.
     let desired = &seen.observed.desired;
     let is_managed = desired.finalizer && !ownership::is_deleted(&seen.store);
+    if is_managed && desired.mode != ManagementMode::Paused {
+        Box::pin(claims::prevent_pruning(context, seen)).await;
+    }
     let secured = if is_managed && seen.observed.set.is_some() {
         secure(context, seen).await
     } else {

@@ -53,6 +53,9 @@ const WITHOUT_LEADER: Duration = Duration::from_millis(500);
 /// The delay for a paused store.
 const PAUSED: Duration = Duration::from_secs(15);
 
+/// How long removals wait after a change of a store, for the `Subscription`s that are applied with it.
+const COMMIT_DELAY: Duration = Duration::from_secs(5);
+
 /// Why a reconcile failed.
 pub type Error = reconcile::Error<act::Error>;
 
@@ -68,6 +71,8 @@ pub struct Context {
     pub pods: PodDefaults,
     /// Whether new stores require TLS and credentials from clients by default.
     pub secure_new_stores: bool,
+    /// How long removals wait after a change of a store.
+    pub commit_delay: Duration,
     /// The keys that sign the tokens of service accounts.
     pub(crate) issuer: IssuerCache,
     /// The objects that were last applied, by store.
@@ -106,6 +111,7 @@ impl Context {
             metrics,
             pods,
             secure_new_stores: true,
+            commit_delay: COMMIT_DELAY,
             issuer: IssuerCache::default(),
             applied: act::Applied::default(),
             jobs: Jobs::default(),
@@ -137,9 +143,8 @@ async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Erro
         context.forget(cached);
         return Ok(Action::await_change());
     };
+    Box::pin(plan_definitions(context, &mut seen)).await.map_err(Error::Observe)?;
     let mut plan = plan_one_upgrade_at_a_time(context, &mut seen);
-    let found = Box::pin(definitions::observe(context, &seen)).await.map_err(Error::Observe)?;
-    seen.definitions = found.map(|it| definitions::plan(&seen.store, &it));
     if let Some(next) = &seen.definitions {
         next.restrict(&mut plan.verdict);
     }
@@ -163,7 +168,20 @@ async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Erro
     let is_loading = seen.security.report.as_ref().is_some_and(|report| report.is_loading);
     // One refused definition stalls the store, but must not delay the others.
     let is_defining = seen.definitions.as_ref().is_some_and(|next| !next.changes.is_empty());
-    Ok(Action::requeue(if is_loading || is_defining { delay.min(WORKING) } else { delay }))
+    let is_working = is_loading || is_defining;
+    Ok(Action::requeue(if is_working { delay.min(WORKING) } else { delay }))
+}
+
+/// Plans the definitions, and adds to the observation what changed retention rules must wait for.
+async fn plan_definitions(context: &Context, seen: &mut Observation) -> Result<(), observe::Error> {
+    let subscriptions = definitions::awaited_subscriptions(context, seen).await?;
+    let found = definitions::observe(context, seen, subscriptions.clone()).await?;
+    seen.definitions = found.map(|it| definitions::plan(&seen.store, &it));
+    if let Some(retention) = &mut seen.observed.retention {
+        retention.awaited =
+            seen.definitions.as_ref().and_then(definitions::Plan::awaited).or(subscriptions);
+    }
+    Ok(())
 }
 
 /// Plans, but delays the operator's new image for a store while another store is getting it.

@@ -83,6 +83,8 @@ pub struct Observation {
     pub observed: Observed,
     /// The addresses of the running pods.
     pub addresses: Vec<Address>,
+    /// The volume claims of the store.
+    pub claims: Vec<PersistentVolumeClaim>,
     /// The size in the claim template of the `StatefulSet` that exists.
     pub template_size: Option<Quantity>,
     /// The generation of the `StatefulSet` that exists.
@@ -183,7 +185,7 @@ pub async fn observe(
         .filter_map(|pod| pod_view(name, set.as_ref(), pod, node(&pod.uid()?)))
         .collect();
     pods.sort_by_key(|pod| pod.ordinal);
-    let claims = volumes::claims(client, &store, &pods, &claims.items).await;
+    let claim_views = volumes::claims(client, &store, &pods, &claims.items).await;
     let (credentials, secret) = credentials(client, &store, set.as_ref()).await?;
     let missing = MissingForBackups { secret, claim: missing_backup_claim(client, &store).await? };
     let observed = Observed {
@@ -192,7 +194,7 @@ pub async fn observe(
         status,
         set: set.as_ref().map(set_view),
         pods,
-        claims,
+        claims: claim_views,
         membership,
         checked,
         retention,
@@ -204,6 +206,7 @@ pub async fn observe(
         store,
         observed,
         addresses,
+        claims: claims.items,
         template_size: set.as_ref().and_then(template_size),
         set_generation: set.as_ref().and_then(|set| set.metadata.generation),
         credentials,

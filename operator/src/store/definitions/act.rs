@@ -41,9 +41,11 @@ pub struct Attempts {
     stores: Mutex<HashMap<String, Generation>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Generation {
     number: Option<i64>,
+    /// When this process first saw it.
+    seen_at: Instant,
     attempts: BTreeMap<String, Attempt>,
 }
 
@@ -62,12 +64,23 @@ impl Attempts {
     }
 
     pub(super) fn record(&self, store: &EventStore, change: &Change, attempt: Attempt) {
+        self.with_generation(store, |it| it.attempts.insert(change.to_string(), attempt));
+    }
+
+    /// The time since this process first saw the current specification of a store.
+    pub(super) fn age_of_specification(&self, store: &EventStore) -> Duration {
+        self.with_generation(store, |it| it.seen_at.elapsed())
+    }
+
+    fn with_generation<T>(&self, store: &EventStore, work: impl FnOnce(&mut Generation) -> T) -> T {
+        let number = store.metadata.generation;
+        let new = || Generation { number, seen_at: Instant::now(), attempts: BTreeMap::new() };
         let mut all = self.lock();
-        let entry = all.entry(store.uid().unwrap_or_default()).or_default();
-        if entry.number != store.metadata.generation {
-            *entry = Generation { number: store.metadata.generation, attempts: BTreeMap::new() };
+        let entry = all.entry(store.uid().unwrap_or_default()).or_insert_with(new);
+        if entry.number != number {
+            *entry = new();
         }
-        entry.attempts.insert(change.to_string(), attempt);
+        work(entry)
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Generation>> {

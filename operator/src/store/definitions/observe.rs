@@ -14,7 +14,11 @@ use crate::store::observe::{Error, Observation};
 use crate::store::plan::FEATURE_LEVEL_OF_DATA;
 
 /// Observes the definitions of a store; `None`, without any request, if the operator manages none.
-pub async fn observe(context: &Context, seen: &Observation) -> Result<Option<Observed>, Error> {
+pub async fn observe(
+    context: &Context,
+    seen: &Observation,
+    awaited: Option<String>,
+) -> Result<Option<Observed>, Error> {
     let store = &seen.store;
     let is_managed =
         store.spec.encryption.is_some() || !store.spec.schemas.is_empty() || manages_links(store);
@@ -47,6 +51,7 @@ pub async fn observe(context: &Context, seen: &Observation) -> Result<Option<Obs
         missing_secret,
         stored: reported,
         attempts,
+        awaited,
     }))
 }
 

@@ -22,6 +22,8 @@ pub struct Observed {
     pub stored: Result<Stored, String>,
     /// The last attempt of each change for this generation of the specification, by the text of the change.
     pub attempts: BTreeMap<String, Attempt>,
+    /// A sentence about subscriptions that the deletion of a link must wait for.
+    pub awaited: Option<String>,
 }
 
 /// The definitions that the leader reports.
@@ -57,6 +59,11 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The sentences about the definitions that the store lacks; `None` if it has all.
+    pub fn awaited(&self) -> Option<String> {
+        (self.finding.status != Some(true)).then(|| self.finding.message.clone())
+    }
+
     /// Keeps a store from being reported as ready without its definitions.
     pub fn restrict(&self, verdict: &mut Verdict) {
         if verdict.reason != reason::READY || self.finding.status == Some(true) {
@@ -216,9 +223,8 @@ impl Planner<'_> {
         };
         let mut names = owned.to_vec();
         names.retain(|name| find(name).is_some());
-        for name in names.iter().filter(|name| wanted.iter().all(|it| it.name != **name)) {
-            self.request(Change::DeleteLink(name.clone()));
-        }
+        let mut removed = names.clone();
+        removed.retain(|name| wanted.iter().all(|it| it.name != *name));
         for spec in wanted {
             let (name, definition) = (spec.name.clone(), convert_link(spec));
             let change = match find(&name) {
@@ -241,9 +247,29 @@ impl Planner<'_> {
             }
             names.push(name);
         }
+        self.plan_deletions(removed);
         names.sort_unstable();
         names.dedup();
         names
+    }
+
+    /// Deletes links only when the store has everything else: a link holds back the events that its successor needs,
+    /// and its checkpoint cannot be restored.
+    fn plan_deletions(&mut self, links: Vec<String>) {
+        let has_all = self.pending.is_empty()
+            && self.refused.is_empty()
+            && self.observed.missing_secret.is_none();
+        for name in links {
+            match (&self.observed.awaited, has_all) {
+                (None, true) => {
+                    self.request(Change::DeleteLink(name));
+                }
+                (Some(why), true) => {
+                    self.pending.push(format!("Link `{name}` stays for now. {why}"));
+                }
+                (_, false) => self.pending.push(format!("Link `{name}` is deleted last.")),
+            }
+        }
     }
 
     fn assess(&self) -> Finding {

@@ -37,6 +37,7 @@ impl World {
             missing_secret: None,
             stored: Ok(Stored::default()),
             attempts: BTreeMap::new(),
+            awaited: None,
         };
         Self { store, observed }
     }
@@ -234,6 +235,26 @@ fn links_follow_the_specification() {
         let next = world.check(change.as_slice(), expected);
         assert_eq!(next.links.len(), usize::from(owned_after), "{wanted} {status:?}");
     }
+}
+
+#[test]
+fn link_is_deleted_after_its_successor_exists() {
+    let link = |name: &str| v1::Link {
+        definition: Some(convert_link(&serde_json::from_value(json!({ "name": name })).unwrap())),
+        status: v1::LinkStatus::Running.into(),
+        ..v1::Link::default()
+    };
+    let mut world = World::new(json!({ "links": [{ "name": "new" }] }));
+    world.store.status.get_or_insert_default().links.push("old".to_owned());
+    world.stored().links.push(link("old"));
+    assert!(world.check(&["create link `new`"], CHANGING).awaited().is_some());
+    world.fail("create link `new`", false);
+    assert_eq!(world.check(&[], REFUSED).links, ["new", "old"]);
+    world.stored().links.push(link("new"));
+    world.observed.awaited = Some("Subscription mail is not registered yet.".to_owned());
+    assert!(world.check(&[], CHANGING).finding.message.contains("mail"));
+    world.observed.awaited = None;
+    world.check(&["delete link `old`"], CHANGING);
 }
 
 #[test]

@@ -41,7 +41,13 @@ fn retention_view(answer: v1::GetRetentionResponse) -> RetentionView {
         streams_held: report.streams_held,
         held,
     };
-    RetentionView { rules: answer.retention.unwrap_or_default(), status, error: report.error }
+    RetentionView {
+        rules: answer.retention.unwrap_or_default(),
+        status,
+        error: report.error,
+        clock_problem: report.clock_problem,
+        awaited: None,
+    }
 }
 
 /// Converts microseconds since 1970 UTC.

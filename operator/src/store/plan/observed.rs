@@ -67,6 +67,10 @@ pub struct RetentionView {
     pub status: RetentionStatus,
     /// Why the last pass failed; empty if it did not.
     pub error: String,
+    /// Why the last pass did not count ages by the leader's clock; empty if it did.
+    pub clock_problem: String,
+    /// A sentence about a definition or subscription that changed rules must wait for.
+    pub awaited: Option<String>,
 }
 
 /// The specification of a store.

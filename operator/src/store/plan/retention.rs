@@ -4,6 +4,7 @@
 //! retention` stay while the specification has none.
 
 use k8s_openapi::jiff::SignedDuration;
+use reckon_api::v1;
 use reckon_crds::RetentionStatus;
 
 use super::verdict::{Finding, reason};
@@ -38,8 +39,13 @@ pub fn plan(observed: &Observed, plan: &mut Plan) {
     if is_delayed {
         // An older node would ignore `archive`, and the previous rules may remove the same events without an archive.
         for rule in rules.rules.iter_mut().filter(|rule| rule.archive) {
-            (rule.archive, rule.age_ms_max, rule.events_max) = (false, 0, 0);
+            keep_all_events(rule);
         }
+    }
+    let changed = current.filter(|it| wanted.as_ref().is_some_and(|wanted| it.rules != *wanted));
+    let awaited = changed.and_then(|it| it.awaited.as_ref());
+    if let (Some(current), Some(_)) = (current, awaited) {
+        withhold_changes(&mut rules, &current.rules);
     }
     // A new leader reports nothing until it has completed a pass.
     let reported = current.map(|it| &it.status).filter(|status| status.last_pass.is_some());
@@ -57,14 +63,34 @@ pub fn plan(observed: &Observed, plan: &mut Plan) {
             let message = "Rules with `archive` keep all events until ArchiveConfigured is true.";
             finding(Some(false), reason::RETENTION_DELAYED, message)
         }
+        Some(_) if awaited.is_some() => {
+            let why = awaited.map(String::as_str).unwrap_or_default();
+            let message = format!("Changed rules keep all events for now. {why}");
+            finding(Some(false), reason::RETENTION_DELAYED, message)
+        }
         Some(current) if !current.error.is_empty() => {
             let message = format!("The rules could not be applied: {}.", current.error);
             finding(Some(false), reason::RETENTION_FAILED, message)
         }
         None if status.last_pass.is_none() => not_reported(observed),
-        _ => assess(&status),
+        _ => assess(&status, current.map_or("", |it| &it.clock_problem)),
     };
     plan.retention = Some(Retention { finding, status });
+}
+
+const fn keep_all_events(rule: &mut v1::RetentionRule) {
+    (rule.archive, rule.age_ms_max, rule.events_max) = (false, 0, 0);
+}
+
+/// Makes the wanted rules remove only events that the current ones remove too. The current rules cannot simply stay:
+/// they may remove events that the wanted ones keep.
+fn withhold_changes(wanted: &mut v1::Retention, current: &v1::Retention) {
+    let unchanged =
+        wanted.rules.iter().zip(&current.rules).take_while(|(new, old)| new == old).count();
+    wanted.rules[unchanged..].iter_mut().for_each(keep_all_events);
+    if wanted.hold_ms_max != current.hold_ms_max {
+        wanted.hold_ms_max = 0;
+    }
 }
 
 /// The finding if no leader has reported any rules.
@@ -77,7 +103,7 @@ fn not_reported(observed: &Observed) -> Finding {
 }
 
 /// The finding for the result of the last pass.
-fn assess(status: &RetentionStatus) -> Finding {
+fn assess(status: &RetentionStatus, clock_problem: &str) -> Finding {
     let Some(last_pass) = &status.last_pass else {
         let message = "The store has the specified rules, and has not completed a pass yet.";
         return finding(Some(true), reason::RETENTION_APPLIED, message);
@@ -96,11 +122,21 @@ fn assess(status: &RetentionStatus) -> Finding {
         return finding(Some(false), reason::RETENTION_HELD_BACK, message);
     }
     let RetentionStatus { events, streams, .. } = status;
-    let message = format!(
+    let mut sentences = vec![format!(
         "The last pass ended at {} and removed {events} events of {streams} streams.",
         last_pass.0
-    );
-    finding(Some(true), reason::RETENTION_APPLIED, message)
+    )];
+    for (streams, why) in [
+        (status.streams_without_snapshot, "no usable snapshot includes them; see requireSnapshot"),
+        (status.streams_held, "subscriptions or links have still to deliver them"),
+    ] {
+        sentences
+            .extend((streams > 0).then(|| format!("Events of {streams} streams remain: {why}.")));
+    }
+    if !clock_problem.is_empty() {
+        sentences.push(format!("Check the clocks: {clock_problem}."));
+    }
+    finding(Some(true), reason::RETENTION_APPLIED, sentences.join(" "))
 }
 
 fn finding(status: Option<bool>, reason: &'static str, message: impl Into<String>) -> Finding {

@@ -95,7 +95,7 @@ pub mod reason {
     pub const RETENTION_APPLIED: &str = "RetentionRulesApplied";
     /// The store does not have the specified retention rules yet.
     pub const RETENTION_CHANGING: &str = "RetentionRulesChanging";
-    /// The feature level of the store is too low for retention rules.
+    /// The retention rules wait for a feature level, archives, definitions or subscriptions.
     pub const RETENTION_DELAYED: &str = "RetentionRulesDelayed";
     /// The leader could not apply the retention rules.
     pub const RETENTION_FAILED: &str = "RetentionRulesFailed";

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
-use reckon_crds::{EventStore, PlainText};
+use reckon_crds::{EventStore, MemberTls, PlainText};
 
 use super::{LABEL_ROLE, Names, PORT_CLIENT, PORT_HTTP, PORT_PEER, metadata, selector_labels};
 use crate::store::definitions::awaits_encryption;
@@ -78,16 +78,13 @@ pub fn budget(store: &EventStore, available_min: i32) -> PodDisruptionBudget {
     }
 }
 
-/// The protocol that proxies use for a Service. They must pass on the connections between members unchanged, which may
-/// be plain or use TLS.
+/// The protocol that proxies use for a Service. They must pass on connections unchanged that may be plain or use TLS.
 fn app_protocol(store: &EventStore, service: &str) -> &'static str {
     let security = store.status.as_ref().and_then(|status| status.security.as_ref());
-    if service == Names::peers(&store.name_any()) {
-        "tcp"
-    } else if security.is_some_and(|security| security.plain_text == PlainText::Refused) {
-        "https"
-    } else {
-        "kubernetes.io/h2c"
+    match security.filter(|_| service != Names::peers(&store.name_any())) {
+        Some(it) if it.plain_text == PlainText::Refused => "https",
+        Some(it) if !it.tls && it.members == MemberTls::Accept => "kubernetes.io/h2c",
+        _ => "tcp",
     }
 }
 

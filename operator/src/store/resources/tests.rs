@@ -443,3 +443,25 @@ fn cluster_can_assign_the_user() {
     assert_eq!(user(Some(1_000)), [Some(1_000); 3]);
     assert_eq!(user(None), [None; 3]);
 }
+
+#[test]
+fn services_declare_h2c_only_without_tls() {
+    for (security, expected) in [
+        (None, "tcp"),
+        (Some((false, "Accept", "Allowed")), "kubernetes.io/h2c"),
+        (Some((true, "Accept", "Allowed")), "tcp"),
+        (Some((false, "Required", "Allowed")), "tcp"),
+        (Some((true, "Required", "Refused")), "https"),
+    ] {
+        let mut store = store(json!({}));
+        store.status.get_or_insert_default().security = security.map(|(tls, members, plain)| {
+            let status =
+                json!({ "tls": tls, "members": members, "plainText": plain, "mode": "Optional" });
+            serde_json::from_value(status).unwrap()
+        });
+        let protocols =
+            [services::clients(&store), services::leader(&store), services::peers(&store)]
+                .map(|service| json!(service)["spec"]["ports"][0]["appProtocol"].clone());
+        assert_eq!(protocols, [expected, expected, "tcp"], "{security:?}");
+    }
+}

@@ -60,14 +60,16 @@ impl Cluster {
     }
 
     fn operator(server: &ApiServer, nodes: &FakeStore) -> Arc<Context> {
-        Arc::new(Context::new(
+        let mut context = Context::new(
             server.client(),
             Nodes::by_address_on(nodes.port),
             Leadership::forever(),
             Arc::new(Metrics::default()),
             PodDefaults::of_image("reckon.dev/node:1"),
             "test".to_owned(),
-        ))
+        );
+        context.commit_delay = std::time::Duration::ZERO;
+        Arc::new(context)
     }
 
     fn store(&self) -> Option<Value> {

@@ -46,3 +46,49 @@ async fn forgotten_subscription_causes_a_warning() {
         (&json!(5), &json!("mail"))
     );
 }
+
+#[tokio::test]
+async fn new_rules_wait_for_an_unregistered_subscription() {
+    let mut spec = three_replicas();
+    spec["retention"] = json!({ "rules": [{ "pattern": "*", "maxEvents": 10 }] });
+    let cluster = Cluster::with(spec).await;
+    let path = "/apis/reckon.dev/v1alpha1/namespaces/shop/subscriptions/mail";
+    cluster.server.create(
+        path,
+        json!({
+            "apiVersion": "reckon.dev/v1alpha1",
+            "kind": "Subscription",
+            "metadata": { "name": "mail" },
+            "spec": { "storeRef": { "name": "orders" }, "selector": { "stream": "a" } },
+        }),
+    );
+    let waits = |it: &Cluster| {
+        let condition = it.condition("RetentionApplied").unwrap_or_default();
+        condition["message"].to_string().contains("Subscription mail is not registered")
+    };
+    cluster.reconcile_until("the rules wait", waits).await;
+    assert_eq!(cluster.nodes.retention.rules()[0].events_max, 0);
+
+    let registered = json!({
+        "type": "Registered", "status": "True", "reason": "Registered", "message": "",
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    });
+    cluster.server.change(path, |it| it["status"] = json!({ "conditions": [registered] }));
+    let applied = |it: &Cluster| it.has_reason("RetentionApplied", "RetentionRulesApplied");
+    cluster.reconcile_until("the rules are applied", applied).await;
+    assert_eq!(cluster.nodes.retention.rules()[0].events_max, 10);
+}
+
+#[tokio::test]
+async fn new_rules_wait_for_the_whole_commit() {
+    let mut spec = three_replicas();
+    spec["retention"] = json!({ "rules": [{ "pattern": "*", "maxEvents": 10 }] });
+    let mut cluster = Cluster::with(spec).await;
+    Arc::get_mut(&mut cluster.context).unwrap().commit_delay = std::time::Duration::MAX;
+    cluster
+        .reconcile_until("the store has rules", |it| !it.nodes.retention.rules().is_empty())
+        .await;
+    cluster.step().await;
+    assert_eq!(cluster.reason("RetentionApplied"), "RetentionRulesDelayed");
+    assert_eq!(cluster.nodes.retention.rules()[0].events_max, 0);
+}

@@ -124,3 +124,20 @@ async fn automatic_growth_keeps_the_specification() {
     assert!(cluster.ready(), "the store stays ready");
     cluster.expect_events(&["GrowthLimitReached"]);
 }
+
+#[tokio::test]
+async fn existing_claims_are_protected_from_pruning() {
+    let cluster = Cluster::with(three_replicas()).await;
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    cluster
+        .server
+        .change(&format!("{CLAIMS}/data-orders-0"), |it| it["metadata"]["annotations"] = json!({}));
+    cluster.step().await;
+    for claim in cluster.server.list(CLAIMS) {
+        let annotations = &claim["metadata"]["annotations"];
+        assert_eq!(annotations["argocd.argoproj.io/sync-options"], "Prune=false,Delete=false");
+        assert_eq!(annotations["kustomize.toolkit.fluxcd.io/prune"], "disabled");
+    }
+    let set = cluster.server.get(SET).unwrap();
+    assert_eq!(set["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"], Value::Null);
+}

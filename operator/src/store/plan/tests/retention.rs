@@ -129,3 +129,36 @@ fn archiving_rule_keeps_events_until_archives_work() {
         check_finding(&observed, &[], Some(expected));
     }
 }
+
+#[test]
+fn changed_rules_keep_events_until_definitions_exist() {
+    let limited = |limits: &[(&str, u64)], hold_ms_max| {
+        let rule = |(pattern, events_max): &(&str, u64)| v1::RetentionRule {
+            events_max: *events_max,
+            ..rules(pattern).rules.remove(0)
+        };
+        v1::Retention {
+            rules: limits.iter().map(rule).collect(),
+            hold_ms_max,
+            ..v1::Retention::default()
+        }
+    };
+    let wanted = limited(&[("a", 5), ("b", 1), ("*", 9)], 60_000);
+    let withheld = limited(&[("a", 5), ("b", 0), ("*", 0)], 0);
+    let mut observed = with_rules(None, None);
+    observed.desired.retention = Some(wanted.clone());
+    let mut actions = |rules: &v1::Retention, is_awaited: bool, expected| {
+        let awaited = is_awaited.then(|| "A link is refused.".to_owned());
+        observed.retention =
+            Some(RetentionView { rules: rules.clone(), awaited, ..RetentionView::default() });
+        let next = plan(&observed);
+        assert_eq!(next.retention.unwrap().finding.reason, expected);
+        next.actions
+    };
+    let set = |rules: &v1::Retention| [Action::SetRetention { rules: rules.clone() }];
+    let before = limited(&[("a", 5), ("*", 9)], 0);
+    assert_eq!(actions(&before, true, reason::RETENTION_CHANGING), set(&withheld));
+    assert_eq!(actions(&withheld, true, reason::RETENTION_DELAYED), []);
+    assert_eq!(actions(&withheld, false, reason::RETENTION_CHANGING), set(&wanted));
+    assert_eq!(actions(&wanted, true, reason::RETENTION_APPLIED), []);
+}
