@@ -58,6 +58,8 @@ pub struct Printed<'a> {
     erased: bool,
     #[serde(skip_serializing_if = "str::is_empty")]
     encryption_key: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    upcast_error: &'a str,
 }
 
 impl<'a> Printed<'a> {
@@ -101,6 +103,7 @@ impl<'a> From<&'a v1::Event> for Printed<'a> {
             epoch_us: event.epoch_us,
             erased: event.erased,
             encryption_key: &event.encryption_key,
+            upcast_error: &event.upcast_error,
         }
     }
 }
@@ -116,10 +119,17 @@ pub fn inline(bytes: &[u8]) -> (Option<Box<RawValue>>, Option<String>) {
     (json, (!is_exact).then(|| STANDARD.encode(bytes)))
 }
 
+/// Removes the byte order mark of UTF-8.
+pub fn without_mark(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)
+}
+
 /// Returns JSON on one line. `None`: the bytes are not JSON, or they are a JSON null.
 pub fn on_one_line(bytes: &[u8]) -> Option<Box<RawValue>> {
     // In JSON, line breaks occur only between tokens: inside strings they are escaped.
-    let spaced = bytes.iter().map(|&byte| if matches!(byte, b'\n' | b'\r') { b' ' } else { byte });
+    let spaced = without_mark(bytes)
+        .iter()
+        .map(|&byte| if matches!(byte, b'\n' | b'\r') { b' ' } else { byte });
     String::from_utf8(spaced.collect())
         .ok()
         .and_then(|text| RawValue::from_string(text).ok())
@@ -174,6 +184,8 @@ pub struct Line {
     erased: Option<bool>,
     #[serde(default)]
     encryption_key: Option<String>,
+    #[serde(default, rename = "upcast_error")]
+    _upcast_error: Option<IgnoredAny>,
 }
 
 /// An event to append, parsed from a line.
@@ -244,6 +256,7 @@ impl Line {
             epoch_us: epoch_us.unwrap_or_default(),
             erased: line.erased.unwrap_or_default(),
             encryption_key: line.encryption_key.unwrap_or_default(),
+            upcast_error: String::new(),
         })
     }
 

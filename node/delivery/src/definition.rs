@@ -5,9 +5,9 @@ use std::sync::Arc;
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_engine::engine::{RecordedEvent, SubscriptionState};
-use reckon_engine::filter::FilterError;
 use reckon_engine::filter::key::KeyExpression;
 use reckon_engine::filter::selector::{Selector, SelectorError};
+use reckon_engine::filter::{FilterError, check_constants};
 
 use crate::dispatch::Key;
 use crate::source::Start;
@@ -44,6 +44,13 @@ impl Definition {
             text => Some(KeyExpression::compile(text).map_err(DefinitionError::Key)?),
         };
         Ok(Self { message, selector: Arc::new(selector), key })
+    }
+
+    /// Refuses a constant that cannot be evaluated. Subscriptions that earlier releases have stored may have one.
+    pub fn check_new(&self) -> Result<(), DefinitionError> {
+        Selector::check_constants(self.message.selector.as_ref())?;
+        check_constants("key_expression", &self.message.key_expression)
+            .map_err(DefinitionError::Key)
     }
 
     /// Decodes and compiles the definition of a subscription in the replicated state.

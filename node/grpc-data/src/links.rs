@@ -73,8 +73,9 @@ impl LinksService {
         let (definition, start) = (request.definition.unwrap_or_default(), request.start);
         let name = definition.name.clone();
         let creation = (self.admission.node().environment().new_id)();
+        let exists = leading.member.reader().link(&name).is_some();
         let compiling = leading.member.offload().run(move || {
-            let command = wire::create_link_command(definition, start, creation);
+            let command = wire::create_link_command(definition, start, exists, creation);
             drop(slot);
             command
         });

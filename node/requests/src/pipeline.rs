@@ -40,7 +40,7 @@ impl Pipeline {
         let admission = Arc::new(Admission::new(node.clone(), metrics.clone(), options));
         let forwarder = Forwarder::new(node.environment().dial.clone());
         let router = Arc::new(Router::new(Arc::clone(&admission), forwarder));
-        let registry = Registry::default();
+        let registry = Registry::new(node.environment().memory.limit());
         let upcasts = Upcasts::new(registry.clone(), metrics.upcasts().clone());
         let preparer = Arc::new(Preparer::new(
             node.clone(),

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use reckon_api::v1;
 use reckon_base::metrics::UpcastMetrics;
 use reckon_data::schemas::Registry;
-use reckon_data::schemas::upcast::Upcaster;
+use reckon_data::schemas::upcast::{Converted, Upcaster};
 use reckon_engine::engine::{FeatureLevel, RecordedEvent};
 use reckon_member::raft::Member;
 use tokio::time::Instant;
 use tonic::Status;
 
-use crate::level;
+use crate::{level, wire};
 
 /// The access of one call to the upcasts of the store.
 #[derive(Debug, Clone)]
@@ -54,8 +55,13 @@ impl Upcasting {
     }
 
     /// Upcasts as many events as fit into a message, at least one, by the current schemas and on another thread.
-    pub async fn convert_first(&self, events: Vec<RecordedEvent>) -> Vec<RecordedEvent> {
+    pub async fn convert_first(&self, events: Vec<RecordedEvent>) -> Vec<Converted> {
         let call = self.clone();
         self.member.offload().run(move || call.current().upcast_first(&events)).await
     }
+}
+
+/// Converts an upcast event to its protocol message.
+pub fn upcast_message(Converted { event, error }: Converted) -> v1::Event {
+    v1::Event { upcast_error: error.unwrap_or_default(), ..wire::event(&event) }
 }

@@ -8,6 +8,7 @@ use tonic::{Response, Status, Streaming};
 
 use super::channel::NodeChannel;
 use super::error::Error;
+use super::filter_failures::Unreported;
 use super::reopen::{Reopen, Reopened};
 use super::{Client, subscriptions};
 use crate::v1::{self, follow_response::Message, read_from, selector};
@@ -23,7 +24,11 @@ impl Client {
         {
             *kind = selector::Kind::All(true);
         }
-        Reopened::new(self.clone(), Follow { request, caught_up: false })
+        let filter_failures = Unreported::default();
+        let follow = Follow { request, caught_up: false, filter_failures: filter_failures.clone() };
+        let mut following = Reopened::new(self.clone(), follow);
+        following.filter_failures = filter_failures;
+        following
     }
 }
 
@@ -44,11 +49,20 @@ pub enum Followed {
 /// it is polled again.
 pub type Following = Reopened<Followed>;
 
+impl Following {
+    /// Returns the events for which the filter could not be evaluated, as far as they were reported since the last call.
+    /// After a broken connection, some may count twice.
+    pub fn take_filter_failures(&self) -> Option<v1::FilterFailures> {
+        self.filter_failures.take()
+    }
+}
+
 #[derive(Debug, Clone)]
 struct Follow {
     request: v1::FollowRequest,
     /// `CaughtUp` was sent, and no event has arrived since.
     caught_up: bool,
+    filter_failures: Unreported,
 }
 
 impl Reopen for Follow {
@@ -77,14 +91,16 @@ impl Reopen for Follow {
                 self.resume_at_position(header.from_position);
                 None
             }
-            Message::Events(v1::EventBatch { events }) => {
+            Message::Events(v1::EventBatch { events, filter_failures }) => {
+                self.filter_failures.add(filter_failures);
                 let last = events.last()?;
                 let next = if self.stream().is_some() { last.version } else { last.position } + 1;
                 self.resume_at(next);
                 self.caught_up = false;
                 Some(Followed::Events(events))
             }
-            Message::CaughtUp(v1::CaughtUp { next_position }) => {
+            Message::CaughtUp(v1::CaughtUp { next_position, filter_failures }) => {
+                self.filter_failures.add(filter_failures);
                 self.resume_at_position(next_position);
                 let said = std::mem::replace(&mut self.caught_up, true);
                 (!said).then_some(Followed::CaughtUp { next_position })

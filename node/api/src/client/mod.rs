@@ -24,6 +24,7 @@ mod consumer;
 mod credentials;
 mod endpoints;
 mod error;
+mod filter_failures;
 mod follow;
 mod health;
 mod keys;

@@ -15,6 +15,7 @@ use super::call::within;
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
+use super::filter_failures::Unreported;
 use super::{Client, streams};
 use crate::v1::{self, consistency, read_all_response, read_from, read_response};
 
@@ -31,6 +32,7 @@ impl Client {
 
     async fn open<R: Readable>(&self, request: R) -> Result<Reading<R::Header>, Error> {
         let (header, source) = self.first_message(&request).await?;
+        let filter_failures = Unreported::default();
         let state = State {
             client: self.clone(),
             bound: R::bound(&header),
@@ -39,6 +41,7 @@ impl Client {
             source: Some(source),
             delivered: 0,
             last: None,
+            filter_failures: filter_failures.clone(),
         };
         let batches = futures::stream::unfold(Some(state), |state| async move {
             let mut state = state?;
@@ -49,7 +52,7 @@ impl Client {
             }
         })
         .boxed();
-        Ok(Reading { header, ready: Vec::new().into_iter(), batches })
+        Ok(Reading { header, ready: Vec::new().into_iter(), batches, filter_failures })
     }
 
     /// Opens a read and waits for its header. Retries within the client's deadline.
@@ -93,12 +96,19 @@ pub struct Reading<H> {
     /// Events that are received but not returned yet.
     ready: std::vec::IntoIter<v1::Event>,
     batches: BoxStream<'static, Result<Vec<v1::Event>, Error>>,
+    filter_failures: Unreported,
 }
 
 impl<H> Reading<H> {
     /// Returns the header. It describes the state that the read reflects.
     pub fn header(&self) -> &H {
         &self.header
+    }
+
+    /// Returns the events for which the filter could not be evaluated, as far as they were reported since the last call.
+    /// After a broken connection, some may count twice.
+    pub fn take_filter_failures(&self) -> Option<v1::FilterFailures> {
+        self.filter_failures.take()
     }
 }
 
@@ -144,6 +154,7 @@ struct State<R: Readable> {
     delivered: u64,
     /// The version or position of the last event delivered.
     last: Option<u64>,
+    filter_failures: Unreported,
 }
 
 /// The end of the state that a read reflects, as a version or a position.
@@ -169,12 +180,14 @@ impl<R: Readable> State<R> {
             match within(&source.target.address, silence_max, source.messages.message()).await {
                 Ok(None) => return Ok(None),
                 Ok(Some(message)) => {
-                    let Message::Events(events) = R::split(message) else {
+                    let Message::Events(batch) = R::split(message) else {
                         return Err(Error::Protocol {
                             message: "a read has a second header".to_owned(),
                         });
                     };
-                    let events: Vec<_> = events
+                    self.filter_failures.add(batch.filter_failures);
+                    let events: Vec<_> = batch
+                        .events
                         .into_iter()
                         .filter(|event| R::order_key(event) < self.bound.end)
                         .collect();
@@ -225,7 +238,7 @@ impl<R: Readable> State<R> {
 /// A message of a read.
 enum Message<H> {
     Header(H),
-    Events(Vec<v1::Event>),
+    Events(v1::EventBatch),
     /// A message without content.
     Empty,
 }
@@ -292,7 +305,7 @@ impl Readable for v1::ReadRequest {
     fn split(message: Self::Message) -> Message<Self::Header> {
         match message.message {
             Some(read_response::Message::Header(header)) => Message::Header(header),
-            Some(read_response::Message::Events(batch)) => Message::Events(batch.events),
+            Some(read_response::Message::Events(batch)) => Message::Events(batch),
             None => Message::Empty,
         }
     }
@@ -325,7 +338,7 @@ impl Readable for v1::ReadAllRequest {
     fn split(message: Self::Message) -> Message<Self::Header> {
         match message.message {
             Some(read_all_response::Message::Header(header)) => Message::Header(header),
-            Some(read_all_response::Message::Events(batch)) => Message::Events(batch.events),
+            Some(read_all_response::Message::Events(batch)) => Message::Events(batch),
             None => Message::Empty,
         }
     }

@@ -49,7 +49,7 @@ impl Reopen for v1::WatchRequest {
             Message::Notice(notice) => {
                 (notice.position + 1, Some(Watched::Notice(Box::new(notice))))
             }
-            Message::CaughtUp(v1::CaughtUp { next_position }) => {
+            Message::CaughtUp(v1::CaughtUp { next_position, .. }) => {
                 (next_position, Some(Watched::CaughtUp { next_position }))
             }
         };

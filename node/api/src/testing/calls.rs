@@ -57,7 +57,10 @@ impl Broker {
                 }
                 match caught_up {
                     Some(next_position) => {
-                        answer(Message::CaughtUp(v1::CaughtUp { next_position }));
+                        answer(Message::CaughtUp(v1::CaughtUp {
+                            next_position,
+                            filter_failures: None,
+                        }));
                     }
                     None if changes.has_changed().unwrap_or(false) => {}
                     None => break,

@@ -23,9 +23,11 @@ pub const SCHEMA_PATTERN_BYTES_MAX: usize = 512 << 10;
 /// Memory for the states that one regular expression builds while it matches.
 pub const SCHEMA_PATTERN_CACHE_BYTES: usize = 64 << 10;
 /// Estimated memory of one compiled version, or of the upcasts of one type. It must not displace the whole cache.
-pub const SCHEMA_COMPILED_BYTES_MAX: usize = SCHEMA_CACHE_BYTES_MAX / 2;
-/// Estimated memory of all compiled versions. Compiled upcasts may use as much again.
-pub const SCHEMA_CACHE_BYTES_MAX: usize = 16 << 20;
+pub const SCHEMA_COMPILED_BYTES_MAX: usize = SCHEMA_CACHE_BYTES_MIN / 2;
+/// Estimated memory that all compiled versions may use on every node. Compiled upcasts may use as much again.
+pub const SCHEMA_CACHE_BYTES_MIN: usize = 16 << 20;
+/// On a larger node, each of the two caches may use the memory limit divided by this number.
+pub const SCHEMA_CACHE_MEMORY_DIVISOR: u64 = 16;
 
 /// Steps for one event and its JSON Schema. A step is one access to a value, or 8 bytes of text.
 pub const VALIDATION_STEPS_MAX: usize = 20_000_000;

@@ -15,6 +15,7 @@ use crate::failure::Failure;
 use crate::input::{content, json};
 use crate::output::Output;
 use crate::output::removed::{describe_removed, report_removed};
+use crate::output::failures::Failures;
 
 /// Fold the data of events into one state, add up a field, or count types and fields.
 #[derive(Debug, clap::Args)]
@@ -157,6 +158,8 @@ struct Covered {
     events_removed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     snapshot_version: Option<u64>,
+    #[serde(flatten)]
+    failures: Failures,
 }
 
 #[derive(Debug, Serialize)]
@@ -172,7 +175,8 @@ struct PrintedEvent {
 
 impl From<Option<v1::CoveredEvents>> for Covered {
     fn from(covered: Option<v1::CoveredEvents>) -> Self {
-        let v1::CoveredEvents { events, first, last, next_position, removed, snapshot_version } =
+        let failures = failures(covered.as_ref());
+        let v1::CoveredEvents { events, first, last, next_position, removed, snapshot_version, .. } =
             covered.unwrap_or_default();
         Self {
             events,
@@ -181,8 +185,17 @@ impl From<Option<v1::CoveredEvents>> for Covered {
             next_position,
             events_removed: removed.is_some(),
             snapshot_version,
+            failures,
         }
     }
+}
+
+fn failures(covered: Option<&v1::CoveredEvents>) -> Failures {
+    let of = |it: &v1::CoveredEvents| Failures {
+        filter: it.filter_failures,
+        upcast: it.upcast_failures.clone(),
+    };
+    covered.map(of).unwrap_or_default()
 }
 
 impl From<v1::EventReference> for PrintedEvent {
@@ -206,6 +219,7 @@ struct PrintedState {
 }
 
 fn print_state(answer: v1::AggregateResponse, output: &mut Output) -> Result<(), Failure> {
+    failures(answer.covered.as_ref()).report(output)?;
     let state = raw(&answer.state)?;
     if output.is_json() {
         return output.json(&PrintedState { state, covered: answer.covered.into() });
@@ -222,6 +236,7 @@ struct PrintedSum {
 }
 
 fn print_sum(answer: v1::SumResponse, output: &mut Output) -> Result<(), Failure> {
+    failures(answer.covered.as_ref()).report(output)?;
     if output.is_json() {
         let sum = raw(answer.sum.as_bytes())?;
         let covered = answer.covered.into();
@@ -250,6 +265,7 @@ struct PrintedStatistics {
 }
 
 fn print_statistics(answer: v1::StatisticsResponse, output: &mut Output) -> Result<(), Failure> {
+    failures(answer.covered.as_ref()).report(output)?;
     if output.is_json() {
         return output.json(&PrintedStatistics {
             types: answer.types,

@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::removed::report_removed;
+use crate::output::failures::Failures;
 
 /// Count events.
 #[derive(Debug, clap::Args)]
@@ -94,6 +95,8 @@ struct Found {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     events_removed: bool,
     next_position: u64,
+    #[serde(flatten)]
+    failures: Failures,
 }
 
 impl Any {
@@ -112,14 +115,12 @@ impl Any {
             })
             .await?;
         report_removed(answer.removed, None, output)?;
+        let failures = Failures::of_filter(answer.filter_failures);
+        failures.report(output)?;
         if output.is_json() {
-            let v1::AnyResponse { any, position, removed, next_position } = answer;
-            return output.json(&Found {
-                any,
-                position,
-                events_removed: removed.is_some(),
-                next_position,
-            });
+            let v1::AnyResponse { any, position, removed, next_position, .. } = answer;
+            let events_removed = removed.is_some();
+            return output.json(&Found { any, position, events_removed, next_position, failures });
         }
         match answer.position {
             Some(position) => output.line(&format!("yes, at position {position}")),

@@ -20,6 +20,7 @@ use crate::event_json::Printed;
 use crate::failure::Failure;
 use crate::input::lines::LINE_BYTES_MAX;
 use crate::output::Output;
+use crate::output::failures::Failures;
 use crate::output::progress::ProgressLine;
 
 /// The file name that means standard output.
@@ -162,6 +163,7 @@ impl Export {
             progress
                 .show(|| format!("{exported} exported, position {position} of {next_position}"));
         }
+        report.notices.extend(Failures::of_filter(events.take_filter_failures()).notices());
         let events_removed = removed.is_some() || example.is_some();
         if events_removed {
             report.notices.push(format!(

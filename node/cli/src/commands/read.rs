@@ -11,6 +11,7 @@ use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::events::{Shown, Until, print_all, print_until};
 use crate::output::removed::{ask_and_report_removed, print_versions, report_gap, report_removed};
+use crate::output::failures::Failures;
 
 /// Read the events of one stream.
 #[derive(Debug, clap::Args)]
@@ -120,9 +121,10 @@ impl ReadAll {
         if self.count {
             return self.count(client, output).await;
         }
-        let reading = client.read_all(self.request()).await?;
+        let mut reading = client.read_all(self.request()).await?;
         report_removed(reading.header().removed, None, output)?;
-        print_all(reading, output, Shown::Position).await
+        print_all(&mut reading, output, Shown::Position).await?;
+        Failures::of_filter(reading.take_filter_failures()).report(output)
     }
 
     fn request(&self) -> v1::ReadAllRequest {

@@ -194,8 +194,13 @@ impl Register {
             definition: Some(definition),
             enforcement: self.enforcement.map_or(0, |given| given.to_message().into()),
         };
-        let v1::RegisterSchemaResponse { schema, created } =
+        let v1::RegisterSchemaResponse { schema, created, ignored } =
             client.register_schema(request).await?;
+        if !ignored.is_empty() {
+            let ignored = ignored.join(", ");
+            output
+                .notice(&format!("validation ignores these parts of the JSON Schema: {ignored}"))?;
+        }
         let schema = schema.unwrap_or_default();
         let enforcement = enforcement_name(schema.enforcement());
         let v1::Schema { event_type, version, registered_at_us, .. } = schema;
@@ -242,10 +247,13 @@ impl Example {
 
     async fn upcast(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let request = v1::UpcastEventRequest { event: Some(self.event()?), stream_id: self.stream };
-        let v1::UpcastEventResponse { data, metadata, schema_version, failure } =
+        let v1::UpcastEventResponse { data, metadata, schema_version, failure, incomplete } =
             client.upcast_event(request).await?;
         if !failure.is_empty() {
             return Err(refused(&failure));
+        }
+        if !incomplete.is_empty() {
+            output.notice(&incomplete)?;
         }
         let converted = Converted {
             data: on_one_line(&data),

@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::removed::report_removed;
+use crate::output::failures::Failures;
 use crate::output::words::count;
 
 /// A count, as it is printed.
@@ -15,6 +16,8 @@ pub struct Counted {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     events_removed: bool,
     next_position: u64,
+    #[serde(flatten)]
+    failures: Failures,
 }
 
 impl From<&v1::CountResponse> for Counted {
@@ -23,6 +26,7 @@ impl From<&v1::CountResponse> for Counted {
             events: answer.events,
             events_removed: answer.removed.is_some(),
             next_position: answer.next_position,
+            failures: Failures::of_filter(answer.filter_failures),
         }
     }
 }
@@ -30,6 +34,7 @@ impl From<&v1::CountResponse> for Counted {
 /// Prints a count. The text format has only the number.
 pub fn print_count(counted: &Counted, output: &mut Output) -> Result<(), Failure> {
     report_removed(counted.events_removed.then(v1::RemovedEvents::default), None, output)?;
+    counted.failures.report(output)?;
     if output.is_json() { output.json(counted) } else { output.line(&counted.events.to_string()) }
 }
 

@@ -7,6 +7,7 @@ use reckon_api::v1;
 use crate::event_json::Printed;
 use crate::failure::Failure;
 use crate::format::{FAINT, STRONG};
+use crate::output::failures::Failures;
 use crate::output::{self, Output, print_status_line};
 
 /// The maximum number of characters of an event's data in the text format.
@@ -25,10 +26,12 @@ pub async fn print_all(
     output: &mut Output,
     shown: Shown,
 ) -> Result<(), Failure> {
+    let mut failures = Failures::default();
     while let Some(event) = events.try_next().await? {
         print(&event, output, shown)?;
+        failures.add_event(&event);
     }
-    Ok(())
+    failures.report(output)
 }
 
 /// Prints one event: a line in the text format, an object in the JSON format.
@@ -86,19 +89,24 @@ pub async fn print_until(
     output: &mut Output,
 ) -> Result<(), Failure> {
     let mut left = until.events.unwrap_or(u64::MAX);
+    let mut failures = Failures::default();
     while let Some(followed) = following.next().await {
         match followed {
             Ok(Followed::Events(events)) => {
                 for event in events.iter().filter(|event| event.epoch_us >= until.since_us) {
                     print(event, output, shown)?;
+                    failures.add_event(event);
                     left -= 1;
                     if left == 0 {
-                        return Ok(());
+                        failures.filter = following.take_filter_failures();
+                        return failures.report(output);
                     }
                 }
             }
             // No further events for now: flush, so that the reader of the output does not wait for buffered events.
             Ok(Followed::CaughtUp { .. }) => {
+                failures.filter = following.take_filter_failures();
+                std::mem::take(&mut failures).report(output)?;
                 output.flush()?;
                 if until.caught_up {
                     return Ok(());

@@ -2,6 +2,7 @@
 
 pub mod answers;
 pub mod events;
+pub mod failures;
 pub mod logging;
 pub mod member_health;
 pub mod memory;

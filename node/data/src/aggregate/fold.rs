@@ -5,13 +5,13 @@ use std::collections::HashMap;
 
 use foldhash::quality::RandomState;
 use reckon_base::limits;
-use reckon_engine::event::{EventView, is_json};
+use reckon_engine::event::{EventView, is_json, plain_json};
 
 use super::change::{Change, OVERWRITE, SUM, number};
 use super::decimal::Decimal;
 use super::error::{FieldProblem, Problem};
 use super::object::Field;
-use super::{Aggregate, event_fields, object};
+use super::{Aggregate, object, with_fields};
 
 /// The state after some events.
 #[derive(Debug, Clone, Default)]
@@ -50,8 +50,9 @@ impl Fold {
     /// Starts with a state: a JSON object, which may be tagged. Without bytes, the state is empty.
     pub fn starting_with(state: &[u8]) -> Result<Self, Problem> {
         let mut fold = Self::default();
+        let state = plain_json(state);
         if !state.is_empty() {
-            fold.apply(object::fields(state)?)?;
+            fold.apply(object::fields(&state)?)?;
         }
         Ok(fold)
     }
@@ -172,6 +173,6 @@ fn copy_into(text: &mut String, new: &str) {
 
 impl Aggregate for Fold {
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem> {
-        self.apply(event_fields(event)?)
+        with_fields(event, |fields| self.apply(fields))
     }
 }

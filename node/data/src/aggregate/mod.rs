@@ -23,7 +23,7 @@ pub use decimal::{Decimal, Inexact};
 pub use error::{FieldProblem, Problem};
 pub use fold::Fold;
 use object::Field;
-use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventView, is_json};
+use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventView, is_json, plain_json};
 pub use statistics::{Counts, Statistics};
 pub use stream_set::StreamSet;
 pub use sum::Sum;
@@ -34,14 +34,15 @@ pub trait Aggregate: Clone + Send + 'static {
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem>;
 }
 
-/// The fields of an event's data. An event without data has no fields.
-fn event_fields<'a>(event: &EventView<'a>) -> Result<Vec<Field<'a>>, Problem> {
+/// Passes the fields of an event's data to `visit`. An event without data has no fields.
+fn with_fields(
+    event: &EventView<'_>,
+    visit: impl FnOnce(Vec<Field<'_>>) -> Result<(), Problem>,
+) -> Result<(), Problem> {
     let content_type = event.data_content_type;
     if content_type != DEFAULT_CONTENT_TYPE && !is_json(content_type) {
         return Err(Problem::ContentType(content_type.to_owned()));
     }
-    if event.data.is_empty() {
-        return Ok(Vec::new());
-    }
-    object::fields(event.data)
+    let json = plain_json(event.data);
+    visit(if json.is_empty() { Vec::new() } else { object::fields(&json)? })
 }

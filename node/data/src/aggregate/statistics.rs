@@ -7,7 +7,7 @@ use reckon_base::limits;
 use reckon_engine::event::EventView;
 
 use super::error::Problem;
-use super::{Aggregate, event_fields};
+use super::{Aggregate, with_fields};
 
 /// The counts over some events.
 #[derive(Debug, Clone, Default)]
@@ -59,10 +59,13 @@ impl Counts {
 impl Aggregate for Statistics {
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem> {
         self.types.add(event.event_type);
-        match event_fields(event) {
-            Ok(fields) => fields.iter().for_each(|field| self.fields.add(&field.name)),
-            Err(_not_an_object) => self.events_without_object += 1,
-        }
+        let counted = with_fields(event, |fields| {
+            for field in &fields {
+                self.fields.add(&field.name);
+            }
+            Ok(())
+        });
+        self.events_without_object += u64::from(counted.is_err());
         Ok(())
     }
 }

@@ -5,7 +5,7 @@ use reckon_engine::event::EventView;
 use super::change::{Change, number};
 use super::decimal::Decimal;
 use super::error::{FieldProblem, Problem};
-use super::{Aggregate, event_fields};
+use super::{Aggregate, with_fields};
 
 /// The sum of a field. Events without the field add nothing.
 #[derive(Debug, Clone)]
@@ -33,16 +33,17 @@ impl Sum {
 
 impl Aggregate for Sum {
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem> {
-        let fields = event_fields(event)?;
-        let Some(field) = fields.iter().find(|field| field.name == self.field) else {
-            return Ok(());
-        };
-        let added = number(&self.field, Change::of(field.value).value())?;
-        self.total = self
-            .total
-            .checked_add(added)
-            .map_err(|inexact| FieldProblem::InexactSum(inexact).in_field(&self.field))?;
-        self.numbers += 1;
-        Ok(())
+        with_fields(event, |fields| {
+            let Some(field) = fields.iter().find(|field| field.name == self.field) else {
+                return Ok(());
+            };
+            let added = number(&self.field, Change::of(field.value).value())?;
+            self.total = self
+                .total
+                .checked_add(added)
+                .map_err(|inexact| FieldProblem::InexactSum(inexact).in_field(&self.field))?;
+            self.numbers += 1;
+            Ok(())
+        })
     }
 }

@@ -40,6 +40,15 @@ fn json(fold: &Fold, is_tagged: bool) -> String {
 }
 
 #[test]
+fn byte_order_marks_and_utf16_are_read() {
+    let mut fold =
+        folded("\u{feff}{\"a\": 1}", &["\u{feff}{\"a\": {\"$sum\": 2}}", "\u{feff}"]).unwrap();
+    let wide: Vec<u8> = "\u{feff}{\"b\": 7}".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fold.add_event(&EventView { data: &wide, ..event("") }).unwrap();
+    assert_eq!(json(&fold, false), r#"{"a":3,"b":7}"#);
+}
+
+#[test]
 fn tags_decide_how_values_change_the_state() {
     for (state, events, expected, expected_tagged) in [
         ("", vec![], "{}", "{}"),

@@ -1,7 +1,7 @@
 //! The compiled forms of definitions: the checks of one version, and the upcasts of an event type.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::ops::Bound;
 
 use prost::Message as _;
 use reckon_api::v1;
@@ -9,7 +9,7 @@ use reckon_base::limits;
 use reckon_engine::engine::RecordedEvent;
 use reckon_engine::engine::schemas::SchemaType;
 use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventDraft, EventView, encode_record, is_json};
-use reckon_engine::filter::{Input, Rule, Transform};
+use reckon_engine::filter::{Input, Rule, Transform, check_constants};
 
 use super::error::{DefinitionError, JSON_SCHEMA, Violation, check_limit, check_memory};
 use super::json_schema::{self, JsonSchema};
@@ -21,8 +21,8 @@ const UPCASTS: &str = "definition.upcasts";
 #[derive(Debug)]
 pub struct Upcasts {
     pub current: u32,
-    /// Each step converts its version to the next one.
-    pub steps: BTreeMap<u32, Arc<Transform>>,
+    /// By the version that each step converts: the version of its result, and its transform.
+    steps: BTreeMap<u32, (u32, Transform)>,
 }
 
 /// The JSON Schema and the rules of one version.
@@ -66,6 +66,17 @@ pub fn normalise_definition(
     Ok(definition)
 }
 
+/// Blocks. Refuses a constant that cannot be evaluated. Definitions that earlier releases have stored may have one.
+pub fn check_new_definition(definition: &v1::SchemaDefinition) -> Result<(), DefinitionError> {
+    for (index, rule) in definition.rules.iter().enumerate() {
+        check_constants(&rule_field(index), rule)?;
+    }
+    for step in &definition.upcasts {
+        check_constants(&step_field(step.from_version), &step.transform)?;
+    }
+    Ok(())
+}
+
 /// An event as expressions see it before it is stored: its position, version and time are 0.
 pub fn unstored_event(stream_id: &str, event: &EventView<'_>) -> RecordedEvent {
     let record = encode_record(stream_id, &[EventDraft::from(event)]);
@@ -96,22 +107,32 @@ impl Upcasts {
             }
         }
         let mut upcasts = Self { current: schema.current(), steps: BTreeMap::new() };
-        for (from, text) in texts {
-            failure = failure.or(upcasts.add_step(from, &text).err());
+        for (&from, text) in &texts {
+            // A chain passes a version that is not registered only if that has a step, so it never ends there.
+            let later = (Bound::Excluded(from), Bound::Unbounded);
+            let registered =
+                schema.versions.range(later).next().map_or(upcasts.current, |it| *it.0);
+            let to = texts.range(later).next().map_or(registered, |it| registered.min(*it.0));
+            failure = failure.or(upcasts.add_step(from, to, text).err());
         }
         (upcasts, failure)
     }
 
-    fn add_step(&mut self, from: u32, text: &str) -> Result<(), DefinitionError> {
-        let step = Transform::compile_upcast(text)
-            .map_err(|error| error.in_field(format!("{UPCASTS}[from_version={from}].transform")))?;
+    /// The step that converts a version, and the version of its result.
+    pub fn step(&self, from: u32) -> Option<(u32, &Transform)> {
+        self.steps.get(&from).map(|(to, transform)| (*to, transform))
+    }
+
+    fn add_step(&mut self, from: u32, to: u32, text: &str) -> Result<(), DefinitionError> {
+        let step =
+            Transform::compile_upcast(text).map_err(|error| error.in_field(step_field(from)))?;
         check_memory(UPCASTS, self.memory_bytes() + step.memory_bytes())?;
-        self.steps.insert(from, Arc::new(step));
+        self.steps.insert(from, (to, step));
         Ok(())
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.steps.values().map(Arc::as_ref).map(Transform::memory_bytes).sum()
+        self.steps.values().map(|(_, transform)| transform.memory_bytes()).sum()
     }
 }
 
@@ -122,8 +143,7 @@ impl Checks {
         let json_schema = (!schema.is_empty()).then(|| JsonSchema::compile(&schema)).transpose()?;
         let mut checks = Self { json_schema, rules: Vec::new() };
         for (index, text) in rules.into_iter().enumerate() {
-            let rule = Rule::compile(&text)
-                .map_err(|error| error.in_field(format!("definition.rules[{index}]")))?;
+            let rule = Rule::compile(&text).map_err(|error| error.in_field(rule_field(index)))?;
             checks.rules.push((text, rule));
         }
         check_memory("definition", checks.memory_bytes())?;
@@ -172,6 +192,14 @@ impl Checks {
         }
         Ok(())
     }
+}
+
+fn rule_field(index: usize) -> String {
+    format!("definition.rules[{index}]")
+}
+
+fn step_field(from_version: u32) -> String {
+    format!("{UPCASTS}[from_version={from_version}].transform")
 }
 
 fn has_json(event: &EventView<'_>) -> bool {

@@ -5,19 +5,23 @@ use std::thread;
 
 use jsonschema::error::ValidationErrorKind as Kind;
 use jsonschema::json::JsonText;
-use jsonschema::{PatternOptions, ValidationError, Validator};
+use jsonschema::{Draft, PatternOptions, ValidationError, Validator};
 use reckon_base::limits;
+use reckon_engine::event::plain_json;
 use serde_json::Value;
 
 use super::error::{DefinitionError, JSON_SCHEMA, Violation, check_memory};
 use super::meter::{Budget, Prices, charge, text_steps};
 use super::metered_json::{Metered, MeteredJson};
 use super::shape::Shape;
+use super::vocabulary::later_formats;
 
 /// Estimated memory for each byte of a schema's text.
 const MEMORY_PER_BYTE: usize = 24;
 /// Estimated memory for each character or class of a regular expression.
 const MEMORY_PER_CLASS: usize = 1024;
+/// Estimated further memory for a Unicode class, which can have hundreds of ranges.
+const MEMORY_PER_UNICODE_CLASS: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(super) struct JsonSchema {
@@ -39,13 +43,14 @@ impl JsonSchema {
 
     fn build(text: &str) -> Result<Self, DefinitionError> {
         let schema = parse(text)?;
-        let Shape { branches, patterns, name_patterns, copied_bytes } = Shape::of(&schema)?;
-        let pattern_bytes = patterns.iter().map(|(pattern, width)| {
-            // One Unicode class can have hundreds of ranges.
-            let is_large = pattern.contains("\\p") || pattern.contains("\\P");
-            let bytes = if is_large { usize::MAX } else { width.saturating_mul(MEMORY_PER_CLASS) };
-            bytes.min(limits::SCHEMA_PATTERN_BYTES_MAX)
-        });
+        let Shape { branches, patterns, name_patterns, copied_bytes, unicode_classes, .. } =
+            Shape::of(&schema)?;
+        let pattern_bytes =
+            patterns.values().zip(unicode_classes.values()).map(|(all, unicode)| {
+                let bytes = all.saturating_mul(MEMORY_PER_CLASS);
+                let bytes = bytes.saturating_add(unicode.saturating_mul(MEMORY_PER_UNICODE_CLASS));
+                bytes.min(limits::SCHEMA_PATTERN_BYTES_MAX)
+            });
         let memory_bytes =
             text.len() * MEMORY_PER_BYTE + copied_bytes + pattern_bytes.sum::<usize>();
         check_memory(JSON_SCHEMA, memory_bytes)?;
@@ -53,12 +58,14 @@ impl JsonSchema {
         let linear = PatternOptions::regex()
             .size_limit(limits::SCHEMA_PATTERN_BYTES_MAX)
             .dfa_size_limit(limits::SCHEMA_PATTERN_CACHE_BYTES);
-        let validator = jsonschema::options_for::<MeteredJson>()
+        let options = jsonschema::options_for::<MeteredJson>()
             .offline()
             .with_pattern_options(linear)
             .should_validate_formats(true)
             // The check of this format would parse a regular expression from each event.
-            .with_format("regex", |_: &str| true)
+            .with_format("regex", |_: &str| true);
+        let validator = later_formats(Draft::default().detect(&schema))
+            .fold(options, |options, (name, check)| options.with_format(name, check))
             .build(&schema)
             .map_err(|error| {
                 let path = format!("#{}", error.instance_path().as_str());
@@ -78,6 +85,7 @@ impl JsonSchema {
 
     /// Whether the data is valid and the budget is enough to prove it.
     pub fn accepts(&self, data: &[u8], budget: &mut Budget) -> bool {
+        let data = &*plain_json(data);
         let valid = budget.spend(self.prices, || {
             charge(|prices| prices.value + text_steps(data.len(), 1));
             JsonText::parse(data).is_ok_and(|json| self.validator.is_valid(Metered(json.root())))
@@ -87,6 +95,7 @@ impl JsonSchema {
 
     /// Blocks. Returns the first violation. Data that exceeds the limits of a validation is not valid.
     pub fn validate(&self, data: &[u8]) -> Result<(), Violation> {
+        let data = &*plain_json(data);
         let json = JsonText::parse(data)
             .map_err(|error| Violation::new("", &format!("the data is not JSON: {error}")))?;
         let root = Metered(json.root());
@@ -101,6 +110,12 @@ impl JsonSchema {
             _ => Violation::new("", "the data does not match the JSON Schema"),
         })
     }
+}
+
+/// Blocks. Returns the keywords and formats of a valid JSON Schema that validation ignores.
+pub fn ignored_keywords(text: &str) -> Vec<String> {
+    let Ok(schema) = parse(text) else { return Vec::new() };
+    Shape::of(&schema).map(|shape| shape.ignored.into_iter().collect()).unwrap_or_default()
 }
 
 pub(super) fn parse(text: &str) -> Result<Value, DefinitionError> {
@@ -168,6 +183,46 @@ mod tests {
         let schema = JsonSchema::compile(text).unwrap();
         assert_eq!(schema.validate(br#"{"address": {}}"#).unwrap_err().path, "/address/city");
         assert_eq!(schema.validate(br#"{"address": 1}"#).unwrap_err().path, "/address");
+    }
+
+    #[test]
+    fn formats_are_checked_in_every_draft() {
+        for draft in ["04", "06", "07"] {
+            for (format, valid) in [
+                ("uuid", "67e55044-10b1-426f-9247-bb680e5fe0c8"),
+                ("duration", "PT1H"),
+                ("json-pointer", "/a"),
+                ("time", "10:00:00Z"),
+            ] {
+                let uri = format!("http://json-schema.org/draft-{draft}/schema#");
+                let text = serde_json::json!({ "$schema": uri, "format": format }).to_string();
+                let schema = JsonSchema::compile(&text).unwrap();
+                assert_eq!(schema.validate(format!("{valid:?}").as_bytes()), Ok(()), "{text}");
+                assert!(schema.validate(b"\"nope\"").is_err(), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn keywords_without_effect_are_named() {
+        let text = r##"{"$schema": "http://json-schema.org/draft-07/schema#", "title": "T", "x-own": 1,
+            "requierd": ["a"], "properties": {"any": {"format": "guid"}, "id": {"format": "uuid"},
+            "list": {"prefixItems": []}, "self": {"$ref": "#", "minProperties": 1}}}"##;
+        let expected = ["format: guid", "minProperties beside $ref", "prefixItems", "requierd"];
+        assert_eq!(ignored_keywords(text), expected);
+    }
+
+    #[test]
+    fn byte_order_mark_is_not_validated() {
+        let schema = JsonSchema::compile(r#"{"required": ["a"]}"#).unwrap();
+        assert_eq!(schema.validate("\u{feff}{\"a\": 1}".as_bytes()), Ok(()));
+        assert_eq!(schema.validate("\u{feff}{}".as_bytes()).unwrap_err().path, "/a");
+    }
+
+    #[test]
+    fn hundreds_of_unicode_patterns_fit_the_cache() {
+        let schema = JsonSchema::compile(r#"{"pattern": "^[\\p{L} ]+$"}"#).unwrap();
+        assert!(200 * schema.memory_bytes < limits::SCHEMA_CACHE_BYTES_MIN);
     }
 
     #[test]

@@ -15,8 +15,10 @@ mod shape;
 mod tests;
 pub mod upcast;
 mod validation;
+mod vocabulary;
 
-pub use compiled::{Upcasts, normalise_definition, unstored_event};
+pub use compiled::{Upcasts, check_new_definition, normalise_definition, unstored_event};
 pub use error::{DefinitionError, Violation};
+pub use json_schema::ignored_keywords;
 pub use registry::Registry;
 pub use validation::{Rejected, Validation};

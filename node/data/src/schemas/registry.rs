@@ -31,18 +31,19 @@ struct Shared {
     last_log: Mutex<Option<Instant>>,
 }
 
-impl Default for Registry {
-    fn default() -> Self {
+impl Registry {
+    /// `memory_limit` is that of the node in bytes, if it is known.
+    pub fn new(memory_limit: Option<u64>) -> Self {
+        let share = memory_limit.unwrap_or(0) / limits::SCHEMA_CACHE_MEMORY_DIVISOR;
+        let bytes = usize::try_from(share).unwrap_or(0).max(limits::SCHEMA_CACHE_BYTES_MIN);
         Self(Opaque::new(Shared {
-            checks: RwLock::default(),
-            upcasts: RwLock::default(),
+            checks: RwLock::new(Cache::new(bytes)),
+            upcasts: RwLock::new(Cache::new(bytes)),
             slots: Arc::new(Semaphore::new(limits::VALIDATIONS_MAX)),
             last_log: Mutex::default(),
         }))
     }
-}
 
-impl Registry {
     /// Runs blocking work in one of few slots, so that costly schemas cannot occupy the threads that reads need.
     pub async fn run<T, F>(&self, offload: &Offload, work: F) -> T
     where

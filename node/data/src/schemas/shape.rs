@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jsonschema::Draft;
 use reckon_base::limits::{
     SCHEMA_BRANCHES_MAX, SCHEMA_NESTING_MAX, SCHEMA_PATTERN_TEXT_BYTES_MAX, SCHEMA_PATTERNS_MAX,
 };
@@ -10,6 +11,7 @@ use regex_syntax::ast::{Ast, RepetitionKind, RepetitionRange};
 use serde_json::Value;
 
 use super::error::{DefinitionError, JSON_SCHEMA, check_limit};
+use super::vocabulary::find_ignored;
 
 /// The validator stores the path of each keyword for its error messages. The estimate of memory counts each path so often.
 const PATH_COPIES: usize = 3;
@@ -29,6 +31,10 @@ pub(super) struct Shape<'a> {
     pub name_patterns: BTreeSet<&'a str>,
     /// Estimated memory for copies of paths and names. It can grow with the square of the schema's size.
     pub copied_bytes: usize,
+    /// The number of Unicode classes in each regular expression, after repetitions are written out.
+    pub unicode_classes: BTreeMap<&'a str, usize>,
+    /// The keywords and formats that have no effect.
+    pub ignored: BTreeSet<String>,
 }
 
 impl<'a> Shape<'a> {
@@ -103,6 +109,9 @@ impl<'a> Walk<'a> {
 
     /// Returns the subschemas that apply to the same value, and queues all others.
     fn read_keywords(&mut self, schema: &'a Value) -> Result<Vec<&'a Value>, DefinitionError> {
+        if let Some(keywords) = schema.as_object() {
+            find_ignored(Draft::default().detect(self.root), keywords, &mut self.shape.ignored);
+        }
         let mut branches = Vec::new();
         for (keyword, value) in schema.as_object().into_iter().flatten() {
             match (keyword.as_str(), value) {
@@ -156,7 +165,12 @@ impl<'a> Walk<'a> {
         let parsed = Parser::new()
             .parse(pattern)
             .map_err(|error| DefinitionError::in_schema(pattern, &error.kind().to_string()))?;
-        self.shape.patterns.insert(pattern, width(&parsed) as usize);
+        let is_unicode = |part: &Ast| {
+            let text = &pattern[part.span().start.offset..part.span().end.offset];
+            text.contains("\\p") || text.contains("\\P")
+        };
+        self.shape.patterns.insert(pattern, width(&parsed, &|_| true) as usize);
+        self.shape.unicode_classes.insert(pattern, width(&parsed, &is_unicode) as usize);
         let bytes = self.shape.patterns.keys().copied().map(str::len).sum();
         check_limit(
             JSON_SCHEMA,
@@ -223,13 +237,14 @@ fn percent_decoded(text: &str) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// At how many points of a regular expression a match can be at once.
-fn width(pattern: &Ast) -> u32 {
-    let sum = |parts: &[Ast]| parts.iter().map(width).fold(0, u32::saturating_add);
+/// At how many points of a regular expression a match can be at once. Only parts that `counts` accepts are counted.
+fn width(pattern: &Ast, counts: &dyn Fn(&Ast) -> bool) -> u32 {
+    let sum =
+        |parts: &[Ast]| parts.iter().map(|part| width(part, counts)).fold(0, u32::saturating_add);
     match pattern {
         Ast::Concat(concat) => sum(&concat.asts),
         Ast::Alternation(alternation) => sum(&alternation.asts),
-        Ast::Group(group) => width(&group.ast),
+        Ast::Group(group) => width(&group.ast, counts),
         Ast::Repetition(repetition) => {
             let copies = match repetition.op.kind {
                 RepetitionKind::Range(
@@ -239,8 +254,8 @@ fn width(pattern: &Ast) -> u32 {
                 ) => most.max(1),
                 _ => 1,
             };
-            width(&repetition.ast).saturating_mul(copies)
+            width(&repetition.ast, counts).saturating_mul(copies)
         }
-        _ => 1,
+        part => u32::from(counts(part)),
     }
 }

@@ -151,7 +151,7 @@ fn record(events: &[(&str, &str)]) -> RecordView {
 
 #[tokio::test]
 async fn each_type_is_validated_by_its_enforcement() {
-    let (registry, mut schemas) = (Registry::default(), Schemas::default());
+    let (registry, mut schemas) = (Registry::new(None), Schemas::default());
     let definition = v1::SchemaDefinition { json_schema: ORDER.to_owned(), ..Default::default() };
     for (name, enforcement) in
         [("N", Enforcement::None), ("W", Enforcement::Warn), ("R", Enforcement::Reject)]

@@ -4,17 +4,21 @@
 #[cfg(test)]
 mod tests;
 
-use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckon_base::limits;
 use reckon_base::metrics::UpcastMetrics;
+use reckon_engine::engine::links::{DATA_CHANGED_FIELD, LINK_STREAM_PREFIX};
 use reckon_engine::engine::schemas::Schemas;
 use reckon_engine::engine::{Page, RecordedEvent};
-use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventDraft, is_json};
+use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventDraft, is_json, with_metadata_version};
 use reckon_engine::filter::{Input, Transform, TransformError};
+use serde_json::value::RawValue;
 
 use super::{Registry, Upcasts};
+
+const CHANGED_BY_LINK: &str = "the transform of the link has changed the data, and has not set schema_version in the metadata";
 
 /// Upcasts events by one state of the schemas. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -22,6 +26,14 @@ pub struct Upcaster {
     schemas: Schemas,
     registry: Registry,
     metrics: UpcastMetrics,
+}
+
+/// An event for a reader that has requested upcasts.
+#[derive(Debug)]
+pub struct Converted {
+    pub event: RecordedEvent,
+    /// Why it does not have the current version. Contains no value of the event.
+    pub error: Option<String>,
 }
 
 /// Why an event cannot be upcast. Contains no value of the event.
@@ -37,30 +49,39 @@ impl Upcaster {
         Self { schemas, registry, metrics }
     }
 
-    /// Upcasts a page. If the events no longer fit into one, the next page begins at the `number` of the first remaining
-    /// event: its version or position.
-    pub fn upcast_page(&self, page: &Page, number: impl FnOnce(&RecordedEvent) -> u64) -> Page {
+    /// Upcasts a page. Also returns where the next page begins: if the events no longer fit into one, at the `number` of
+    /// the first remaining event, which is its version or position.
+    pub fn upcast_page(
+        &self,
+        page: &Page,
+        number: impl FnOnce(&RecordedEvent) -> u64,
+    ) -> (Vec<Converted>, Option<u64>) {
         let events = self.upcast_first(&page.events);
         let next = page.events.get(events.len()).map(number).or(page.next);
-        Page { events, next }
+        (events, next)
     }
 
     /// Upcasts the first events, as many as fit into a page and at least one. An event whose upcast fails is returned
     /// unchanged.
-    pub fn upcast_first(&self, events: &[RecordedEvent]) -> Vec<RecordedEvent> {
+    pub fn upcast_first(&self, events: &[RecordedEvent]) -> Vec<Converted> {
         let mut page = Vec::with_capacity(events.len());
         let (mut bytes, mut transforms, mut cost) = (0, 0, 0);
         for stored in events {
-            let converted = self.chain(stored).and_then(|chain| {
-                let result = upcast_metered(stored, chain.current, &mut cost, |version| {
-                    transforms += 1;
-                    chain.steps.get(&version).cloned()
-                });
-                self.observe(stored, result)
-            });
-            let event = converted.unwrap_or_else(|| stored.clone());
-            bytes += event.bytes();
-            page.push(event);
+            let converted = match self.chain(stored) {
+                None => Converted { event: stored.clone(), error: None },
+                Some(_) if is_changed_by_link(stored) => {
+                    Converted { event: stored.clone(), error: Some(CHANGED_BY_LINK.to_owned()) }
+                }
+                Some(chain) => {
+                    let result = upcast_metered(stored, chain.current, &mut cost, |version| {
+                        transforms += 1;
+                        chain.step(version)
+                    });
+                    self.observe(stored, chain.current, result)
+                }
+            };
+            bytes += converted.event.bytes() + converted.error.as_ref().map_or(0, String::len);
+            page.push(converted);
             if bytes >= limits::UPCAST_PAGE_BYTES
                 || transforms >= limits::UPCAST_PAGE_TRANSFORMS
                 || cost >= limits::UPCAST_PAGE_STEPS
@@ -74,63 +95,87 @@ impl Upcaster {
     /// The steps of the event's type. `None`: the event needs none.
     fn chain(&self, stored: &RecordedEvent) -> Option<Arc<Upcasts>> {
         let event = stored.event();
-        if event.schema_version >= self.schemas.get(event.event_type)?.current() {
+        if stored.is_erased()
+            || event.schema_version >= self.schemas.get(event.event_type)?.current()
+        {
             return None;
         }
         self.registry.upcasts(&self.schemas, event.event_type)
     }
 
-    /// Counts the result of an upcast, and returns the converted event.
+    /// Counts the result of an upcast, and returns the event for the reader.
     fn observe(
         &self,
         stored: &RecordedEvent,
+        current: u32,
         result: Result<Option<RecordedEvent>, UpcastError>,
-    ) -> Option<RecordedEvent> {
+    ) -> Converted {
         match result {
-            Ok(converted) => converted.inspect(|_| self.metrics.count_event()),
+            Ok(converted) => {
+                let converted = converted.inspect(|_| self.metrics.count_event());
+                let event = converted.unwrap_or_else(|| stored.clone());
+                Converted { error: missing_step(&event, current), event }
+            }
             Err(error) => {
                 if self.metrics.count_failure() {
                     let (event_type, position) = (stored.event().event_type, stored.position);
                     tracing::warn!(event_type, position, %error, "an event is returned without its upcast");
                 }
-                None
+                Converted { event: stored.clone(), error: Some(error.to_string()) }
             }
         }
     }
 }
 
-/// Applies steps until the event has the version `current`, or `step` has none for its version. `None`: the event is
-/// unchanged.
-pub fn upcast_event<S: Borrow<Transform>>(
+/// Names the missing step if a successful upcast has ended below the current version.
+pub fn missing_step(converted: &RecordedEvent, current: u32) -> Option<String> {
+    let version = converted.event().schema_version;
+    (version < current).then(|| {
+        format!("no upcast from version {version} is registered; the current version is {current}")
+    })
+}
+
+/// Whether the data may no longer have the form of its version, because the transform of a link has changed it.
+fn is_changed_by_link(event: &RecordedEvent) -> bool {
+    event.stream_id().starts_with(LINK_STREAM_PREFIX)
+        && serde_json::from_slice::<BTreeMap<String, &RawValue>>(event.event().metadata)
+            .is_ok_and(|fields| fields.contains_key(DATA_CHANGED_FIELD))
+}
+
+/// Applies steps until the event has the version `current`, or `step` has none for its version. A step has the version
+/// of its result. `None`: the event is unchanged.
+pub fn upcast_event<'t>(
     stored: &RecordedEvent,
     current: u32,
-    step: impl FnMut(u32) -> Option<S>,
+    step: impl FnMut(u32) -> Option<(u32, &'t Transform)>,
 ) -> Result<Option<RecordedEvent>, UpcastError> {
     upcast_metered(stored, current, &mut 0, step)
 }
 
 /// Like [`upcast_event`], and adds the steps of its expressions to `cost`.
-fn upcast_metered<S: Borrow<Transform>>(
+fn upcast_metered<'t>(
     stored: &RecordedEvent,
     current: u32,
     cost: &mut u64,
-    mut step: impl FnMut(u32) -> Option<S>,
+    mut step: impl FnMut(u32) -> Option<(u32, &'t Transform)>,
 ) -> Result<Option<RecordedEvent>, UpcastError> {
     if stored.is_erased() {
         return Ok(None);
     }
     let mut converted: Option<RecordedEvent> = None;
     let (cost_before, steps_max) = (*cost, limits::UPCAST_EVENT_STEPS_MAX);
-    for from_version in stored.event().schema_version..current {
-        let Some(transform) = step(from_version) else { break };
+    let mut from_version = stored.event().schema_version;
+    while from_version < current {
+        let Some((to_version, transform)) = step(from_version) else { break };
         if *cost - cost_before >= steps_max {
             return Err(UpcastError {
                 from_version,
                 error: TransformError::TooCostly { steps_max },
             });
         }
-        let next = apply_step(converted.as_ref().unwrap_or(stored), transform.borrow(), cost);
+        let next = apply_step(converted.as_ref().unwrap_or(stored), transform, to_version, cost);
         converted = Some(next.map_err(|error| UpcastError { from_version, error })?);
+        from_version = to_version;
     }
     Ok(converted)
 }
@@ -138,6 +183,7 @@ fn upcast_metered<S: Borrow<Transform>>(
 fn apply_step(
     event: &RecordedEvent,
     step: &Transform,
+    to_version: u32,
     cost: &mut u64,
 ) -> Result<RecordedEvent, TransformError> {
     let view = event.event();
@@ -146,12 +192,18 @@ fn apply_step(
     *cost += input.steps();
     let parts = parts?;
     let mut draft = EventDraft::from(&view);
-    draft.schema_version += 1;
+    draft.schema_version = to_version;
     if let Some(data) = &parts.data {
         draft.data = data;
         draft.data_content_type = json_content_type(view.data_content_type);
     }
     if let Some(metadata) = &parts.metadata {
+        draft.metadata = metadata;
+        draft.metadata_content_type = json_content_type(view.metadata_content_type);
+    }
+    // An application that takes the version from the metadata would convert the event again.
+    let restated = with_metadata_version(draft.metadata, draft.metadata_content_type, to_version);
+    if let Some(metadata) = &restated {
         draft.metadata = metadata;
         draft.metadata_content_type = json_content_type(view.metadata_content_type);
     }

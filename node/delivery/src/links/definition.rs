@@ -7,7 +7,7 @@ use reckon_api::v1;
 use reckon_api::v1::link_definition::Source;
 use reckon_engine::engine::links::LinkState;
 use reckon_engine::filter::selector::{Selector, SelectorError};
-use reckon_engine::filter::{FilterError, Rule, Transform};
+use reckon_engine::filter::{FilterError, Rule, Transform, check_constants};
 
 /// A compiled definition.
 #[derive(Debug)]
@@ -39,6 +39,12 @@ impl Definition {
             transform.map_err(|error| error.in_field("definition.transform".to_owned()))?;
         Ok(Self { source, filter, transform })
     }
+}
+
+/// Refuses a constant that cannot be evaluated. Links that earlier releases have stored may have one.
+pub fn check_new(definition: &v1::LinkDefinition) -> Result<(), FilterError> {
+    check_constants("definition.filter", &definition.filter)?;
+    check_constants("definition.transform", &definition.transform)
 }
 
 /// Decodes the stored definition of a link.

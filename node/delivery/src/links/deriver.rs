@@ -7,7 +7,10 @@ use std::sync::Arc;
 use reckon_base::limits;
 use reckon_engine::engine::links::{LinkAdvance, LinkRun, LinkTally, link_stream};
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader};
-use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventDraft, RecordView, encode_record, is_json};
+use reckon_engine::event::{
+    DEFAULT_CONTENT_TYPE, EventDraft, RecordView, encode_record, is_json, metadata_version,
+    plain_json,
+};
 use reckon_engine::filter::{Input, Transformed};
 use uuid::Uuid;
 
@@ -160,7 +163,15 @@ impl Deriver {
 impl<'a> Derived<'a> {
     fn new(creation: Uuid, source: &'a RecordedEvent, mut changes: Transformed) -> Self {
         let view = source.event();
+        // A version that the transform has only copied from the source says nothing about the new data.
+        let stated =
+            changes.metadata.as_ref().and_then(|it| metadata_version(it, DEFAULT_CONTENT_TYPE));
+        let stated = stated.filter(|&version| {
+            Some(version) != metadata_version(view.metadata, view.metadata_content_type)
+        });
+        let is_changed = |data: &Vec<u8>| !is_same_json(data, &plain_json(view.data));
         let origin = SourceEvent {
+            is_data_changed: stated.is_none() && changes.data.as_ref().is_some_and(is_changed),
             event_id: view.event_id,
             stream_id: source.stream_id(),
             version: source.version,
@@ -171,6 +182,7 @@ impl<'a> Derived<'a> {
             None => with_origin(view.metadata, view.metadata_content_type, &origin),
         };
         let mut original = EventDraft::from(&view);
+        original.schema_version = stated.unwrap_or(view.schema_version);
         original.event_id = Uuid::new_v5(&creation, view.event_id.as_bytes());
         Self { source, original, changes, metadata }
     }
@@ -194,6 +206,13 @@ impl<'a> Derived<'a> {
         }
         draft
     }
+}
+
+/// Whether two texts differ at most in white space and in the order of keys.
+fn is_same_json(one: &[u8], other: &[u8]) -> bool {
+    let length = |json: &[u8]| json.iter().filter(|byte| !byte.is_ascii_whitespace()).count();
+    let value = |json: &[u8]| serde_json::from_slice::<serde_json::Value>(json).ok();
+    length(one) == length(other) && value(one).is_some_and(|one| Some(one) == value(other))
 }
 
 fn count_failure(tally: &mut LinkTally, event: &RecordedEvent, why: fmt::Arguments<'_>) {

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use reckon_engine::event::is_json;
+use reckon_engine::engine::links::DATA_CHANGED_FIELD;
+use reckon_engine::event::{is_json, plain_json};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use uuid::Uuid;
@@ -16,6 +17,8 @@ pub(super) struct SourceEvent<'a> {
     pub stream_id: &'a str,
     pub version: u64,
     pub position: u64,
+    /// The derived data differs from the event's, and its schema version is unknown.
+    pub is_data_changed: bool,
 }
 
 const ORIGIN_FIELDS: [&str; 4] =
@@ -34,6 +37,9 @@ pub(super) fn with_origin(
     if !metadata.is_empty() {
         put_metadata(&mut object, metadata, content_type);
     }
+    if origin.is_data_changed {
+        put_field(&mut object, DATA_CHANGED_FIELD, &true);
+    }
     let [event_id, stream, version, position] = ORIGIN_FIELDS;
     put_field(&mut object, event_id, &origin.event_id);
     put_field(&mut object, stream, origin.stream_id);
@@ -45,11 +51,12 @@ pub(super) fn with_origin(
 
 fn put_metadata(object: &mut Vec<u8>, metadata: &[u8], content_type: &str) {
     // The empty text is not JSON.
-    let text = std::str::from_utf8(metadata).ok().filter(|_| is_json(content_type));
+    let json = plain_json(metadata);
+    let text = std::str::from_utf8(&json).ok().filter(|_| is_json(content_type));
     let text = text.unwrap_or_default();
     if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) {
         for (name, value) in fields {
-            if !ORIGIN_FIELDS.contains(&name.as_str()) {
+            if !ORIGIN_FIELDS.contains(&name.as_str()) && name != DATA_CHANGED_FIELD {
                 put_field(object, &name, value);
             }
         }

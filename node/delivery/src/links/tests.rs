@@ -23,8 +23,13 @@ use super::lag::Lag;
 use super::metadata::{SourceEvent, with_origin};
 
 const CREATION: Uuid = Uuid::from_u128(7);
-const ORIGIN: SourceEvent<'static> =
-    SourceEvent { event_id: Uuid::nil(), stream_id: "a\"b", version: 1, position: 2 };
+const ORIGIN: SourceEvent<'static> = SourceEvent {
+    event_id: Uuid::nil(),
+    stream_id: "a\"b",
+    version: 1,
+    position: 2,
+    is_data_changed: false,
+};
 
 /// A store with the started link `paid` over the streams `orders-*`.
 struct Store {
@@ -124,8 +129,28 @@ fn transform_replaces_parts_and_keeps_numbers() {
     assert_eq!(event.event_id, Uuid::new_v5(&CREATION, source_id.as_bytes()));
     assert_eq!(event.data, br#"{"sum":1.10}"#);
     assert_eq!((event.event_type, event.tags.iter().next()), ("Paid", Some("t")));
-    let expected = format!(r#"{{"a":1,"source_event_id":"{source_id}","#);
+    let expected =
+        format!(r#"{{"a":1,"source_data_changed":true,"source_event_id":"{source_id}","#);
     assert!(event.metadata.starts_with(expected.as_bytes()));
+}
+
+#[test]
+fn changed_data_is_marked_or_has_stated_version() {
+    for (transform, version, is_marked) in [
+        ("{'data': event.data}", 1, false),
+        ("{'tags': ['t']}", 1, false),
+        ("{'data': 1}", 1, true),
+        ("{'data': 1, 'metadata': event.metadata}", 1, true),
+        ("{'data': 1, 'metadata': {'schema_version': 2}}", 2, false),
+    ] {
+        let mut store = Store::new("", transform);
+        store.append("orders-1", r#"{"b": 1, "a": 2}"#, br#"{"schema_version": 1}"#);
+        store.catch_up();
+        let events = store.events();
+        let event = events[0].event();
+        let has_mark = String::from_utf8_lossy(event.metadata).contains("source_data_changed");
+        assert_eq!((event.schema_version, has_mark), (version, is_marked), "{transform}");
+    }
 }
 
 #[test]
@@ -199,6 +224,7 @@ fn any_metadata_becomes_object_with_origin() {
         ("", "text/plain", ""),
         (" {} ", "", ""),
         (r#"{"z": 1e3, "source_stream": "forged", "a": 1.10}"#, "", r#""a":1.10,"z":1e3,"#),
+        ("\u{feff}{\"a\": 1, \"source_data_changed\": true}", "", r#""a":1,"#),
         ("[1]", "", r#""source_metadata":[1],"#),
         ("{}", "a/b", r#""source_metadata_base64":"e30=","source_metadata_content_type":"a/b","#),
     ] {

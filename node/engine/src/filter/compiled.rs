@@ -8,6 +8,7 @@ use reckon_api::v1;
 use super::candidates::{candidates, common_name};
 use super::error::{FilterError, Limit};
 use super::expression::{EventValues, OverBudget};
+use super::failures::Failures;
 use super::term::{Condition, Term};
 use crate::engine::{QueryItem, RecordedEvent, Select, SelectError};
 use crate::limits;
@@ -29,6 +30,7 @@ pub struct Filter {
     /// Bytes that every selected event contains, unless it has a backslash or is UTF-16. Other JSON contains
     /// strings verbatim.
     json_needle: Option<memmem::Finder<'static>>,
+    failures: Failures,
 }
 
 impl Filter {
@@ -57,7 +59,12 @@ impl Filter {
         let verbatim = strings.filter(|(_, string)| !string.contains(char::REPLACEMENT_CHARACTER));
         let string = verbatim.max_by_key(|(selectivity, string)| (*selectivity, string.len()));
         let json_needle = string.map(|(_, string)| finder(&string));
-        Self { terms, candidates, needle, json_needle }
+        Self { terms, candidates, needle, json_needle, failures: Failures::default() }
+    }
+
+    /// The events since the last call for which an expression could not be evaluated. `None`: there are none.
+    pub fn take_failures(&self) -> Option<v1::FilterFailures> {
+        self.failures.take()
     }
 
     /// Whether the filter has no terms, so that it selects every event.
@@ -118,17 +125,21 @@ impl Select for Filter {
         }
         let view = event.event();
         let values = EventValues::new(event, &view);
+        let mut holds = true;
         for term in &self.terms {
-            let holds = term.holds(event.stream_id(), &view, &values).map_err(
+            holds = term.holds(event.stream_id(), &view, &values).map_err(
                 |OverBudget { steps_max }| SelectError::TooCostly {
                     position: event.position,
                     steps_max,
                 },
             )?;
             if !holds {
-                return Ok(false);
+                break;
             }
         }
-        Ok(true)
+        if let Some(failure) = values.failure.get() {
+            self.failures.count(event.position, *failure);
+        }
+        Ok(holds)
     }
 }

@@ -12,6 +12,7 @@ mod candidates;
 mod compiled;
 mod error;
 mod expression;
+mod failures;
 mod fields;
 pub mod key;
 mod literal;
@@ -32,7 +33,7 @@ pub use error::{FilterError, FilterErrorKind};
 pub(crate) use error::{Limit, check_name};
 pub use expression::{
     Checked, ExpressionError, Input, Rule, StaticType, TRANSFORM_STEPS_MAX, Transform,
-    TransformError, Transformed, check_expression,
+    TransformError, Transformed, check_constants, check_expression,
 };
 pub(crate) use expression::{EventValues, Expression};
 pub use query::query_items;

@@ -19,7 +19,7 @@ pub use kind::SelectorKind;
 
 use crate::engine::{QueryItem, RecordedEvent, Select, SelectError};
 use crate::event::is_system_stream;
-use crate::filter::{Filter, FilterError, Limit, Term, check_name};
+use crate::filter::{Filter, FilterError, Limit, Term, check_constants, check_name};
 use crate::limits;
 
 const STREAM_ID: Limit =
@@ -72,6 +72,20 @@ impl Selector {
             terms.extend(Filter::terms(filter).map_err(SelectorError::Filter)?);
         }
         Ok(Self { kind, stream, includes_system: false, filter: Filter::of(terms) })
+    }
+
+    /// Refuses a new selector whose expression has a constant that cannot be evaluated. Takes as long as compiling.
+    pub fn check_constants(selector: Option<&v1::Selector>) -> Result<(), SelectorError> {
+        let Some(Kind::EventPayload(payload)) = selector.and_then(|it| it.kind.as_ref()) else {
+            return Ok(());
+        };
+        check_constants("selector.event_payload.expression", &payload.expression)
+            .map_err(SelectorError::Selector)
+    }
+
+    /// The events since the last call for which an expression could not be evaluated. `None`: there are none.
+    pub fn take_failures(&self) -> Option<v1::FilterFailures> {
+        self.filter.take_failures()
     }
 
     /// This selector with or without the events of the server's own streams.

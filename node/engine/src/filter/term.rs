@@ -68,7 +68,7 @@ impl Term {
     }
 
     pub fn expression(field: &str, expression: &str) -> Result<Self, FilterError> {
-        Condition::compile_expression(field, expression).map(Self::of)
+        Condition::of_expression(field, Expression::compile(expression)).map(Self::of)
     }
 
     pub fn partition(field: &str, partition: v1::Partition) -> Result<Self, FilterError> {
@@ -141,7 +141,7 @@ impl Condition {
             }
             Kind::Expression(expression) => {
                 let field = not_empty(format!("{term}.expression"), expression)?;
-                Self::compile_expression(&field, expression)?
+                Self::of_expression(&field, Expression::compile_new(expression))?
             }
             Kind::Partition(partition) => {
                 Self::Partition(compile_partition(&format!("{term}.partition"), *partition)?)
@@ -157,9 +157,11 @@ impl Condition {
         Ok(if named.all { Self::AllTags(tags) } else { Self::AnyTag(tags) })
     }
 
-    fn compile_expression(field: &str, expression: &str) -> Result<Self, FilterError> {
-        let compiled = Expression::compile(expression)
-            .map_err(|error: ExpressionError| error.in_field(field.to_owned()))?;
+    fn of_expression(
+        field: &str,
+        compiled: Result<Expression, ExpressionError>,
+    ) -> Result<Self, FilterError> {
+        let compiled = compiled.map_err(|error| error.in_field(field.to_owned()))?;
         Ok(Self::Expression(Box::new(compiled)))
     }
 

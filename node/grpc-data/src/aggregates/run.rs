@@ -7,7 +7,7 @@ use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_data::aggregate::{Aggregate, StreamSet};
-use reckon_data::schemas::upcast::Upcaster;
+use reckon_data::schemas::upcast::{Converted, Upcaster};
 use reckon_engine::engine::{Direction, Page, RecordedEvent, Snapshot, StateReader};
 use reckon_member::raft::Member;
 use reckon_requests::{admission, wire};
@@ -66,12 +66,14 @@ impl Run<'_> {
             };
             let (partial, outcome) = self.aggregate_pages(&events, partial).await?;
             self.metrics.aggregates().count_events(partial.covered.events);
+            let all_events = Arc::clone(&events);
             let checked = self.look(move |reader| {
                 let are_complete = events.are_complete(reader, partial.streams.as_ref());
                 (partial, are_complete.map_err(wire::read_failed))
             });
-            let (partial, are_complete) = checked.await?;
+            let (mut partial, are_complete) = checked.await?;
             if are_complete? {
+                partial.covered.filter_failures = all_events.take_filter_failures();
                 // Without removals, an error cannot be their consequence.
                 return outcome.map(|()| (partial.aggregate, partial.covered));
             }
@@ -89,10 +91,11 @@ impl Run<'_> {
         let Some(first) = events.first else { return Ok((partial, Ok(()))) };
         let mut read = self.read_page(events, first).await?;
         loop {
-            let Page { events: found, next } = match read {
+            let (Page { events: found, next }, not_upcast) = match read {
                 Ok(page) => page,
                 Err(status) => return Ok((partial, Err(status))),
             };
+            partial.count_upcast_failures(not_upcast);
             let adding = self.look(move |_reader| {
                 let added = partial.add(&found);
                 (partial, added)
@@ -134,15 +137,18 @@ impl Run<'_> {
         &self,
         events: &Arc<Events>,
         from: u64,
-    ) -> Result<Result<Page, Status>, Status> {
+    ) -> Result<Result<(Page, Option<v1::UpcastFailures>), Status>, Status> {
         let (events, upcaster) = (Arc::clone(events), self.upcaster.clone());
         self.look(move |reader| {
             let mut page = events.page(reader, from)?;
             page.events.retain(|event| !event.is_erased());
-            Ok(match upcaster {
-                Some(upcaster) => upcaster.upcast_page(&page, |event| events.number(event)),
-                None => page,
-            })
+            let Some(upcaster) = upcaster else { return Ok((page, None)) };
+            let (converted, next) = upcaster.upcast_page(&page, |event| events.number(event));
+            let failures = upcast_failures(&converted);
+            Ok((
+                Page { events: converted.into_iter().map(|it| it.event).collect(), next },
+                failures,
+            ))
         })
         .await
     }
@@ -157,7 +163,21 @@ impl Run<'_> {
     }
 }
 
+fn upcast_failures(page: &[Converted]) -> Option<v1::UpcastFailures> {
+    let mut failed = page.iter().filter_map(|it| Some((it.event.position, it.error.as_ref()?)));
+    let (first_position, error) = failed.next()?;
+    let events = 1 + failed.count() as u64;
+    Some(v1::UpcastFailures { events, first_position, first_error: error.clone() })
+}
+
 impl<A: Aggregate> Partial<A> {
+    fn count_upcast_failures(&mut self, of_page: Option<v1::UpcastFailures>) {
+        match &mut self.covered.upcast_failures {
+            Some(earlier) => earlier.events += of_page.map_or(0, |failures| failures.events),
+            none => *none = of_page,
+        }
+    }
+
     fn add(&mut self, events: &[RecordedEvent]) -> Result<(), Status> {
         for recorded in events {
             if let Some(streams) = &mut self.streams {

@@ -144,6 +144,14 @@ impl Events {
         }
     }
 
+    /// The events for which the filter could not be evaluated.
+    pub fn take_filter_failures(&self) -> Option<v1::FilterFailures> {
+        match &self.range {
+            Range::Stream(_) => None,
+            Range::Store { scan, .. } => scan.take_failures(),
+        }
+    }
+
     /// Reads a page from a version or position on.
     pub fn page(&self, reader: &StateReader, from: u64) -> Result<Page, Status> {
         match &self.range {

@@ -2,7 +2,9 @@
 
 use prost::Message as _;
 use reckon_api::v1;
-use reckon_data::schemas::{Registry, normalise_definition};
+use reckon_data::schemas::{
+    Registry, check_new_definition, ignored_keywords, normalise_definition,
+};
 use reckon_engine::engine::schemas::{SchemaCommand, SchemaOutcome, Schemas};
 use reckon_engine::engine::{Command, Outcome};
 use reckon_requests::forward::deadline_exceeded;
@@ -23,9 +25,10 @@ impl SchemasService {
         let schemas = schemas_of(&leading.member)?;
         let (event_type, version) = (request.event_type.clone(), request.version);
         let checking = self.preparer.registry().run(leading.member.offload(), move |registry| {
-            check_registration(registry, schemas, request)
+            let (command, definition) = check_registration(registry, schemas, request)?;
+            Ok::<_, Status>((command, ignored_keywords(&definition.json_schema), definition))
         });
-        let (command, definition) = timeout_at(leading.deadline, checking)
+        let (command, ignored, definition) = timeout_at(leading.deadline, checking)
             .await
             .map_err(|_elapsed| deadline_exceeded())??;
         let SchemaOutcome::Registered { created, registered_at_us, enforcement } =
@@ -40,7 +43,7 @@ impl SchemasService {
             registered_at_us,
             enforcement: wire::enforcement_number(enforcement),
         };
-        Ok(v1::RegisterSchemaResponse { schema: Some(schema), created })
+        Ok(v1::RegisterSchemaResponse { schema: Some(schema), created, ignored })
     }
 
     pub(super) async fn unregister_here(
@@ -117,6 +120,7 @@ fn check_registration(
     if matches!(outcome, SchemaOutcome::Registered { created: true, .. }) {
         registry
             .compile(wire::require_type(&schemas, &event_type)?)
+            .and_then(|()| check_new_definition(&definition))
             .map_err(wire::definition_refusal)?;
     }
     Ok((command, definition))

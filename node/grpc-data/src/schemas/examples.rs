@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use reckon_api::v1;
-use reckon_data::schemas::upcast::{UpcastError, upcast_event};
+use reckon_data::schemas::upcast::{UpcastError, missing_step, upcast_event};
 use reckon_data::schemas::{Registry, Violation, unstored_event};
 use reckon_engine::engine::schemas::Schemas;
 use reckon_requests::wire::schema::{example_record, require_type};
@@ -32,8 +32,9 @@ pub(super) fn upcast(
     let record = example_record(&request.stream_id, request.event.as_ref())?;
     let event = record.events().next().expect("a record has an event");
     let given = unstored_event(record.stream_id(), &event);
-    let result = registry.upcasts(schemas, event.event_type).map_or(Ok(None), |upcasts| {
-        upcast_event(&given, upcasts.current, |from| upcasts.steps.get(&from).cloned())
+    let upcasts = registry.upcasts(schemas, event.event_type);
+    let result = upcasts.as_ref().map_or(Ok(None), |upcasts| {
+        upcast_event(&given, upcasts.current, |from| upcasts.step(from))
     });
     let (converted, failure) = match result {
         Ok(converted) => (converted.unwrap_or(given), String::new()),
@@ -41,11 +42,14 @@ pub(super) fn upcast(
             (given, format!("the step from version {from_version} {error}"))
         }
     };
+    let chain = upcasts.filter(|_| failure.is_empty());
+    let incomplete = chain.and_then(|chain| missing_step(&converted, chain.current));
     let view = converted.event();
     Ok(v1::UpcastEventResponse {
         data: Bytes::copy_from_slice(view.data),
         metadata: Bytes::copy_from_slice(view.metadata),
         schema_version: view.schema_version,
         failure,
+        incomplete: incomplete.unwrap_or_default(),
     })
 }

@@ -63,7 +63,7 @@ impl StreamsService {
         let begun = self.begin(asked, deadline).await?;
         let Begun { next_position, removed, .. } = begun;
         if let Some(events) = begun.known {
-            return Ok(v1::CountResponse { events, removed, next_position });
+            return Ok(v1::CountResponse { events, removed, next_position, filter_failures: None });
         }
         let mut events = 0;
         let mut cursor = begun.scan.first();
@@ -76,7 +76,8 @@ impl StreamsService {
             events += counted.events;
             cursor = counted.next;
         }
-        Ok(v1::CountResponse { events, removed, next_position })
+        let filter_failures = begun.scan.take_failures();
+        Ok(v1::CountResponse { events, removed, next_position, filter_failures })
     }
 
     pub(super) async fn any(
@@ -112,7 +113,8 @@ impl StreamsService {
             cursor = found.next;
         }
         let Begun { next_position, removed, .. } = begun;
-        Ok(v1::AnyResponse { any: position.is_some(), position, removed, next_position })
+        let filter_failures = begun.scan.take_failures();
+        Ok(v1::AnyResponse { any: position.is_some(), position, removed, next_position, filter_failures })
     }
 
     async fn begin(&self, asked: Asked, deadline: Instant) -> Result<Begun, Status> {

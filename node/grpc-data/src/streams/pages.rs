@@ -6,6 +6,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::ReadObserved;
 use reckon_engine::engine::{Page, StateReader};
+use reckon_engine::filter::Filter;
 use reckon_member::raft::Member;
 use reckon_requests::answer::{Answer, Pages, Unread};
 use reckon_requests::wire;
@@ -15,9 +16,9 @@ use tonic::Status;
 /// A page in the form of the protocol.
 #[derive(Debug, Default)]
 pub(super) struct SentPage {
-    events: Vec<v1::Event>,
+    pub events: Vec<v1::Event>,
     /// Where the next page begins. `None`: this is the last page.
-    next: Option<u64>,
+    pub next: Option<u64>,
 }
 
 impl SentPage {
@@ -42,12 +43,14 @@ pub(super) fn page_events_max(left: u64) -> usize {
 pub(super) struct PageSource<R> {
     pub member: Arc<Member>,
     pub limit: u64,
+    /// The filter that `read` uses. Its failures are reported.
+    pub filter: Option<Arc<Filter>>,
     pub read: R,
 }
 
 impl<R> PageSource<R>
 where
-    R: Fn(&StateReader, u64, usize) -> Result<Page, Status> + Send + Sync + 'static,
+    R: Fn(&StateReader, u64, usize) -> Result<SentPage, Status> + Send + Sync + 'static,
 {
     /// Streams the header and the first page, which were read together, then the further pages. The slot is kept until
     /// the stream ends or is dropped.
@@ -57,7 +60,7 @@ where
         observed: ReadObserved,
         header: T,
         first: SentPage,
-        batch: impl Fn(Vec<v1::Event>) -> T + Send + Sync + 'static,
+        batch: impl Fn(v1::EventBatch) -> T + Send + Sync + 'static,
     ) -> Pages<T> {
         let (answer, pages) = Answer::new(limits::READ_PAGES_AHEAD_MAX);
         tokio::spawn(async move {
@@ -80,10 +83,11 @@ where
         observed: &ReadObserved,
         header: T,
         first: SentPage,
-        batch: impl Fn(Vec<v1::Event>) -> T,
+        batch: impl Fn(v1::EventBatch) -> T,
     ) -> Result<(), Stop> {
         answer.send(header).await?;
         let read = Arc::new(self.read);
+        let take_failures = || self.filter.as_ref()?.take_failures();
         let mut left = self.limit;
         let mut page = first;
         loop {
@@ -96,14 +100,19 @@ where
                 }
             } else {
                 observed.events(page.events.len());
-                answer.send(batch(page.events)).await?;
+                let filter_failures = take_failures();
+                answer.send(batch(v1::EventBatch { events: page.events, filter_failures })).await?;
             }
-            let Some(at) = page.next.filter(|_| left > 0) else { return Ok(()) };
+            let Some(at) = page.next.filter(|_| left > 0) else { break };
             slow_down(&self.member, answer).await?;
             let (reader, read) = (self.member.reader(), Arc::clone(&read));
-            let next = move || read(&reader, at, page_events_max(left)).map(SentPage::from);
+            let next = move || read(&reader, at, page_events_max(left));
             page = self.member.offload().run(next).await?;
         }
+        if let filter_failures @ Some(_) = take_failures() {
+            answer.send(batch(v1::EventBatch { events: Vec::new(), filter_failures })).await?;
+        }
+        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use reckon_base::metrics::{ReadKind, ReadObserved};
 use reckon_data::schemas::upcast::Upcaster;
 use reckon_engine::engine::{Page, RecordedEvent};
 use reckon_requests::answer::Pages;
-use reckon_requests::upcast::Upcasting;
+use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire::Positions;
 use reckon_requests::{admission, wire};
 use tonic::{Request, Status};
@@ -62,6 +62,7 @@ impl StreamsService {
         let pages = PageSource {
             member,
             limit,
+            filter: None,
             read: move |reader: &_, from, events_max| {
                 part.page(reader, from, events_max).map(&convert)
             },
@@ -69,7 +70,7 @@ impl StreamsService {
         let header = v1::read_response::Message::Header(header);
         let wrap = |message| v1::ReadResponse { message: Some(message) };
         Ok(pages.stream(slot, observed, wrap(header), first, move |events| {
-            wrap(v1::read_response::Message::Events(v1::EventBatch { events }))
+            wrap(v1::read_response::Message::Events(events))
         }))
     }
 
@@ -111,6 +112,7 @@ impl StreamsService {
         let pages = PageSource {
             member,
             limit,
+            filter: scan.filter.clone(),
             read: move |reader: &_, from, events_max| {
                 scan.page(reader, from, events_max).map(&convert)
             },
@@ -118,7 +120,7 @@ impl StreamsService {
         let header = v1::read_all_response::Message::Header(header);
         let wrap = |message| v1::ReadAllResponse { message: Some(message) };
         Ok(pages.stream(slot, observed, wrap(header), first, move |events| {
-            wrap(v1::read_all_response::Message::Events(v1::EventBatch { events }))
+            wrap(v1::read_all_response::Message::Events(events))
         }))
     }
 }
@@ -128,10 +130,13 @@ impl StreamsService {
 fn page_converter(
     upcaster: Option<Upcaster>,
     number: fn(&RecordedEvent) -> u64,
-) -> impl Fn(Page) -> Page + Send + Sync + 'static {
+) -> impl Fn(Page) -> SentPage + Send + Sync + 'static {
     move |page| match &upcaster {
-        Some(upcaster) => upcaster.upcast_page(&page, number),
-        None => page,
+        Some(upcaster) => {
+            let (events, next) = upcaster.upcast_page(&page, number);
+            SentPage { events: events.into_iter().map(upcast_message).collect(), next }
+        }
+        None => page.into(),
     }
 }
 
@@ -139,10 +144,10 @@ fn page_converter(
 fn first_page(
     from: Option<u64>,
     limit: u64,
-    read: impl FnOnce(u64, usize) -> Result<Page, Status>,
+    read: impl FnOnce(u64, usize) -> Result<SentPage, Status>,
 ) -> Result<SentPage, Status> {
     match from.filter(|_| limit > 0) {
-        Some(from) => read(from, page_events_max(limit)).map(SentPage::from),
+        Some(from) => read(from, page_events_max(limit)),
         None => Ok(SentPage::default()),
     }
 }

@@ -102,6 +102,11 @@ impl Scan {
         }
     }
 
+    /// The events since the last call for which the filter could not be evaluated.
+    pub fn take_failures(&self) -> Option<v1::FilterFailures> {
+        self.filter.as_ref()?.take_failures()
+    }
+
     /// Reads a page from a position on.
     pub fn page(&self, reader: &StateReader, from: u64, events_max: usize) -> Result<Page, Status> {
         reader.read_all(&self.read(from, events_max)).map_err(wire::read_failed)

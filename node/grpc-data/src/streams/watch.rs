@@ -133,7 +133,8 @@ impl Watch {
         }
         if !*caught_up {
             *caught_up = true;
-            let message = Message::CaughtUp(v1::CaughtUp { next_position: self.next });
+            let message =
+                Message::CaughtUp(v1::CaughtUp { next_position: self.next, filter_failures: None });
             answer.send(wrap(message)).await.map_err(End::Unread)?;
         }
         Ok(())

@@ -15,7 +15,7 @@ use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Leader, Route, deadline_exceeded};
 use reckon_requests::guard::Permit;
 use reckon_requests::refusals::{IntoStatus as _, OrStatus as _};
-use reckon_requests::upcast::Upcasting;
+use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::{forward, wire};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
@@ -181,48 +181,51 @@ fn serve(
     tokio::spawn(send_to_emitter(requests, emitter, id, fail));
     let opened = stream::once(async { Ok(wrap(ToConsumer::Opened(opened))) });
     let messages = UnboundedReceiverStream::new(messages);
-    let messages = match upcasts {
+    let sent = match upcasts {
         Some(upcasts) => messages.flat_map(move |sent| upcast_deliveries(&upcasts, sent)).boxed(),
-        None => messages.boxed(),
+        None => messages.map(response).boxed(),
     };
-    let sent = messages.map(|sent| match sent {
-        Sent::Deliveries(deliveries) => {
-            let deliveries = deliveries.iter().map(delivery).collect();
-            Ok(wrap(ToConsumer::Deliveries(v1::Deliveries { deliveries })))
-        }
-        Sent::CaughtUp(next_position) => {
-            Ok(wrap(ToConsumer::CaughtUp(v1::CaughtUp { next_position })))
-        }
-        Sent::Role { standby } => Ok(wrap(ToConsumer::Role(v1::ConsumerRole { standby }))),
-        Sent::End(why) => Err(why.into_status()),
-    });
     // An invalid request ends the call with its reason, even if no other message is sent.
     let failed = stream::once(failed).filter_map(|failed| async { failed.ok().map(Err) });
     let answers = opened.chain(until_failed(sent, failed));
     hold_slot(slot, answers)
 }
 
+type Answer = Result<v1::ConsumeResponse, Status>;
+
+fn response(sent: Sent) -> Answer {
+    Ok(wrap(match sent {
+        Sent::Deliveries(all) => {
+            let deliveries = all.iter().map(|it| delivery(it, wire::event(&it.event))).collect();
+            ToConsumer::Deliveries(v1::Deliveries { deliveries })
+        }
+        Sent::CaughtUp(next_position) => {
+            ToConsumer::CaughtUp(v1::CaughtUp { next_position, filter_failures: None })
+        }
+        Sent::Role { standby } => ToConsumer::Role(v1::ConsumerRole { standby }),
+        Sent::End(why) => return Err(why.into_status()),
+    }))
+}
+
 /// Upcasts the events of a message. They can need several messages afterwards.
-fn upcast_deliveries(upcasts: &Upcasting, sent: Sent) -> BoxStream<'static, Sent> {
+fn upcast_deliveries(upcasts: &Upcasting, sent: Sent) -> BoxStream<'static, Answer> {
     match sent {
         Sent::Deliveries(all) => stream::unfold((upcasts.clone(), all), upcast_next).boxed(),
-        other => stream::iter([other]).boxed(),
+        other => stream::iter([response(other)]).boxed(),
     }
 }
 
 type Unsent = (Upcasting, Vec<Delivery<RecordedEvent>>);
 
-async fn upcast_next((upcasts, mut deliveries): Unsent) -> Option<(Sent, Unsent)> {
-    if deliveries.is_empty() {
+async fn upcast_next((upcasts, mut unsent): Unsent) -> Option<(Answer, Unsent)> {
+    if unsent.is_empty() {
         return None;
     }
-    let events = deliveries.iter().map(|delivery| delivery.event.clone()).collect();
+    let events = unsent.iter().map(|delivery| delivery.event.clone()).collect();
     let converted = upcasts.convert_first(events).await;
-    let rest = deliveries.split_off(converted.len());
-    for (delivery, event) in deliveries.iter_mut().zip(converted) {
-        delivery.event = event;
-    }
-    Some((Sent::Deliveries(deliveries), (upcasts, rest)))
+    let pairs = unsent.drain(..converted.len()).zip(converted);
+    let deliveries = pairs.map(|(it, event)| delivery(&it, upcast_message(event))).collect();
+    Some((Ok(wrap(ToConsumer::Deliveries(v1::Deliveries { deliveries }))), (upcasts, unsent)))
 }
 
 /// Returns the answers, and keeps the slot until they end.
@@ -287,10 +290,10 @@ async fn send_to_emitter(
     let _ = emitter.tell(last).await;
 }
 
-fn delivery(delivery: &Delivery<RecordedEvent>) -> v1::Delivery {
+fn delivery(delivery: &Delivery<RecordedEvent>, event: v1::Event) -> v1::Delivery {
     let is_stream = *delivery.key == *delivery.event.stream_id();
     v1::Delivery {
-        event: Some(wire::event(&delivery.event)),
+        event: Some(event),
         id: delivery.id,
         attempt: delivery.attempt,
         replayed: delivery.replayed,

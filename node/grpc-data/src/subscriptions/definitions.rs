@@ -72,7 +72,10 @@ impl SubscriptionsService {
         leading: Leading,
         request: v1::CreateSubscriptionRequest,
     ) -> Result<v1::CreateSubscriptionResponse, Status> {
-        let definition = self.validate(request.definition).await?;
+        let exists =
+            |it: &v1::SubscriptionDefinition| leading.member.reader().subscription(&it.name);
+        let is_new = request.definition.as_ref().and_then(exists).is_none();
+        let definition = self.validate(request.definition, is_new).await?;
         check_level(&leading, &definition)?;
         let name = definition.name.clone();
         let encoded = definition.encode_to_vec().into();
@@ -87,7 +90,7 @@ impl SubscriptionsService {
         leading: Leading,
         request: v1::UpdateSubscriptionRequest,
     ) -> Result<v1::UpdateSubscriptionResponse, Status> {
-        let definition = self.validate(request.definition).await?;
+        let definition = self.validate(request.definition, false).await?;
         check_level(&leading, &definition)?;
         loop {
             let found = find_by_name(&leading.member.reader(), &definition.name)?;
@@ -230,12 +233,19 @@ impl SubscriptionsService {
     async fn validate(
         &self,
         definition: Option<v1::SubscriptionDefinition>,
+        is_new: bool,
     ) -> Result<v1::SubscriptionDefinition, Status> {
         let mut definition = wire::definition(definition)?;
         let compiling = definition.clone();
         let offload = &self.admission.node().environment().offload;
-        let compiled = offload.run(move || Definition::compile(compiling)).await;
-        let compiled = compiled.map_err(wire::definition_status)?;
+        let compiled = offload.run(move || {
+            let compiled = Definition::compile(compiling)?;
+            if is_new {
+                compiled.check_new()?;
+            }
+            Ok(compiled)
+        });
+        let compiled = compiled.await.map_err(wire::definition_status)?;
         compiled.selector.type_name().clone_into(&mut definition.r#type);
         Ok(definition)
     }

@@ -18,7 +18,7 @@ use reckon_engine::filter::selector::{Selector, SelectorKind};
 use reckon_member::node::Node;
 use reckon_member::raft::Member;
 use reckon_requests::answer::Pages;
-use reckon_requests::upcast::Upcasting;
+use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::{admission, consistency, wire};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
@@ -39,7 +39,10 @@ impl SubscriptionsService {
         let v1::FollowRequest { selector, filter, include_system, .. } = request;
         let offload = &self.admission.node().environment().offload;
         let compiled = offload
-            .run(move || Selector::compile("", selector.as_ref(), None, filter.as_ref()))
+            .run(move || {
+                Selector::check_constants(selector.as_ref())?;
+                Selector::compile("", selector.as_ref(), None, filter.as_ref())
+            })
             .await
             .map_err(wire::selector_refused)?;
         let selector = Arc::new(compiled.including_system(include_system));
@@ -51,8 +54,9 @@ impl SubscriptionsService {
         // Register before the first read, so that no event is missed between the last page and the first wait.
         let registered = self.interests.register(selector.interest());
         let start = begin(from, &selector);
+        let selecting = Arc::clone(&selector);
         let opened = admission::read_state(&member, deadline, move |reader| {
-            let mut source = Source::new(selector, start);
+            let mut source = Source::new(selecting, start);
             let from_position = source.begin(reader)?;
             Ok(Ok((source, from_position)))
         });
@@ -61,6 +65,7 @@ impl SubscriptionsService {
             node: self.admission.node().clone(),
             member,
             source: Some(SourceState::Idle(source)),
+            selector,
             registered,
             upcasts,
             to_upcast: Vec::new(),
@@ -92,6 +97,7 @@ struct Follower {
     member: Arc<Member>,
     /// `None` while a page is being read.
     source: Option<SourceState>,
+    selector: Arc<Selector>,
     registered: Registered,
     upcasts: Option<Upcasting>,
     /// Events of the last page that are not sent yet. Upcast events can need several messages.
@@ -151,8 +157,8 @@ impl Follower {
                 let converted = upcasts.convert_first(self.to_upcast.clone()).await;
                 self.to_upcast.drain(..converted.len());
                 self.is_caught_up = false;
-                let events = converted.iter().map(wire::event).collect();
-                return Ok(Some(Message::Events(v1::EventBatch { events })));
+                let events = converted.into_iter().map(upcast_message).collect();
+                return Ok(Some(self.batch(events)));
             }
             match self.next {
                 Step::Header { from_position } => {
@@ -178,7 +184,7 @@ impl Follower {
                     }
                     if !events.is_empty() {
                         self.is_caught_up = false;
-                        return Ok(Some(Message::Events(v1::EventBatch { events })));
+                        return Ok(Some(self.batch(events)));
                     }
                     if !caught_up {
                         // No event of the page is selected. Other tasks must be able to run in between.
@@ -189,12 +195,20 @@ impl Follower {
                     self.next = Step::Wait;
                     if !self.is_caught_up {
                         self.is_caught_up = true;
-                        return Ok(Some(Message::CaughtUp(v1::CaughtUp { next_position })));
+                        let filter_failures = self.selector.take_failures();
+                        return Ok(Some(Message::CaughtUp(v1::CaughtUp {
+                            next_position,
+                            filter_failures,
+                        })));
                     }
                 }
                 Step::End => return Ok(None),
             }
         }
+    }
+
+    fn batch(&self, events: Vec<v1::Event>) -> Message {
+        Message::Events(v1::EventBatch { events, filter_failures: self.selector.take_failures() })
     }
 
     /// Reads a page: new events in memory directly, everything else on another thread. In the second case it also

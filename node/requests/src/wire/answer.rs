@@ -60,6 +60,7 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
         epoch_us: recorded.epoch_us,
         erased,
         encryption_key: recorded.key_name().unwrap_or_default().to_owned(),
+        upcast_error: String::new(),
     }
 }
 

@@ -237,6 +237,7 @@ struct Derived {
     correlation_id: Option<String>,
     actor_id: Option<String>,
     schema_version: u32,
+    occurred_at_us: Option<i64>,
 }
 
 impl Derived {
@@ -249,7 +250,8 @@ impl Derived {
         let outright = event.causation_id.is_some()
             && event.correlation_id.is_some()
             && event.actor_id.is_some()
-            && event.schema_version.is_some();
+            && event.schema_version.is_some()
+            && event.occurred_at_us.is_some();
         let found = if outright {
             FromMetadata::default()
         } else {
@@ -273,6 +275,7 @@ impl Derived {
             correlation_id: in_one_spelling(correlation_id, correlation, has_canonical_ids),
             actor_id: reference("actor_id", event.actor_id.as_ref(), found.actor_id)?,
             schema_version: schema_version(place, event.schema_version, found.schema_version)?,
+            occurred_at_us: event.occurred_at_us.or(found.occurred_at_us),
         })
     }
 }
@@ -335,7 +338,7 @@ fn draft<'a>(
     draft.correlation_id = derived.correlation_id.as_deref().or(event.correlation_id.as_deref());
     draft.actor_id = event.actor_id.as_deref().or(derived.actor_id.as_deref());
     draft.schema_version = derived.schema_version;
-    draft.occurred_at_us = event.occurred_at_us;
+    draft.occurred_at_us = derived.occurred_at_us;
     Ok(draft)
 }
 

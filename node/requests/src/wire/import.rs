@@ -5,6 +5,7 @@ use reckon_engine::engine::RecordedEvent;
 use reckon_engine::engine::import::{IMPORT_EVENTS_MAX, ImportEvent, ImportRefusal};
 use reckon_engine::event::{
     CorruptRecord, DEFAULT_SCHEMA_VERSION, EventDraft, EventView, KeyId, encode_record,
+    metadata_version,
 };
 use tonic::Status;
 use uuid::Uuid;
@@ -132,7 +133,11 @@ fn import_event(index: usize, event: &v1::Event, preserve: bool) -> Result<Impor
     draft.causation_id = causation_id.as_deref();
     draft.correlation_id = correlation_id.as_deref();
     draft.actor_id = event.actor_id.as_deref();
-    draft.schema_version = event.schema_version.max(DEFAULT_SCHEMA_VERSION);
+    draft.schema_version = match event.schema_version {
+        0 => metadata_version(&event.metadata, &event.metadata_content_type)
+            .unwrap_or(DEFAULT_SCHEMA_VERSION),
+        given => given,
+    };
     let (tags, bytes) = (draft.tags().len(), draft.encoded_len());
     if tags > TAGS.maximum {
         return Err(limit_exceeded(&field("tags"), TAGS, tags, "different tags", ""));

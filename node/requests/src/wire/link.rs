@@ -4,7 +4,9 @@ use prost::Message as _;
 use reckon_api::v1::link_definition::Source;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
-use reckon_delivery::links::definition::{Definition, DefinitionError, decode, source_field};
+use reckon_delivery::links::definition::{
+    Definition, DefinitionError, check_new, decode, source_field,
+};
 use reckon_engine::engine::links::{LINKS_MAX, LinkCommand, LinkRefusal, LinkState, link_stream};
 use reckon_engine::event::is_system_stream;
 use tonic::Status;
@@ -23,11 +25,12 @@ pub fn check_link_name(field: &str, name: &str) -> Result<(), Status> {
     check_not_system(|| field.to_owned(), name)
 }
 
-/// Checks a new link. `creation` must be a new id. Compiling the expressions can take long, so this must not run on a
-/// thread of the async runtime.
+/// Checks a new link. `exists`: a link has its name. `creation` must be a new id. Compiling the expressions can take
+/// long, so this must not run on a thread of the async runtime.
 pub fn create_link_command(
     definition: v1::LinkDefinition,
     start: bool,
+    exists: bool,
     creation: Uuid,
 ) -> Result<LinkCommand, Status> {
     check_link_name("definition.name", &definition.name)?;
@@ -45,6 +48,9 @@ pub fn create_link_command(
         }
         DefinitionError::Decode(error) => Reason::Internal.plain(error.to_string()),
     })?;
+    if !exists {
+        check_new(&definition).map_err(filter_status)?;
+    }
     Ok(LinkCommand::Create {
         definition: definition.encode_to_vec().into(),
         backfill: definition.backfill,

@@ -1,15 +1,18 @@
-//! Reads causation, correlation, actor and schema version from an event's metadata. Applications written for other
-//! event stores put them there.
+//! Reads causation, correlation, actor, schema version and time from an event's metadata. Applications written for
+//! other event stores put them there.
 
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Range;
 
-use reckon_engine::event::{is_json, repaired_json};
+use reckon_engine::event::{as_schema_version, is_json, plain_json, repaired_json};
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::Value;
 
-/// The byte order mark in UTF-8, which Windows programs write before a text.
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+/// The years 1 to 9999, in milliseconds since 1970.
+const MILLISECONDS: Range<f64> = -62_135_596_800_000.0..253_402_300_800_000.0;
+/// The years 2001 to 2286, in seconds since 1970.
+const SECONDS: Range<f64> = 1e9..1e10;
 
 /// A value and its key in the metadata.
 pub(super) type Found<T> = Option<(&'static str, T)>;
@@ -21,15 +24,16 @@ pub(super) struct FromMetadata {
     pub correlation_id: Found<String>,
     pub actor_id: Found<String>,
     pub schema_version: Option<u32>,
+    pub occurred_at_us: Option<i64>,
 }
 
 impl FromMetadata {
     /// Reads metadata. If it is not a JSON object, there are no values; this is not an error, because clients may store
     /// any metadata.
     pub fn read(metadata: &[u8], content_type: &str) -> Self {
+        let metadata = &*plain_json(metadata);
         // Without this check an array would be accepted too, with its values in the order of the fields.
-        let unmarked = metadata.strip_prefix(BYTE_ORDER_MARK).unwrap_or(metadata);
-        let is_object = unmarked.trim_ascii_start().starts_with(b"{");
+        let is_object = metadata.trim_ascii_start().starts_with(b"{");
         if !is_object || !is_json(content_type) {
             return Self::default();
         }
@@ -57,11 +61,14 @@ impl From<Keys> for FromMetadata {
                 ("$actorId", keys.dollar_actor_id),
                 ("actorId", keys.camel_actor_id),
             ]),
-            schema_version: version(&[
+            schema_version: [
                 keys.schema_version,
                 keys.dollar_schema_version,
                 keys.camel_schema_version,
-            ]),
+            ]
+            .iter()
+            .find_map(as_schema_version),
+            occurred_at_us: time_us(&keys.timestamp),
         }
     }
 }
@@ -81,6 +88,7 @@ struct Keys {
     schema_version: Value,
     dollar_schema_version: Value,
     camel_schema_version: Value,
+    timestamp: Value,
 }
 
 impl Keys {
@@ -98,6 +106,7 @@ impl Keys {
             "schema_version" => &mut self.schema_version,
             "$schemaVersion" => &mut self.dollar_schema_version,
             "schemaVersion" => &mut self.camel_schema_version,
+            "timestamp" => &mut self.timestamp,
             _ => return None,
         })
     }
@@ -139,19 +148,10 @@ fn text(candidates: [(&'static str, Value); 3]) -> Found<String> {
     })
 }
 
-/// Returns the first value that is a positive whole number in any notation. Other values are ignored, because another
-/// program may use the key for something else.
-fn version(candidates: &[Value; 3]) -> Option<u32> {
-    candidates.iter().find_map(|value| {
-        let text = match value {
-            Value::Number(number) => number.to_string(),
-            Value::String(text) => text.trim().to_owned(),
-            _ => return None,
-        };
-        let whole = text.parse().ok().or_else(|| {
-            let number: f64 = text.parse().ok()?;
-            (number.fract() == 0.0).then(|| format!("{number:.0}").parse().ok())?
-        });
-        whole.filter(|version| *version > 0)
-    })
+/// Converts milliseconds since 1970 to microseconds. Numbers of another size are ignored: they have another unit.
+#[allow(clippy::cast_possible_truncation, reason = "the number is in range")]
+fn time_us(value: &Value) -> Option<i64> {
+    let time_ms = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok())?;
+    let is_valid = MILLISECONDS.contains(&time_ms) && !SECONDS.contains(&time_ms);
+    is_valid.then(|| time_ms.trunc() as i64 * 1_000 + (time_ms.fract() * 1_000.0).round() as i64)
 }

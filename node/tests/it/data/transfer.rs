@@ -174,13 +174,13 @@ async fn import_stops_at_the_refused_line() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn import_dates_events_and_derives_nothing() {
+async fn import_derives_only_an_absent_schema_version() {
     let (_store, client) = one_node(&[]).await;
     let metadata = r#"{"actor_id": "x", "schema_version": 4}"#.into();
     client.import(request(vec![v1::Event { metadata, ..recorded(7, "a") }], false)).await.unwrap();
     let stored = read_stream(&client, "a").await.remove(0);
     assert_eq!((stored.version, stored.occurred_at_us), (0, Some(1_007)));
-    assert_eq!((stored.actor_id, stored.schema_version), (None, 1));
+    assert_eq!((stored.actor_id, stored.schema_version), (None, 4));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -92,6 +92,42 @@ async fn metrics_count_converted_and_failed_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn answers_count_failed_upcasts_and_filters() {
+    let (store, client) = one_node(&[]).await;
+    let data = [r#"{"total":5}"#, "{}", r#"{"total":"5"}"#];
+    append(&client, "orders-1", data.map(|data| event("Placed", data)).to_vec()).await;
+    register(&client, 2, "{'data': {'cents': event.data.total * 100}}").await;
+    for (command, field) in [
+        ("aggregate orders-1 --upcast --sum cents", "upcast_failures"),
+        ("aggregate --where event.data.total>1 --statistics", "filter_failures"),
+        ("count --where event.data.total>1", "filter_failures"),
+        ("any --where event.data.total>9", "filter_failures"),
+    ] {
+        let arguments: Vec<_> = command.split(' ').chain(["--output", "json"]).collect();
+        let answer: Value = serde_json::from_str(&reckon(&store.nodes[0], &arguments)).unwrap();
+        assert_eq!(answer[field], 2, "{command}");
+    }
+
+    let kind = Some(v1::filter_term::Kind::Expression("event.data.total > 9".to_owned()));
+    let filter = Some(v1::Filter { terms: vec![v1::FilterTerm { kind, negate: false }] });
+    let expected = Some(v1::FilterFailures { events: 2, missing_fields: 1, first_position: 1 });
+    let request = v1::ReadAllRequest { filter: filter.clone(), ..Default::default() };
+    let mut reading = client.read_all(request).await.unwrap();
+    assert_eq!(reading.try_next().await.unwrap(), None);
+    assert_eq!(reading.take_filter_failures(), expected);
+    let mut following = client.follow(v1::FollowRequest { filter, ..Default::default() });
+    assert!(matches!(following.try_next().await, Ok(Some(Followed::CaughtUp { .. }))));
+    assert_eq!(following.take_filter_failures(), expected);
+
+    let mut consumer = consumer(&client).await;
+    for is_converted in [true, false, false] {
+        let delivery = consumer.next().await;
+        consumer.ack(&delivery);
+        assert_eq!(delivery.event.unwrap().upcast_error.is_empty(), is_converted);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn open_calls_use_newly_registered_steps() {
     let (_store, client) = one_node(&[]).await;
     let (mut following, mut consumer) = (follow(&client), consumer(&client).await);

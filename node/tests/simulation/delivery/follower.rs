@@ -108,7 +108,7 @@ impl Follower {
                     ledger.note(Note::Received(seen(event)));
                 }
             }
-            Some(ResponseMessage::CaughtUp(v1::CaughtUp { next_position })) => {
+            Some(ResponseMessage::CaughtUp(v1::CaughtUp { next_position, .. })) => {
                 if !of_stream {
                     self.next = self.next.max(next_position);
                 }

@@ -111,7 +111,10 @@ impl Consumption {
                     {
                         return Ok(Some(Consumed::Deliveries(deliveries)));
                     }
-                    Some(consume_response::Message::CaughtUp(v1::CaughtUp { next_position })) => {
+                    Some(consume_response::Message::CaughtUp(v1::CaughtUp {
+                        next_position,
+                        ..
+                    })) => {
                         return Ok(Some(Consumed::CaughtUp { next_position }));
                     }
                     Some(consume_response::Message::Role(v1::ConsumerRole { standby })) => {

@@ -226,7 +226,7 @@ fn answer<T: Send + 'static>(
         Some(act) => panic!("a read cannot {act:?}"),
     };
     for event in events.into_iter().take(broken_after.unwrap_or(usize::MAX)) {
-        messages.push(Ok(wrap(v1::EventBatch { events: vec![event] })));
+        messages.push(Ok(wrap(v1::EventBatch { events: vec![event], filter_failures: None })));
     }
     if broken_after.is_some() {
         messages.push(Err(status));
@@ -422,7 +422,10 @@ impl Streams for Scripted {
             messages.push(Err(Status::unavailable("the connection broke")));
             return Ok(Response::new(Box::pin(futures::stream::iter(messages))));
         }
-        messages.push(Ok(wrap(Message::CaughtUp(v1::CaughtUp { next_position: end }))));
+        messages.push(Ok(wrap(Message::CaughtUp(v1::CaughtUp {
+            next_position: end,
+            filter_failures: None,
+        }))));
         let open = futures::stream::iter(messages).chain(futures::stream::pending());
         Ok(Response::new(Box::pin(open)))
     }

@@ -197,7 +197,12 @@ impl Subscriptions for Scripted {
         if let Some(count) = broken_after {
             let events = self.chosen(&request, from).0.into_iter().take(count);
             let events: Vec<_> = events
-                .map(|event| wrap(Message::Events(v1::EventBatch { events: vec![event] })))
+                .map(|event| {
+                    wrap(Message::Events(v1::EventBatch {
+                        events: vec![event],
+                        filter_failures: None,
+                    }))
+                })
                 .chain([Err(status)])
                 .collect();
             return Ok(Response::new(header.chain(futures::stream::iter(events)).boxed()));
@@ -220,11 +225,14 @@ impl Subscriptions for Scripted {
                     Some(last) => {
                         next = if by_version { last.version } else { last.position } + 1;
                         caught_up = false;
-                        Message::Events(v1::EventBatch { events })
+                        Message::Events(v1::EventBatch { events, filter_failures: None })
                     }
                     None if !caught_up => {
                         caught_up = true;
-                        Message::CaughtUp(v1::CaughtUp { next_position: end })
+                        Message::CaughtUp(v1::CaughtUp {
+                            next_position: end,
+                            filter_failures: None,
+                        })
                     }
                     None => {
                         changes.changed().await.ok()?;

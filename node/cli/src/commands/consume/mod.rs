@@ -13,6 +13,7 @@ use self::exec::Exec;
 use crate::arguments::time::duration;
 use crate::failure::Failure;
 use crate::output::events::{Shown, print};
+use crate::output::failures::Failures;
 use crate::output::{Output, print_status_line};
 use crate::process::{consumer_name, termination_signal};
 
@@ -93,6 +94,9 @@ impl Consume {
         let first_failure = RefCell::new(None::<Failure>);
         let output = RefCell::new(output);
         let handler = async |delivery: v1::Delivery| {
+            let mut failures = Failures::default();
+            delivery.event.iter().for_each(|event| failures.add_event(event));
+            failures.report(&mut output.borrow_mut())?;
             if let Some(exec) = &exec {
                 let unable = |source| Failure::Input { name: exec.program(), source };
                 let settlement = exec.run(&delivery).await.map_err(unable)?;

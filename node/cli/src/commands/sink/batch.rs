@@ -31,6 +31,10 @@ impl Batches {
     /// Queues an event for sending, and completes with its settlement. If the sink is gone permanently, it never
     /// completes; the consumer returns the event when it ends.
     pub fn deliver(&self, delivery: v1::Delivery) -> impl Future<Output = Settlement> + use<> {
+        if let Some(event) = delivery.event.as_ref().filter(|it| !it.upcast_error.is_empty()) {
+            let (position, error) = (event.position, &event.upcast_error);
+            tracing::warn!(position, error, "an event is sent in an older schema version");
+        }
         let (settle, settled) = oneshot::channel();
         // The receiving task runs until this sender is dropped.
         let _ = self.waiting.send((delivery, settle));

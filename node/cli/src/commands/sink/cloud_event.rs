@@ -14,7 +14,7 @@ use reckon_api::v1;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use crate::event_json::is_json;
+use crate::event_json::{is_json, without_mark};
 
 const SPEC_VERSION: &str = "1.0";
 
@@ -126,7 +126,7 @@ impl<'a> CloudEvent<'a> {
             reckonerased: event.erased.then_some("true"),
         };
         let data = is_json(&event.data_content_type)
-            .then(|| serde_json::from_slice(&event.data).ok())
+            .then(|| serde_json::from_slice(without_mark(&event.data)).ok())
             .flatten();
         let data_base64 =
             (data.is_none() && !event.data.is_empty()).then(|| STANDARD.encode(&event.data));

@@ -3,13 +3,18 @@
 use std::sync::LazyLock;
 
 use proptest::prelude::*;
+use prost::Message as _;
+use reckon_api::v1;
 use reckon_base::limits;
+use reckon_base::metrics::Metrics;
 use reckon_engine::engine::RecordedEvent;
+use reckon_engine::engine::schemas::{SchemaCommand, Schemas};
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_engine::filter::{Transform, TransformError};
 use uuid::Uuid;
 
-use super::upcast_event;
+use super::{Converted, Upcaster, upcast_event};
+use crate::schemas::Registry;
 
 /// Appends the version that it sees to the data.
 static APPENDS: LazyLock<Transform> =
@@ -77,9 +82,9 @@ proptest! {
     ) {
         let stored = event(first, "[1.10]", "");
         let result = upcast_event(&stored, current, |version| match steps[version as usize] {
-            Step::Appends => Some(&*APPENDS),
-            Step::Marks => Some(&*MARKS),
-            Step::Fails => Some(&*FAILS),
+            Step::Appends => Some((version + 1, &*APPENDS)),
+            Step::Marks => Some((version + 1, &*MARKS)),
+            Step::Fails => Some((version + 1, &*FAILS)),
             Step::Missing => None,
         });
         match model(&steps, first, current) {
@@ -99,15 +104,15 @@ proptest! {
 fn oversized_result_fails_the_step() {
     let stored = event(1, &format!("\"{}\"", "a".repeat(600_000)), "");
     let doubles = compile("{'data': event.data, 'metadata': event.data}");
-    let error = upcast_event(&stored, 2, |_| Some(&doubles)).unwrap_err();
+    let error = upcast_event(&stored, 2, |from| Some((from + 1, &doubles))).unwrap_err();
     assert!(error.to_string().contains("returns an event of"), "{error}");
 }
 
 #[test]
 fn long_costly_chain_ends_at_a_limit() {
     let (stored, constant) = (event(1, "1", &"a".repeat(900_000)), compile("{'data': 1}"));
-    assert!(upcast_event(&stored, 20, |_| Some(&constant)).is_ok());
-    let error = upcast_event(&stored, 100, |_| Some(&constant)).unwrap_err().error;
+    assert!(upcast_event(&stored, 20, |from| Some((from + 1, &constant))).is_ok());
+    let error = upcast_event(&stored, 100, |from| Some((from + 1, &constant))).unwrap_err().error;
     assert_eq!(error, TransformError::TooCostly { steps_max: limits::UPCAST_EVENT_STEPS_MAX });
 }
 
@@ -120,7 +125,64 @@ fn content_type_describes_the_new_data() {
     ] {
         let mut draft = EventDraft::new(Uuid::from_u128(1), "Placed", b"");
         draft.data_content_type = stored;
-        let converted = upcast_event(&recorded(draft), 2, |_| Some(&constant)).unwrap().unwrap();
+        let converted =
+            upcast_event(&recorded(draft), 2, |from| Some((from + 1, &constant))).unwrap().unwrap();
         assert_eq!(converted.event().data_content_type, expected);
+    }
+}
+
+/// Registers versions, each with steps from these versions, and upcasts an event.
+fn upcast(versions: &[(u32, &[u32])], stored: RecordedEvent) -> Converted {
+    let mut schemas = Schemas::default();
+    for &(version, steps) in versions {
+        let transform = "{'data': event.data + [event.schema_version]}";
+        let step = |&from_version| v1::UpcastStep { from_version, transform: transform.to_owned() };
+        let upcasts = steps.iter().map(step).collect();
+        let definition = v1::SchemaDefinition { upcasts, ..Default::default() };
+        let (event_type, definition) = ("Placed".to_owned(), definition.encode_to_vec().into());
+        let command =
+            SchemaCommand::Register { event_type, version, definition, enforcement: None };
+        schemas.apply(command, 1).unwrap();
+    }
+    let upcaster =
+        Upcaster::new(schemas, Registry::new(None), Metrics::new("store").upcasts().clone());
+    upcaster.upcast_first(&[stored]).remove(0)
+}
+
+#[test]
+fn chain_ends_at_a_registered_version() {
+    let check = |versions: &[(u32, &[u32])], version, data: &str, is_current| {
+        let converted = upcast(versions, event(1, "[]", r#"{"schema_version":1}"#));
+        let expected = event(version, data, &format!(r#"{{"schema_version":{version}}}"#));
+        assert_eq!(converted.event.event(), expected.event(), "{versions:?}");
+        assert_eq!(converted.error.is_none(), is_current, "{versions:?}");
+    };
+    check(&[(1, &[]), (3, &[1])], 3, "[1]", true);
+    check(&[(3, &[1, 2])], 3, "[1,2]", true);
+    check(&[(10, &[1]), (20, &[10])], 20, "[1,10]", true);
+    check(&[(3, &[1]), (4, &[])], 3, "[1]", false);
+    check(&[(2, &[])], 1, "[]", false);
+}
+
+#[test]
+fn failed_step_is_named_beside_the_event() {
+    let converted = upcast(&[(2, &[1])], event(1, "{}", ""));
+    assert_eq!(converted.event.event().data, b"{}");
+    assert!(converted.error.unwrap().starts_with("the upcast from version 1 cannot be evaluated"));
+}
+
+#[test]
+fn data_changed_by_link_is_not_converted() {
+    for (stream_id, metadata, version) in [
+        ("$link:a", r#"{"source_data_changed":true}"#, 1),
+        ("$link:a", "{}", 2),
+        ("copy", r#"{"source_data_changed":true}"#, 2),
+    ] {
+        let mut draft = EventDraft::new(Uuid::nil(), "Placed", b"[]");
+        draft.metadata = metadata.as_bytes();
+        let record = encode_record(stream_id, &[draft]).unwrap();
+        let converted = upcast(&[(2, &[1])], RecordedEvent::from_record(record, 0, 0, 0));
+        assert_eq!(converted.event.event().schema_version, version, "{stream_id} {metadata}");
+        assert_eq!(converted.error.is_some(), version == 1);
     }
 }

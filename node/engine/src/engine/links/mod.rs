@@ -22,6 +22,9 @@ use crate::event::RecordView;
 /// The beginning of the names of link streams.
 pub const LINK_STREAM_PREFIX: &str = "$link:";
 
+/// The field in the metadata of a derived event whose data a transform has changed, without stating its schema version.
+pub const DATA_CHANGED_FIELD: &str = "source_data_changed";
+
 /// Most links of a store. Apply enforces it, so it never changes.
 pub const LINKS_MAX: usize = 256;
 

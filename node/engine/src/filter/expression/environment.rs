@@ -10,8 +10,9 @@ use cel::common::types::{
 use cel::common::value::{CowVal, StaticVal, Val};
 use cel::{Env, ExecutionError, extensions};
 
-use super::extended;
+use super::arithmetic::{DOUBLE, WHOLE};
 use super::meter::Meter;
+use super::{arithmetic, extended, time};
 use crate::filter::regular_expression::Compiled;
 
 /// `@charge(@meter, value)`: charges for a pass over the value, and returns it.
@@ -45,7 +46,14 @@ pub(super) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
         .and_then(|()| env.add_overload(KEY, KEY, any(2), key))
         .and_then(|()| env.add_overload(RANGE, RANGE, any(3), range))
         .and_then(|()| env.add_overload(SEARCH, SEARCH, any(3), search))
+        .and_then(|()| env.add_overload(time::UTC, time::UTC, any(1), time::utc))
+        .and_then(|()| env.add_overload(time::DURATION, time::DURATION, any(1), time::duration))
+        .and_then(|()| env.add_overload(DOUBLE, DOUBLE, any(1), arithmetic::double))
+        .and_then(|()| env.add_overload(WHOLE, WHOLE, any(1), arithmetic::whole))
         .expect("function names are distinct, and no function of CEL begins with @");
+    for (_operator, name, function) in arithmetic::OPERATORS {
+        env.add_overload(name, name, any(2), function).expect("operators have distinct names");
+    }
     for (name, counts, function) in extended::INTERNAL {
         for &count in counts {
             env.add_overload(name, &format!("{name}{count}"), any(count), function)

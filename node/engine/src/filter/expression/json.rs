@@ -1,5 +1,6 @@
 //! Converts JSON to values of the expression language. Borrows strings where possible.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
 
@@ -11,7 +12,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 use serde_json::de::Read;
 
 use super::number::{NumberTexts, WrittenNumber};
-use crate::event::repaired_json;
+use crate::event::{plain_json, repaired_json};
 
 type Boxed<'a> = Box<dyn Val + 'a>;
 
@@ -20,29 +21,17 @@ type Boxed<'a> = Box<dyn Val + 'a>;
 /// describes how invalid values are replaced. The text may be UTF-8 or UTF-16. With `keeps_numbers`, every double
 /// is a [`WrittenNumber`].
 pub(super) fn parse(bytes: &[u8], keeps_numbers: bool) -> Option<Boxed<'_>> {
-    read(serde_json::Deserializer::from_slice(bytes), keeps_numbers.then_some(bytes)).or_else(
-        || {
-            let decoded = decode_utf16(bytes);
-            let repaired = repaired_json(decoded.as_deref().map_or(bytes, str::as_bytes))?;
-            read(
-                serde_json::Deserializer::from_reader(&*repaired),
-                keeps_numbers.then_some(&*repaired),
-            )
-        },
-    )
-}
-
-/// Decodes UTF-16; `None` for other encodings. Without a byte order mark, the zero byte of the first character shows
-/// the byte order, because JSON begins with an ASCII character.
-fn decode_utf16(bytes: &[u8]) -> Option<String> {
-    let decode_unit: fn([u8; 2]) -> u16 = match bytes {
-        [0xff, 0xfe, ..] | [_, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, ..] => u16::from_be_bytes,
-        _ => return None,
+    let read_owned = |json: &[u8]| {
+        read(serde_json::Deserializer::from_reader(json), keeps_numbers.then_some(json))
     };
-    let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-    let units: Vec<u16> = pairs.iter().copied().map(decode_unit).collect();
-    Some(String::from_utf16_lossy(&units))
+    let json = plain_json(bytes);
+    let strict = match json {
+        Cow::Borrowed(json) => {
+            read(serde_json::Deserializer::from_slice(json), keeps_numbers.then_some(json))
+        }
+        Cow::Owned(ref json) => read_owned(json),
+    };
+    strict.or_else(|| read_owned(&repaired_json(&json)?))
 }
 
 /// `text` is the input of the deserializer, if numbers keep their text.

@@ -5,6 +5,8 @@
 //! names and types that needs no event, a restriction to deterministic functions with linear cost, parsing of an
 //! event's data on first use, and a count of steps.
 
+mod arithmetic;
+mod constants;
 mod environment;
 mod error;
 mod extended;
@@ -17,6 +19,7 @@ mod output;
 mod parse;
 mod program;
 mod rule;
+mod time;
 mod transform;
 mod tree;
 mod types;
@@ -27,7 +30,7 @@ use std::sync::Arc;
 use std::thread;
 
 use cel::common::ast::IdedExpr;
-use cel::{Context, Value};
+use cel::{Context, ExecutionError, Value};
 
 use environment::{ENVIRONMENT, RegexValue};
 pub use error::{ExpressionError, OverBudget, TransformError};
@@ -44,6 +47,8 @@ use values::Bindings;
 pub use values::{EventValues, is_id_field};
 use weave::{Instrumented, instrument};
 
+use super::FilterError;
+use super::failures::Failure;
 use crate::limits;
 
 /// The properties of an expression that do not depend on an event.
@@ -60,11 +65,28 @@ pub struct Checked {
 /// Checks an expression as compiling does, and returns its type.
 pub fn check_expression(text: &str) -> Result<Checked, ExpressionError> {
     let instrumented = instrument_text(text, Dialect::Filter)?;
+    if let Some(error) = instrumented.invalid_constant {
+        return Err(error);
+    }
     Ok(Checked {
-        result_type: instrumented.result_type,
+        result_type: match instrumented.result_type {
+            StaticType::Number => StaticType::Dyn,
+            known => known,
+        },
         filter: instrumented.result_type.may_be(StaticType::Bool),
         variables: instrumented.variables.iter().map(|name| format!("event.{name}")).collect(),
     })
+}
+
+/// Refuses a new expression, rule or transform with a constant that cannot be evaluated. Compiling accepts it, because
+/// earlier releases have stored such expressions. An empty text is no expression.
+pub fn check_constants(field: &str, text: &str) -> Result<(), FilterError> {
+    if text.is_empty() {
+        return Ok(());
+    }
+    // Compiling reports all other errors.
+    let invalid = instrument_text(text, Dialect::Extended).ok().and_then(|it| it.invalid_constant);
+    invalid.map_or(Ok(()), |error| Err(error.in_field(field.to_owned())))
 }
 
 /// Parses an expression and inserts the calls that charge steps. Runs on a thread of its own, because an expression
@@ -94,24 +116,31 @@ pub struct Expression {
     regexes: Vec<RegexValue>,
     /// Number of nodes: the steps of an evaluation without data.
     nodes: u64,
+    invalid_constant: Option<ExpressionError>,
 }
 
 impl Expression {
     /// Compiles an expression whose result is a bool, or may be one.
     pub fn compile(text: &str) -> Result<Self, ExpressionError> {
-        let Instrumented { root, result_type, regexes, .. } =
+        let Instrumented { root, result_type, regexes, invalid_constant, .. } =
             instrument_text(text, Dialect::Filter)?;
         if !result_type.may_be(StaticType::Bool) {
             let reason = format!("returns {result_type}; a filter must return bool");
             return Err(ExpressionError::invalid(0, reason));
         }
         let nodes = tree::size(&root).nodes as u64;
-        Ok(Self { root, regexes, nodes })
+        Ok(Self { root, regexes, nodes, invalid_constant })
+    }
+
+    /// Like [`Self::compile`], for an expression that is never stored. Refuses a constant that cannot be evaluated.
+    pub fn compile_new(text: &str) -> Result<Self, ExpressionError> {
+        let mut compiled = Self::compile(text)?;
+        compiled.invalid_constant.take().map_or(Ok(compiled), Err)
     }
 
     /// Compiles an expression whose result is a string, int, uint or bool, or may be one.
     pub fn compile_text(text: &str) -> Result<Self, ExpressionError> {
-        let Instrumented { root, result_type, regexes, .. } =
+        let Instrumented { root, result_type, regexes, invalid_constant, .. } =
             instrument_text(text, Dialect::Filter)?;
         let texts = [StaticType::String, StaticType::Int, StaticType::Uint, StaticType::Bool];
         if !texts.iter().any(|&text| result_type.may_be(text)) {
@@ -120,18 +149,24 @@ impl Expression {
             return Err(ExpressionError::invalid(0, reason));
         }
         let nodes = tree::size(&root).nodes as u64;
-        Ok(Self { root, regexes, nodes })
+        Ok(Self { root, regexes, nodes, invalid_constant })
     }
 
     /// Whether the expression returns `true` for the event. A missing field, a value of another type and every other
-    /// error of the evaluation count as `false`.
+    /// error of the evaluation count as `false`, and are recorded in `values`.
     pub fn holds(&self, values: &EventValues<'_>) -> Result<bool, OverBudget> {
-        Ok(matches!(self.evaluate(values)?, Some(Value::Bool(true))))
+        let failure = match self.evaluate(values)? {
+            Ok(Value::Bool(holds)) => return Ok(holds),
+            Err(ExecutionError::NoSuchKey(_)) => Failure::MissingField,
+            _ => Failure::Other,
+        };
+        values.failure.get_or_init(|| failure);
+        Ok(false)
     }
 
     /// The result of the expression for the event, as text; `None` if it has another type or cannot be evaluated.
     pub fn text(&self, values: &EventValues<'_>) -> Result<Option<String>, OverBudget> {
-        Ok(match self.evaluate(values)? {
+        Ok(match self.evaluate(values)?.ok() {
             Some(Value::String(text)) => Some(Arc::unwrap_or_clone(text)),
             Some(Value::Int(number)) => Some(number.to_string()),
             Some(Value::UInt(number)) => Some(number.to_string()),
@@ -140,14 +175,13 @@ impl Expression {
         })
     }
 
-    /// The result of the expression; `None` if it cannot be evaluated.
-    fn evaluate(&self, values: &EventValues<'_>) -> Result<Option<Value>, OverBudget> {
+    fn evaluate(&self, values: &EventValues<'_>) -> Result<cel::ResolveResult, OverBudget> {
         let steps_max = values.steps_max();
         let meter = Meter::new(steps_max.saturating_sub(self.nodes));
         let bindings = Bindings { values, meter, regexes: &self.regexes };
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         context.set_variable_resolver(&bindings);
-        let value = Value::resolve(&self.root, &context).ok();
+        let value = Value::resolve(&self.root, &context);
         if bindings.meter.exhausted() { Err(OverBudget { steps_max }) } else { Ok(value) }
     }
 }

@@ -26,6 +26,10 @@ impl Parsed {
         Ok(Self { root, source })
     }
 
+    pub fn text(&self) -> &str {
+        &self.source.source
+    }
+
     /// The offset of a node, in bytes.
     pub fn offset(&self, id: u64) -> usize {
         let start = self.source.offset_for(id).map_or(0, |(start, _)| start as usize);

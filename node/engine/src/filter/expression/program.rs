@@ -89,36 +89,32 @@ impl Program {
         if bindings.meter.exhausted() {
             return Err(TransformError::TooCostly { steps_max });
         }
-        let value = result.map_err(|error| TransformError::Failed(self.describe(&error)))?;
+        let value = result.map_err(|error| TransformError::Failed(describe(&error, &self.text)))?;
         convert(value.as_ref())
     }
+}
 
-    /// Describes an error without the values in it, which may come from the event.
-    fn describe(&self, error: &ExecutionError) -> String {
-        match error {
-            ExecutionError::NoSuchKey(key) if self.text.contains(&format!(".{key}")) => {
-                format!("the field {key} is missing")
-            }
-            ExecutionError::NoSuchKey(_) => "a key is missing".to_owned(),
-            // Contains only the names of a function and of types.
-            ExecutionError::NoSuchOverload(overload) => overload.to_string(),
-            ExecutionError::FunctionError { function, .. } => {
-                format!("an argument of {function} is invalid")
-            }
-            ExecutionError::UnsupportedBinaryOperator(name, left, right) => {
-                format!(
-                    "the operator {name} cannot combine {} and {}",
-                    left.type_of(),
-                    right.type_of()
-                )
-            }
-            ExecutionError::DivisionByZero(_) | ExecutionError::RemainderByZero(_) => {
-                "a number is divided by zero".to_owned()
-            }
-            ExecutionError::Overflow(name, ..) => format!("the operator {name} overflows"),
-            ExecutionError::IndexOutOfBounds(_) => "an index is out of range".to_owned(),
-            ExecutionError::DuplicateKey(_) => "a map has the same key twice".to_owned(),
-            _ => "a value has the wrong type".to_owned(),
+/// Describes an error without the values in it, which may come from the event. `text` is the expression.
+pub(super) fn describe(error: &ExecutionError, text: &str) -> String {
+    match error {
+        ExecutionError::NoSuchKey(key) if text.contains(&format!(".{key}")) => {
+            format!("the field {key} is missing")
         }
+        ExecutionError::NoSuchKey(_) => "a key is missing".to_owned(),
+        // Contains only the names of a function and of types.
+        ExecutionError::NoSuchOverload(overload) => overload.to_string(),
+        ExecutionError::FunctionError { function, .. } => {
+            format!("an argument of {function} is invalid")
+        }
+        ExecutionError::UnsupportedBinaryOperator(name, left, right) => {
+            format!("the operator {name} cannot combine {} and {}", left.type_of(), right.type_of())
+        }
+        ExecutionError::DivisionByZero(_) | ExecutionError::RemainderByZero(_) => {
+            "a number is divided by zero".to_owned()
+        }
+        ExecutionError::Overflow(name, ..) => format!("the operator {name} overflows"),
+        ExecutionError::IndexOutOfBounds(_) => "an index is out of range".to_owned(),
+        ExecutionError::DuplicateKey(_) => "a map has the same key twice".to_owned(),
+        _ => "a value has the wrong type".to_owned(),
     }
 }

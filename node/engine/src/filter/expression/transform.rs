@@ -12,7 +12,7 @@ use super::program::{Input, Program};
 use super::values::EVENT;
 use super::{ExpressionError, StaticType, TransformError};
 use crate::engine::RecordedEvent;
-use crate::event::SYSTEM_PREFIX;
+use crate::event::{SYSTEM_PREFIX, plain_json};
 use crate::limits;
 
 /// A compiled expression that returns a map with new parts of an event.
@@ -173,7 +173,9 @@ fn is_content(expr: &IdedExpr) -> bool {
 }
 
 fn require_json(part: &str, stored: &[u8], parsed: &dyn Val) -> Result<(), TransformError> {
-    if parsed.downcast_ref::<CelNull>().is_none() || matches!(stored.trim_ascii(), b"" | b"null") {
+    if parsed.downcast_ref::<CelNull>().is_none()
+        || matches!(plain_json(stored).trim_ascii(), b"" | b"null")
+    {
         return Ok(());
     }
     Err(TransformError::Failed(format!("the {part} of the event is not JSON")))

@@ -34,7 +34,7 @@ pub(super) fn literal_steps(expr: &IdedExpr) -> u64 {
     steps
 }
 
-fn for_each_child(expr: &IdedExpr, visit: &mut dyn FnMut(&IdedExpr)) {
+pub(super) fn for_each_child(expr: &IdedExpr, visit: &mut dyn FnMut(&IdedExpr)) {
     match &expr.expr {
         Expr::Unspecified | Expr::Ident(_) | Expr::Literal(_) => {}
         Expr::Call(call) => call.target.as_deref().into_iter().chain(&call.args).for_each(visit),

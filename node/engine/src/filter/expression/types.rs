@@ -20,12 +20,14 @@ pub enum StaticType {
     Null,
     /// A type as a value, such as `type(1)` and `int`.
     Type,
+    /// An `int`, `uint` or `double`, depending on the event.
+    Number,
     /// The type depends on the event.
     Dyn,
 }
 
 use StaticType::{
-    Bool, Bytes, Double, Duration, Dyn, Int, List, Map, Null, String, Timestamp, Type, Uint,
+    Bool, Bytes, Double, Duration, Dyn, Int, List, Map, Null, Number, String, Timestamp, Type, Uint,
 };
 
 impl StaticType {
@@ -44,6 +46,7 @@ impl StaticType {
             Duration => "duration",
             Null => "null",
             Type => "type",
+            Number => "number",
             Dyn => "dyn",
         }
     }
@@ -62,16 +65,22 @@ impl StaticType {
 
     /// Whether a value of this type may have the type `wanted`.
     pub(super) const fn may_be(self, wanted: Self) -> bool {
-        matches!(self, Dyn) || self as u8 == wanted as u8
+        matches!((self, wanted), (Dyn, _) | (Number, Int | Uint | Double))
+            || self as u8 == wanted as u8
     }
 
     /// Whether every value of this type needs only a few bytes.
     pub(super) const fn is_scalar(self) -> bool {
-        matches!(self, Bool | Int | Uint | Double | Timestamp | Duration | Null | Type)
+        matches!(self, Bool | Int | Uint | Double | Number | Timestamp | Duration | Null | Type)
     }
 
     const fn is_number(self) -> bool {
-        matches!(self, Int | Uint | Double)
+        matches!(self, Int | Uint | Double | Number)
+    }
+
+    /// Whether a value may be a number whose type depends on the event.
+    pub(super) const fn may_be_any_number(self) -> bool {
+        matches!(self, Number | Dyn)
     }
 }
 
@@ -99,11 +108,20 @@ pub(super) fn binary(operator: &str, left: StaticType, right: StaticType) -> Opt
     }
 }
 
+/// The result type of arithmetic that converts its operands; `None` if they cannot be numbers from an event.
+pub(super) fn mixed_arithmetic(left: StaticType, right: StaticType) -> Option<StaticType> {
+    let mixes = |one: StaticType, other: StaticType| one.may_be_any_number() && other.is_number();
+    match (left, right) {
+        (Dyn, Dyn) => Some(Dyn),
+        _ => (mixes(left, right) || mixes(right, left)).then_some(Number),
+    }
+}
+
 /// The result type of an operator with one operand; `None` if it does not accept the operand.
 pub(super) fn unary(operator: &str, operand: StaticType) -> Option<StaticType> {
     match operator {
         operators::LOGICAL_NOT => operand.may_be(Bool).then_some(Bool),
-        operators::NEGATE => matches!(operand, Int | Double | Dyn).then_some(operand),
+        operators::NEGATE => matches!(operand, Int | Double | Number | Dyn).then_some(operand),
         // Macros insert it around conditions of any type.
         operators::NOT_STRICTLY_FALSE => Some(Bool),
         _ => None,
@@ -151,7 +169,10 @@ fn arithmetic(
 
 fn can_be_ordered(left: StaticType, right: StaticType) -> bool {
     let has_order = |kind| {
-        matches!(kind, Bool | Int | Uint | Double | String | Bytes | Timestamp | Duration | Dyn)
+        matches!(
+            kind,
+            Bool | Int | Uint | Double | Number | String | Bytes | Timestamp | Duration | Dyn
+        )
     };
     has_order(left) && has_order(right) && can_be_equal(left, right)
 }

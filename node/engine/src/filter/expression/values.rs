@@ -14,6 +14,7 @@ use super::meter::Meter;
 use super::types::StaticType;
 use crate::engine::RecordedEvent;
 use crate::event::{EventView, is_json};
+use crate::filter::failures::Failure;
 use crate::limits;
 
 /// The only variable.
@@ -57,6 +58,8 @@ pub struct EventValues<'a> {
     data: OnceLock<Box<dyn Val + 'a>>,
     metadata: OnceLock<Box<dyn Val + 'a>>,
     tags: OnceLock<Box<dyn Val + 'a>>,
+    /// Why the first condition could not be evaluated.
+    pub(in crate::filter) failure: OnceLock<Failure>,
 }
 
 impl<'a> EventValues<'a> {
@@ -69,6 +72,7 @@ impl<'a> EventValues<'a> {
             data: OnceLock::new(),
             metadata: OnceLock::new(),
             tags: OnceLock::new(),
+            failure: OnceLock::new(),
         }
     }
 
@@ -179,7 +183,7 @@ fn optional_id(id: Option<&str>) -> CowVal<'_, '_> {
     }
 }
 
-/// Versions, positions and times are far below the maximum of `int`, and arithmetic does not mix `int` and `uint`.
+/// Versions, positions and times are far below the maximum of `int`, and literals are `int`.
 fn number<'a>(number: u64) -> CowVal<'a, 'a> {
     CowVal::owned(CelInt::from(i64::try_from(number).unwrap_or(i64::MAX)))
 }

@@ -15,11 +15,14 @@ use cel::common::ast::{
 };
 
 use super::ExpressionError;
+use super::arithmetic::{self, DOUBLE, WHOLE};
+use super::constants::Constants;
 use super::environment::{CHARGE, KEY, RANGE, RegexValue, SEARCH};
 use super::extended;
 use super::functions::{self, CallError, DEFAULT, Dialect, MATCHES, NAMESPACE, TYPE_NAMES};
 use super::ids;
 use super::parse::{Parsed, is_ident};
+use super::time;
 use super::tree;
 use super::types::{self, StaticType};
 use super::values::{EVENT, FIELDS, METER, REGEX};
@@ -34,6 +37,8 @@ pub(super) struct Instrumented {
     pub regexes: Vec<RegexValue>,
     /// The fields of the event that it uses, such as `data`.
     pub variables: BTreeSet<&'static str>,
+    /// The first constant that cannot be evaluated. New expressions are refused for it; stored ones must still run.
+    pub invalid_constant: Option<ExpressionError>,
 }
 
 /// Checks an expression, and inserts the calls that charge steps.
@@ -48,6 +53,8 @@ pub(super) fn instrument(
         scopes: Vec::new(),
         regexes: Vec::new(),
         variables: BTreeSet::new(),
+        constants: Constants::new(),
+        invalid_constant: None,
     };
     let (root, result_type) = instrumenter.instrument_expr(root)?;
     Ok(Instrumented {
@@ -55,6 +62,7 @@ pub(super) fn instrument(
         result_type,
         regexes: instrumenter.regexes,
         variables: instrumenter.variables,
+        invalid_constant: instrumenter.invalid_constant,
     })
 }
 
@@ -66,6 +74,8 @@ struct Instrumenter {
     scopes: Vec<(String, StaticType)>,
     regexes: Vec<RegexValue>,
     variables: BTreeSet<&'static str>,
+    constants: Constants,
+    invalid_constant: Option<ExpressionError>,
 }
 
 pub(super) type Typed = (IdedExpr, StaticType);
@@ -102,7 +112,23 @@ impl Instrumenter {
             }
             Expr::Unspecified => return Err(self.invalid(id, "is not a valid expression")),
         };
-        Ok((IdedExpr { id, expr }, result_type))
+        let mut expr = IdedExpr { id, expr };
+        self.check_constant(&mut expr);
+        Ok((expr, result_type))
+    }
+
+    /// Records the first constant that cannot be evaluated.
+    fn check_constant(&mut self, expr: &mut IdedExpr) {
+        let Some(why) = self.constants.failure(expr, self.parsed.text()) else { return };
+        let reason = format!("has a constant that cannot be evaluated: {why}");
+        let error = self.invalid(expr.id, reason);
+        self.invalid_constant.get_or_insert(error);
+        // A stored expression keeps the meaning that it had when it was accepted.
+        if let Expr::Call(call) = &mut expr.expr
+            && call.func_name == time::DURATION
+        {
+            "duration".clone_into(&mut call.func_name);
+        }
     }
 
     fn identifier_type(&self, id: u64, name: &str) -> Result<StaticType, ExpressionError> {
@@ -238,7 +264,7 @@ impl Instrumenter {
             typed.push(self.instrument_expr(arg)?);
         }
         let [(container, of), (key, by)] = exactly_two(typed)?;
-        let by_position = matches!(by, StaticType::Int | StaticType::Uint | StaticType::Dyn);
+        let by_position = by.may_be(StaticType::Int) || by == StaticType::Uint;
         let by_key = by_position || matches!(by, StaticType::String | StaticType::Bool);
         let fits = match of {
             StaticType::List => by_position,
@@ -251,7 +277,8 @@ impl Instrumenter {
                 format!("uses a value of type {by} as an index of a value of type {of}"),
             ));
         }
-        let key = if is_exempt(&key, by) { key } else { charging_call(KEY, vec![key]) };
+        let is_valid = is_exempt(&key, by) && by != StaticType::Number;
+        let key = if is_valid { key } else { charging_call(KEY, vec![key]) };
         Ok((operator(operators::INDEX.to_owned(), vec![container, key]), StaticType::Dyn))
     }
 
@@ -264,6 +291,13 @@ impl Instrumenter {
         let mut typed = Vec::with_capacity(2);
         for arg in args {
             typed.push(self.instrument_expr(arg)?);
+        }
+        if let [(_, left), (_, right)] = typed.as_slice()
+            && let Some((_, function, _)) = arithmetic::OPERATORS.iter().find(|it| it.0 == name)
+            && let Some(result_type) = types::mixed_arithmetic(*left, *right)
+        {
+            let args = typed.into_iter().map(with_charge).collect();
+            return Ok((operator((*function).to_owned(), args), result_type));
         }
         let result_type = match typed.as_slice() {
             [(_, operand)] => types::unary(&name, *operand),
@@ -329,8 +363,16 @@ impl Instrumenter {
             let sees_event = self.variable_type(EVENT).is_none();
             return Ok((extended::default_call(exactly_two(typed)?, sees_event), result_type));
         }
-        let args = typed.into_iter().map(with_charge).collect();
-        Ok((extended::call(name, member, args), result_type))
+        let args = typed.into_iter().zip(function.arguments).map(as_argument).collect();
+        let call = match name {
+            "duration" => operator(time::DURATION.to_owned(), args),
+            "timestamp" => {
+                wrapped(time::UTC, IdedExpr { id: 0, expr: extended::call(name, member, args) })
+                    .expr
+            }
+            _ => extended::call(name, member, args),
+        };
+        Ok((call, result_type))
     }
 
     /// Compiles the regular expression once. The library would compile it in every evaluation.
@@ -454,6 +496,21 @@ pub(super) fn ident(name: String) -> IdedExpr {
 pub(super) fn charging_call(function: &str, mut args: Vec<IdedExpr>) -> IdedExpr {
     args.insert(0, ident(METER.to_owned()));
     IdedExpr { id: 0, expr: operator(function.to_owned(), args) }
+}
+
+fn wrapped(function: &str, value: IdedExpr) -> IdedExpr {
+    IdedExpr { id: 0, expr: operator(function.to_owned(), vec![value]) }
+}
+
+/// Charges for an argument. Converts a number from an event if the function takes only the other kind of number.
+fn as_argument((typed, allowed): (Typed, &&[StaticType])) -> IdedExpr {
+    let is_from_event = typed.1.may_be_any_number();
+    let argument = with_charge(typed);
+    match (allowed.contains(&StaticType::Int), allowed.contains(&StaticType::Double)) {
+        (true, false) if is_from_event => wrapped(WHOLE, argument),
+        (false, true) if is_from_event => wrapped(DOUBLE, argument),
+        _ => argument,
+    }
 }
 
 /// Inserts a charge for the value, unless it is exempt.

@@ -1,9 +1,12 @@
 //! Results of expressions on events, and expressions that are refused.
 
+use reckon_api::v1;
+
 use super::Given;
 use super::asked::check;
+use crate::engine::{RecordedEvent, Select as _};
 use crate::filter::expression::{Expression, StaticType};
-use crate::filter::{ExpressionError, check_expression};
+use crate::filter::{ExpressionError, Filter, check_constants, check_expression};
 
 #[test]
 fn every_field_of_an_event_is_available() {
@@ -188,7 +191,7 @@ fn type_of_expression_is_known_without_event() {
         ("type(1)", Type, &[]),
         ("event.data.total", Dyn, &["event.data"]),
         ("event.data.a + event.metadata.b", Dyn, &["event.data", "event.metadata"]),
-        ("event.data.total + 1", Int, &["event.data"]),
+        ("event.data.total + 1", Dyn, &["event.data"]),
         ("event.data.total > 1", Bool, &["event.data"]),
         ("event.tags.exists(t, t == 'a')", Bool, &["event.tags"]),
         ("event.tags.exists_one(t, t == 'a')", Bool, &["event.tags"]),
@@ -269,7 +272,7 @@ fn invalid_expression_is_refused_with_its_offset() {
 
 #[test]
 fn filter_must_return_a_bool() {
-    for expression in ["1", "'a'", "event.tags", "null", "event.version + 1"] {
+    for expression in ["1", "'a'", "event.tags", "null", "event.version + 1", "event.data.a * 2"] {
         assert!(check_expression(expression).is_ok());
         assert!(matches!(
             Expression::compile(expression),
@@ -308,4 +311,101 @@ fn malformed_json_is_found_by_an_expression() {
         check(&Given::data(data), &[malformed], &["event.data.total == 12"]);
     }
     check(&Given::data("{}"), &[], &[malformed]);
+}
+
+#[test]
+fn parts_of_times_are_in_utc() {
+    check(
+        &Given::data(r#"{"at": "2024-12-31T23:00:00-05:00"}"#),
+        &[
+            "timestamp(event.data.at).getFullYear() == 2025",
+            "timestamp(event.data.at).getDayOfYear() == 0",
+            "(timestamp(event.data.at) + duration('1h')).getHours() == 5",
+            "timestamp('2025-01-01T00:00:00+05:45').getMinutes() == 15",
+        ],
+        &[],
+    );
+}
+
+#[test]
+fn durations_are_strict_and_exact() {
+    let of = |text: &str| Given::data(&format!("{text:?}"));
+    for (text, seconds) in [
+        ("1h30m", "5400s"),
+        ("-1.5h", "-5400s"),
+        ("+.5s", "0.5s"),
+        ("0", "0s"),
+        ("1.001s", "1.001s"),
+        ("4.35h", "15660s"),
+        ("1µs1ns", "0.000001001s"),
+        ("9223372036.854775807s", "9223372036.854775807s"),
+    ] {
+        check(&of(text), &[&format!("string(duration(event.data)) == '{seconds}'")], &[]);
+    }
+    for text in [
+        "", "-", "5", "7d", "1h 30m", "1h30", "1min", "1e3s", "1h-5m", "1.2.3s", ".s", "infs",
+        "2562048h",
+    ] {
+        check(&of(text), &[], &["duration(event.data) == duration(event.data)"]);
+    }
+}
+
+#[test]
+fn numbers_of_json_mix_in_arithmetic() {
+    for written in ["20", "20.0", "2e1"] {
+        check(
+            &Given::data(&format!(
+                r#"{{"n": {written}, "half": 0.5, "big": 18446744073709551615}}"#
+            )),
+            &[
+                "event.data.n * 1.5 == 30 && 1.5 * event.data.n == 30",
+                "event.data.n + 1 == 21 && event.data.n - 1u == 19",
+                "event.data.n * 2 * 0.5 - 1 == 19 && -(event.data.n * 2) == -40",
+                "event.data.n * event.data.half == 10 && event.data.n / 8.0 == 2.5",
+                "event.version * event.data.half == 3.5",
+                "event.data.n % 3 == 2 && [1, 2][event.data.n - 19] == 2",
+                "math.round(event.data.n) == 20 && math.floor(event.data.n * 2) == 40",
+                "timestamp(event.data.n).getSeconds() == 20",
+                "event.data.big - 1 == 18446744073709551614u",
+            ],
+            &["event.data.half % 2 == 0.5", "[1, 2][event.data.half * 1] == 1"],
+        );
+    }
+    check(&Given::data("7"), &["event.data / 2 == 3"], &[]);
+}
+
+#[test]
+fn invalid_constant_is_refused_only_when_new() {
+    for constant in [
+        "duration('7d') > duration('1h')",
+        "duration('1h 30m') > duration('1h')",
+        "timestamp(event.data.at) > timestamp('2024-01-01')",
+        "event.data.l.exists(x, x > int('ten'))",
+        "event.version > 1 / 0",
+        "[1][2] == event.version",
+    ] {
+        let error = check_expression(constant).unwrap_err().to_string();
+        assert!(error.starts_with("has a constant that cannot be evaluated"), "{error}");
+        assert!(check_constants("rule", constant).is_err(), "{constant}");
+        assert!(filter(constant).is_none(), "{constant}");
+        assert!(Expression::compile(constant).is_ok(), "{constant}");
+    }
+    check(&Given::data("1"), &["duration('1h 30m') == duration('1h')"], &[]);
+}
+
+fn filter(expression: &str) -> Option<Filter> {
+    let kind = Some(v1::filter_term::Kind::Expression(expression.to_owned()));
+    Filter::compile(&v1::Filter { terms: vec![v1::FilterTerm { kind, negate: false }] }).ok()
+}
+
+#[test]
+fn filter_counts_each_failed_event_once() {
+    let filter = filter("event.data.total > 1").unwrap();
+    for (position, data) in [(1, r#"{"total": 0}"#), (2, "{}"), (3, r#"{"total": "2"}"#), (2, "{}")]
+    {
+        let event = RecordedEvent::from_record(Given::data(data).record().clone(), 0, position, 0);
+        assert_eq!(filter.selects(&event), Ok(false));
+    }
+    let expected = v1::FilterFailures { events: 2, missing_fields: 1, first_position: 2 };
+    assert_eq!([filter.take_failures(), filter.take_failures()], [Some(expected), None]);
 }

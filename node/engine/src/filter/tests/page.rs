@@ -57,7 +57,7 @@ fn event() -> RecordedEvent {
 fn documented_expressions_return_documented_results() {
     check(&event(), &blocks("cel"), &blocks("cel fails"));
     for expression in blocks("cel refused") {
-        assert!(Expression::compile(expression).is_err(), "{expression} is refused");
+        assert!(Expression::compile_new(expression).is_err(), "{expression} is refused");
     }
 }
 

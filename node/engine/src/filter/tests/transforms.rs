@@ -43,6 +43,14 @@ fn page_of_transforms_matches_the_code() {
 }
 
 #[test]
+fn whole_result_of_mixed_arithmetic_has_no_fraction() {
+    assert_eq!(
+        value("event.data.map(n, n * 100)", "[12, 12.5, 0.125]").unwrap(),
+        "[1200,1250,12.5]"
+    );
+}
+
+#[test]
 fn copied_numbers_keep_their_text() {
     let numbers = "[1.10,7,1.1,1e3,-0,-3,123456789012345678901234567890,18446744073709551615,2E-2]";
     let data = format!(r#"{{"a\"1":"2\\","n":{numbers}}}"#);

@@ -26,6 +26,7 @@ fn all_fields_of_an_event_are_stored() {
     let expected = v1::Event {
         erased: false,
         encryption_key: String::new(),
+        upcast_error: String::new(),
         event_id: "67e55044-10b1-426f-9247-bb680e5fe0c8".into(),
         stream_id: "orders-1".into(),
         version: 0,
@@ -90,6 +91,23 @@ fn absent_fields_are_taken_from_json_metadata() {
         ("", "", nothing),
     ] {
         assert_eq!(from(metadata, content_type), expected, "{metadata} as {content_type:?}");
+    }
+}
+
+#[test]
+fn timestamp_in_metadata_counts_in_milliseconds() {
+    for (written, given, expected) in [
+        ("1703001234567", None, Some(1_703_001_234_567_000)),
+        ("1703001234567.25", None, Some(1_703_001_234_567_250)),
+        (r#""1703001234567""#, None, Some(1_703_001_234_567_000)),
+        ("1703001234567", Some(5), Some(5)),
+        ("1703001234", None, None),
+        ("1703001234567000", None, None),
+        (r#""yesterday""#, None, None),
+    ] {
+        let metadata = format!(r#"{{"timestamp": {written}}}"#).into();
+        let event = v1::NewEvent { metadata, occurred_at_us: given, ..new_event() };
+        assert_eq!(recorded(event).occurred_at_us, expected, "{written}");
     }
 }
 
