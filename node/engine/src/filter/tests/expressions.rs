@@ -191,7 +191,6 @@ fn type_of_expression_is_known_without_event() {
         ("type(1)", Type, &[]),
         ("event.data.total", Dyn, &["event.data"]),
         ("event.data.a + event.metadata.b", Dyn, &["event.data", "event.metadata"]),
-        ("event.data.total + 1", Dyn, &["event.data"]),
         ("event.data.total > 1", Bool, &["event.data"]),
         ("event.tags.exists(t, t == 'a')", Bool, &["event.tags"]),
         ("event.tags.exists_one(t, t == 'a')", Bool, &["event.tags"]),
@@ -272,6 +271,8 @@ fn invalid_expression_is_refused_with_its_offset() {
 
 #[test]
 fn filter_must_return_a_bool() {
+    let number = check_expression("event.data.total + 1").unwrap();
+    assert_eq!((number.result_type, number.filter), (StaticType::Dyn, false));
     for expression in ["1", "'a'", "event.tags", "null", "event.version + 1", "event.data.a * 2"] {
         assert!(check_expression(expression).is_ok());
         assert!(matches!(
