@@ -14,7 +14,8 @@ const PROTOCOL: &str = "../proto";
 const SCOPED_GROUPS: [&str; 3] = ["stream", "snapshot", "subscription"];
 
 /// Methods of the other groups whose requests can need further rights. `demand.rs` has them too.
-const WITH_FURTHER_RIGHTS: [&str; 3] = ["Health/WatchHealth", "Links/Create", "Links/Delete"];
+const WITH_FURTHER_RIGHTS: [&str; 5] =
+    ["Health/WatchHealth", "Links/Create", "Links/Delete", "Links/Start", "Links/Stop"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={PROTOCOL}");

@@ -9,6 +9,7 @@ use clap::Parser as _;
 use reckon_node::command::{Cli, Command, check_local};
 use reckon_node::config::Config;
 use reckon_node::{keys, logging, serve};
+use reckon_security::secrets;
 use tikv_jemallocator::Jemalloc;
 
 #[global_allocator]
@@ -18,10 +19,11 @@ fn main() -> ExitCode {
     match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!(error = format!("{error:#}"), "the node ends with an error");
+            let error = secrets::hide(&format!("{error:#}"));
+            tracing::error!(error, "the node ends with an error");
             #[allow(clippy::print_stderr, reason = "errors may occur before logging is set up")]
             {
-                eprintln!("reckon-node: {error:#}");
+                eprintln!("reckon-node: {error}");
             }
             ExitCode::FAILURE
         }
@@ -30,7 +32,11 @@ fn main() -> ExitCode {
 
 #[allow(clippy::print_stdout, reason = "two flags request output")]
 fn run() -> anyhow::Result<()> {
-    let command = Cli::parse().command;
+    let command = match Cli::try_parse() {
+        Ok(cli) => cli.command,
+        Err(error) if secrets::hide(&error.to_string()) == error.to_string() => error.exit(),
+        Err(error) => anyhow::bail!("{error}"),
+    };
     let stays_local = command.stays_local();
     let is_dev = matches!(command, Command::Dev(_));
     let args = match command {
@@ -43,7 +49,7 @@ fn run() -> anyhow::Result<()> {
     }
     let mut config = Config::load(&args)?;
     if args.dump_config {
-        print!("{}", config.dump()?);
+        print!("{}", secrets::hide(&config.dump()?));
         return Ok(());
     }
     if stays_local {

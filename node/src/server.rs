@@ -86,6 +86,7 @@ where
         .tcp_nodelay(true)
         .http2_keepalive_interval(Some(limits::CLIENT_KEEP_ALIVE_INTERVAL))
         .max_concurrent_streams(Some(limits::CONNECTION_STREAMS_MAX))
+        .http2_max_header_list_size(limits::CALL_HEADERS_BYTES_MAX)
         .add_routes(routes(&node, &metrics, options))
         .add_service(health)
         .add_service(reflection().build_v1()?)

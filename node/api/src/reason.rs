@@ -201,11 +201,11 @@ reasons! {
     CredentialsRequired = "CREDENTIALS_REQUIRED", Unauthenticated;
     /// The token is malformed or exceeds a limit.
     ParseError = "PARSE_ERROR", Unauthenticated;
-    /// The signature of the token is wrong, or the store does not know its issuer or key.
+    /// The signature of the token or client certificate is wrong, or the store does not know its issuer, key or algorithm.
     InvalidSignature = "INVALID_SIGNATURE", Unauthenticated;
-    /// The token has expired; repeat the call with a new token.
+    /// The token or client certificate has expired; repeat the call with a new one.
     Expired = "EXPIRED", Unauthenticated;
-    /// The token is not valid yet; compare the clocks of its issuer and of the node.
+    /// The token or client certificate is not valid yet; compare the clocks of its issuer and of the node.
     NotYetValid = "NOT_YET_VALID", Unauthenticated;
     /// The token, one of its proofs or one of their issuers is revoked.
     Revoked = "REVOKED", Unauthenticated;

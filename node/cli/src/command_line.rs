@@ -1,13 +1,16 @@
 //! The command line of `reckon`: parsing, help texts, errors and completions.
 
 use std::ffi::OsStr;
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
-use clap::{CommandFactory as _, FromArgMatches as _, Parser};
+use clap::error::{ContextKind, ContextValue};
+use clap::{CommandFactory as _, FromArgMatches, Parser};
 use clap_complete::Shell;
 use reckon_api::Client;
 use reckon_api::client::Options;
+use reckon_security::secrets;
 
 use crate::arguments::credentials::CredentialArgs;
 use crate::arguments::time::duration;
@@ -83,18 +86,48 @@ impl Args {
     /// Parses the arguments of the process. Ends the process on `--help`, `--version` and invalid arguments.
     pub fn from_invocation() -> Self {
         let mut arguments = std::env::args_os();
-        let matches = command(arguments.next().as_deref()).get_matches();
-        Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+        parse_invocation(command(arguments.next().as_deref()))
     }
 
     /// Runs the command.
-    pub fn run(self, output: &mut Output) -> Result<(), Failure> {
+    pub fn run(mut self, output: &mut Output) -> Result<(), Failure> {
         if let Command::Completions { shell } = self.command {
             return print_completions(shell, Self::command(), "reckon", output);
+        }
+        let credentials = &mut self.connection.credentials;
+        if let Command::Token(token) = &mut self.command
+            && credentials.needs_tls()
+            && !credentials.has_identity()
+        {
+            credentials.token = token.read_token_to_verify()?;
         }
         runtime(matches!(self.command, Command::Bench(_)))?
             .block_on(self.command.run(|| self.connection.client(), output))
     }
+}
+
+/// Parses the arguments of the process, or ends it with the help or an error. Both can quote arguments and variables.
+pub fn parse_invocation<T: FromArgMatches>(command: clap::Command) -> T {
+    let parsed = command.try_get_matches().and_then(|matches| T::from_arg_matches(&matches));
+    parsed.unwrap_or_else(|mut error| {
+        let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+        if argument.is_some_and(|name| name.contains("header"))
+            && error.get(ContextKind::InvalidValue).is_some_and(|it| !it.to_string().is_empty())
+        {
+            error.insert(ContextKind::InvalidValue, ContextValue::String("<hidden>".to_owned()));
+        }
+        let text = error.render().to_string();
+        let shown = secrets::hide(&text);
+        if shown == text {
+            error.exit();
+        }
+        let _ = if error.use_stderr() {
+            io::stderr().write_all(shown.as_bytes())
+        } else {
+            io::stdout().write_all(shown.as_bytes())
+        };
+        std::process::exit(error.exit_code())
+    })
 }
 
 /// The command definition, with the name that the program was called by.

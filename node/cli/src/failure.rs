@@ -123,7 +123,7 @@ impl Failure {
             }
         };
         // If standard error is closed too, the exit code is all that can be reported.
-        let _ = writeln!(stderr, "{text}");
+        let _ = writeln!(stderr, "{}", reckon_security::secrets::hide(&text));
         ExitCode::from(self.exit_code())
     }
 

@@ -160,7 +160,10 @@ pub fn shorten_text(text: &mut String) {
 
 fn shorten_texts(value: &mut Value) {
     match value {
-        Value::String(text) => shorten_text(text),
+        Value::String(text) => {
+            shorten_text(text);
+            *text = reckon_security::secrets::hide(text);
+        }
         Value::Array(values) => values.iter_mut().for_each(shorten_texts),
         Value::Object(fields) => fields.values_mut().for_each(shorten_texts),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}

@@ -3,6 +3,7 @@
 //! Each change is an ordinary append. Clients can neither write nor remove events of system streams.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -34,9 +35,11 @@ pub const MICROS_PER_SECOND: u64 = 1_000_000;
 /// The revocations on one node. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Revocations {
-    node: Node,
+    pub(crate) node: Node,
     applied: Arc<Mutex<Applied>>,
     known: watch::Sender<Arc<Known>>,
+    /// `known` has the changes at all positions below this one.
+    read_until: Arc<AtomicU64>,
 }
 
 /// The revocations at one moment.
@@ -119,7 +122,18 @@ impl Known {
 
 impl Revocations {
     pub fn new(node: Node) -> Self {
-        Self { node, applied: Arc::default(), known: watch::Sender::new(Arc::default()) }
+        let (applied, known, read_until) = Default::default();
+        Self { node, applied, known, read_until }
+    }
+
+    /// The member, if it may have applied a change that [`Self::known`] lacks. Reads no file.
+    pub fn member_ahead(&self) -> Option<Arc<Member>> {
+        let is_complete = self.known.borrow().progress == Progress::Complete;
+        self.node.member().filter(|member| is_complete && self.may_lack_changes(&member.reader()))
+    }
+
+    fn may_lack_changes(&self, reader: &StateReader) -> bool {
+        reader.may_have_events_from(STREAM, self.read_until.load(Ordering::Acquire))
     }
 
     pub fn known(&self) -> Arc<Known> {
@@ -229,11 +243,16 @@ impl Revocations {
     ) -> Result<(), LoadError> {
         let environment = self.node.environment();
         let mut applied = self.applied.lock().await;
-        let from = applied.next_version;
+        let is_same_progress = self.known().progress == progress;
+        if is_same_progress && !self.may_lack_changes(&reader) {
+            return Ok(());
+        }
+        let (from, until) = (applied.next_version, reader.next_position());
         let reading = move || (read_changes(&reader, from), reader.restored_us());
         let (changes, restored_us) = environment.offload.run(reading).await;
         let changes = changes?;
-        if changes.is_empty() && self.known().progress == progress {
+        if changes.is_empty() && is_same_progress {
+            self.read_until.store(until, Ordering::Release);
             return Ok(());
         }
         applied.next_version += changes.len() as u64;
@@ -250,6 +269,7 @@ impl Revocations {
             *known =
                 Arc::new(Known { set, restored_at, progress, generation: known.generation + 1 });
         });
+        self.read_until.store(until, Ordering::Release);
         Ok(())
     }
 
@@ -318,5 +338,6 @@ mod tests {
         assert_eq!(read_changes(&reader, 2).unwrap(), changes[2..]);
         assert!(read_changes(&reader, 3).unwrap().is_empty());
         assert_eq!(reader.events(), 0);
+        assert_eq!([2, 3].map(|from| reader.may_have_events_from(STREAM, from)), [true, false]);
     }
 }

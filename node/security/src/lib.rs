@@ -11,3 +11,4 @@ pub mod limits;
 pub mod policy;
 pub mod revocation;
 pub mod right;
+pub mod secrets;

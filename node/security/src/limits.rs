@@ -1,7 +1,7 @@
 //! The limits of tokens, key sets and policies.
 
-/// Longest token in its text form, including its proofs, in bytes. The server refuses headers above 16 KiB.
-pub const TOKEN_BYTES_MAX: usize = 8 << 10;
+/// Longest token in its text form, including its proofs, in bytes. It has room for 200 groups with long names.
+pub const TOKEN_BYTES_MAX: usize = 32 << 10;
 /// Most links of a chain of capability tokens, including the root.
 pub const CHAIN_LINKS_MAX: usize = 4;
 /// Lifetime of a capability token if its issuer names none, in seconds.

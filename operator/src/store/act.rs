@@ -208,9 +208,11 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
     secured.map(|()| done)
 }
 
-/// Applies the certificates and the grants. The certificates of a paused store are only checked.
+/// Applies the certificates and the grants. A paused store gets only new signing keys of the cluster, and its
+/// certificates are only checked.
 async fn secure(context: &Context, seen: &mut Observation) -> Result<(), Error> {
     let report = if seen.observed.desired.mode == ManagementMode::Paused {
+        Box::pin(security::refresh_signing_keys(context, &seen.store)).await?;
         Box::pin(security::check_expiry(&context.client, seen)).await?
     } else {
         Some(Box::pin(security::apply(context, seen)).await?)

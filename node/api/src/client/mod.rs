@@ -156,7 +156,12 @@ impl Client {
         &self,
         to_node_id: u64,
     ) -> Result<v1::TransferLeaderResponse, Error> {
-        self.members().await?;
+        // The transfer does not need the right `cluster/read`. A refusal also shows that the node answers.
+        if let Err(error) = self.members().await
+            && error.reason() != Some(Reason::InsufficientPermissions)
+        {
+            return Err(error);
+        }
         let target = self.shared.endpoints.current();
         let timeout = self.shared.options.deadline;
         let mut admin = cluster(target.channel);

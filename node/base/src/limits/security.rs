@@ -14,6 +14,8 @@ pub const SECURITY_FILES_UNCHANGED_MIN: Duration = Duration::from_millis(100);
 pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shortest time between two log lines about failed handshakes on one port. A metric counts all of them.
 pub const TLS_FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(1);
+/// Time for which a connection with a refused certificate stays open, so that its calls get the reason.
+pub const REFUSED_CONNECTION_LIFETIME: Duration = Duration::from_secs(2);
 /// Read buffer of a connection: one TLS record. Without it, rustls makes a system call for every 4 KiB.
 pub const TLS_READ_BUFFER_BYTES: usize = 16 * 1024;
 /// Timeout to connect to a peer and to finish the TLS handshake.
@@ -28,6 +30,8 @@ const _: () = assert!(PEER_TLS_CONNECT_TIMEOUT.as_millis() > PEER_CONNECT_TIMEOU
 
 // ---- Tokens and revocations ----
 
+/// Largest size of the headers of a call. It exceeds the longest token, so that a longer one gets a refusal with a reason.
+pub const CALL_HEADERS_BYTES_MAX: u32 = 48 * 1024;
 /// The memory of the cache of valid tokens.
 pub const TOKEN_CACHE_BYTES: u64 = 16 * 1024 * 1024;
 /// The memory of the cache of refused tokens.
@@ -48,7 +52,7 @@ pub const OIDC_FETCH_PAUSE: Duration = Duration::from_secs(5);
 pub const OIDC_FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest answer of an OIDC issuer.
 pub const OIDC_ANSWER_BYTES_MAX: usize = 256 * 1024;
-/// The shortest time between two reads of new revocations.
+/// The shortest time between two reads of new revocations, unless a call with a token needs them.
 pub const REVOCATIONS_READ_PAUSE: Duration = Duration::from_millis(100);
 /// How long a member that has started waits for a leader before it counts as without quorum.
 pub const REVOCATIONS_LEADER_WAIT: Duration = Duration::from_secs(2);

@@ -37,6 +37,10 @@ pub struct CredentialArgs {
     /// A file with the caller's token, which may be replaced at any time. Default: the token in `RECKON_TOKEN`.
     #[arg(long, global = true, value_name = "FILE", env = "RECKON_TOKEN_FILE", help_heading = HEADING)]
     token_file: Option<PathBuf>,
+
+    /// A token that the command has read, for a caller without other credentials.
+    #[arg(skip)]
+    pub token: Option<Token>,
 }
 
 impl CredentialArgs {
@@ -55,7 +59,10 @@ impl CredentialArgs {
             (None, Some(text)) => {
                 Token::fixed(&text).map_err(|error| format!("{TOKEN_VARIABLE}: {error}"))
             }
-            (None, None) => return Ok(credentials),
+            (None, None) => match &self.token {
+                Some(token) => Ok(token.clone()),
+                None => return Ok(credentials),
+            },
         };
         Ok(credentials.with_token(token.map_err(Failure::usage)?))
     }

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 use identity::Identity;
 use logs::Logs;
 use pods::PodTunnel;
@@ -93,10 +93,8 @@ impl Plugin {
     /// `--version` and invalid arguments.
     pub fn from_invocation() -> Option<Self> {
         let program = std::env::args_os().next()?;
-        command_line::is_plugin(Path::new(&program)).then(|| {
-            let matches = Self::command().get_matches();
-            Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
-        })
+        command_line::is_plugin(Path::new(&program))
+            .then(|| command_line::parse_invocation(Self::command()))
     }
 
     /// Runs the command.

@@ -104,6 +104,7 @@ impl Output {
     /// Says on standard error what an answer lacks, after the output so far.
     pub fn notice(&mut self, text: &str) -> Result<(), Failure> {
         self.flush()?;
+        let text = &reckon_security::secrets::hide(text);
         // A notice that cannot be written must not end the command.
         let _ = writeln!(io::stderr().lock(), "notice: {}", escape_control(text));
         Ok(())

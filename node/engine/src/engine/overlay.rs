@@ -173,6 +173,12 @@ impl Overlay {
         self.streams.get(stream_id).map(|stream| &stream.head)
     }
 
+    /// Whether the overlay has an event of the stream at or after the position.
+    pub(super) fn has_events_from(&self, stream_id: &str, position: u64) -> bool {
+        let last = self.stream_records(stream_id).last();
+        last.is_some_and(|number| self.record(*number).end_position() > position)
+    }
+
     /// The first version of a stream that has a record in this overlay.
     pub(super) fn first_version_here(&self, stream_id: &str) -> Option<u64> {
         let first = self.stream_records(stream_id).first()?;

@@ -156,6 +156,12 @@ impl StateReader {
         state.events > 0 || (include_system && state.system_events > 0)
     }
 
+    /// False only if the stream has no event at or after the position. Reads no file.
+    pub fn may_have_events_from(&self, stream_id: &str, position: u64) -> bool {
+        let active = &self.engine.read().active;
+        active.start() > position || active.has_events_from(stream_id, position)
+    }
+
     /// The state of one stream.
     pub fn stream(&self, stream_id: &str) -> Result<StreamState, ReadError> {
         let Some(head) = self.head(stream_id)? else { return Ok(StreamState::Unknown) };

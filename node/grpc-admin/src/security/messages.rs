@@ -5,10 +5,10 @@ use reckon_api::{Reason, v1};
 use reckon_base::limits::{REVOCATION_TEXT_BYTES_MAX, REVOCATIONS_PAGE_MAX};
 use reckon_requests::callers::Caller;
 use reckon_requests::revocations::MICROS_PER_SECOND;
-use reckon_security::jwt;
 use reckon_security::limits::LEEWAY_SECONDS;
 use reckon_security::revocation::{Revocation, Revocations, Target};
 use reckon_security::right::{Action, Rights, Scope};
+use reckon_security::{jwt, secrets};
 use tonic::Status;
 
 /// The length of a SHA-256 in base64url.
@@ -65,13 +65,14 @@ pub(super) fn target(requested: Option<v1::RevocationTarget>) -> Result<Target, 
         }
         Some(Kind::Issuer(issuer)) => {
             check_text("target.issuer", &issuer)?;
-            if issuer.is_empty() || jwt::peek(&issuer).is_ok() {
+            if issuer.is_empty() || jwt::peek(&issuer).is_ok() || secrets::hide(&issuer) != issuer {
                 return Err(invalid("target.issuer", "must be the claim `iss` of the tokens"));
             }
             Ok(Target::Issuer(issuer))
         }
         Some(Kind::IssuedBeforeUs(time_us)) => {
-            Ok(Target::IssuedBefore(time_us / MICROS_PER_SECOND))
+            // `iat` has whole seconds, so a token from earlier in the same second needs the next one.
+            Ok(Target::IssuedBefore(time_us.div_ceil(MICROS_PER_SECOND)))
         }
     }
 }
@@ -97,7 +98,7 @@ pub(super) fn requested_revocation(
     }
     Ok(Revocation {
         target,
-        reason: request.reason,
+        reason: secrets::hide(&request.reason),
         revoked_by: revoked_by.to_owned(),
         revoked_at: now,
         expires_at: request.expiry_us.map(|us| us.div_ceil(MICROS_PER_SECOND) + LEEWAY_SECONDS),
@@ -204,6 +205,14 @@ mod tests {
             let refused = requested(kind, expiry).unwrap_err();
             assert_eq!(Reason::of(&refused), Some(reason), "{refused}");
             assert!(!refused.message().contains("planted"));
+        }
+    }
+
+    #[test]
+    fn time_covers_tokens_of_the_same_second() {
+        for (time_us, expected) in [(micros(NOW), NOW), (micros(NOW) + 1, NOW + 1)] {
+            let revocation = requested(Kind::IssuedBeforeUs(time_us), None).unwrap();
+            assert_eq!(revocation.target, Target::IssuedBefore(expected));
         }
     }
 

@@ -1,6 +1,7 @@
 //! `reckon.v1.Security`: checks tokens for other programs, and changes and reads the revocations.
 
 mod author;
+mod matching;
 mod messages;
 
 use std::sync::Arc;
@@ -72,7 +73,9 @@ impl SecurityService {
         author: &Author,
     ) -> Result<v1::RevokeResponse, Status> {
         let now = self.now();
-        let wanted = messages::requested_revocation(request, &author.name, now)?;
+        let mut wanted = messages::requested_revocation(request, &author.name, now)?;
+        wanted.target = self.respell(wanted.target);
+        author.check_can_undo(&wanted.target)?;
         let (_turn, known) = self.begin_change(&leading, author).await?;
         // A revocation by time stays possible, because it can replace any number of others.
         if !matches!(wanted.target, Target::IssuedBefore(_))
@@ -88,7 +91,9 @@ impl SecurityService {
         }
         let known = self.propose(&leading, &Change::Revoke(wanted.clone())).await?;
         let stored = known.set.get(&wanted.target).unwrap_or(&wanted);
-        Ok(v1::RevokeResponse { revocation: Some(messages::revocation(stored)) })
+        let loaded = self.admission.node().security().current();
+        let notice = matching::notice(stored, loaded.as_ref().map(|loaded| &loaded.policy), now);
+        Ok(v1::RevokeResponse { revocation: Some(messages::revocation(stored)), notice })
     }
 
     async fn undo_here(
@@ -99,11 +104,22 @@ impl SecurityService {
     ) -> Result<v1::UndoRevocationResponse, Status> {
         let target = messages::target(request.target)?;
         let (_turn, known) = self.begin_change(&leading, author).await?;
+        let target = self.find_stored(&known, target);
         let undone = in_force(&known, &target, self.now()).is_some();
         if undone {
             self.propose(&leading, &Change::Undo(target)).await?;
         }
         Ok(v1::UndoRevocationResponse { undone })
+    }
+
+    fn respell(&self, target: Target) -> Target {
+        let loaded = self.admission.node().security().current();
+        matching::respell(target, loaded.as_ref().map(|loaded| &loaded.policy))
+    }
+
+    /// An entry keeps its spelling when the policy changes.
+    fn find_stored(&self, known: &Known, target: Target) -> Target {
+        if known.set.get(&target).is_some() { target } else { self.respell(target) }
     }
 
     /// Waits for earlier changes, and checks that they have not revoked the author.
@@ -227,6 +243,7 @@ impl SecurityService {
         let deadline = self.admission.deadline(&request);
         let target = self.admission.count_refusal(messages::target(request.into_inner().target))?;
         let known = self.admission.count_refusal(self.read(deadline).await)?;
+        let target = self.find_stored(&known, target);
         let revocation = in_force(&known, &target, self.now()).map(messages::revocation);
         Ok(v1::CheckRevocationResponse { revocation })
     }

@@ -100,7 +100,11 @@ impl Batch {
                     Err(lapsed) => (self.open, self.end) = (false, Err(lapsed)),
                 },
                 request = requests.message(), if self.open && self.has_capacity() => {
-                    if let Some(first) = self.accept_request(request) {
+                    let checked = match &self.permit {
+                        Some(permit) => permit.check_revocations().await,
+                        None => Ok(()),
+                    };
+                    if let Some(first) = self.accept_request(checked.and(request)) {
                         for (chunk, bytes) in self.gather(first, &mut requests) {
                             let (service, turn) = (self.service.clone(), turns.enqueue());
                             chunks.push_back(

@@ -66,12 +66,14 @@ impl StreamsService {
         let request = request.into_inner();
         let event_id = wire::event_id(&request.event_id)?;
         self.look_up(ReadKind::Event, request.consistency, deadline, move |reader| {
-            let found = reader.event(event_id).map_err(wire::read_failed)?;
+            // A failure to decrypt would show that an event of a stream without the right exists.
+            let found = reader.without_decryption().event(event_id).map_err(wire::read_failed)?;
             let found = found.filter(|event| {
                 let stream = Resource::Stream(event.stream_id());
                 caller.is_none_or(|caller| caller.rights().allows(Action::StreamRead, stream))
             });
             let found = found.ok_or_else(|| wire::event_not_found(event_id))?;
+            let found = reader.decrypt(found).map_err(wire::read_failed)?;
             Ok(v1::GetEventResponse { event: Some(wire::event(&found)) })
         })
         .await

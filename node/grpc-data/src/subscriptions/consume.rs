@@ -45,10 +45,15 @@ impl SubscriptionsService {
         };
         permit.refresh().await?;
         permit.check(&open)?;
-        let lease = ConsumerLease::new(permit.lapse(open.clone()));
+        let lease = ConsumerLease::new(permit.clone().lapse(open.clone()));
         let requests = lease.limit_requests(requests);
         let answers = self.connect_consumer(slot, open, requests, arrival).await?;
-        Ok(lease.limit_answers(answers))
+        let answers = stream::unfold((answers, permit), |(mut answers, permit)| async move {
+            let answer = answers.next().await?;
+            // The answer may have events from after a revocation.
+            Some((permit.check_revocations().await.and(answer), (answers, permit)))
+        });
+        Ok(lease.limit_answers(answers.boxed()))
     }
 
     /// Connects a consumer to the emitter on this node, or to the leader.

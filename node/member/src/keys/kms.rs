@@ -26,11 +26,24 @@ pub(super) enum KmsError {
     Credentials,
     #[error("AWS KMS cannot be reached: {0}")]
     Unreachable(String),
-    #[error("AWS KMS returned no key: status {status}, error {kind:?}")]
-    Refused { status: u16, kind: String },
+    #[error("AWS KMS returned no key: status {status}, error {kind:?}, message {message:?}")]
+    Refused { status: u16, kind: String, message: String },
 }
 
 const ENDPOINT: &str = "AWS_ENDPOINT_URL_KMS";
+
+/// The domain of a region's partition.
+fn domain(region: &str) -> &'static str {
+    match region.split('-').collect::<Vec<_>>()[..] {
+        ["cn", ..] => "amazonaws.com.cn",
+        ["eusc", ..] => "amazonaws.eu",
+        ["eu", "isoe", ..] => "cloud.adc-e.uk",
+        ["us", "iso", ..] => "c2s.ic.gov",
+        ["us", "isob", ..] => "sc2s.sgov.gov",
+        ["us", "isof", ..] => "csp.hci.ic.gov",
+        _ => "amazonaws.com",
+    }
+}
 
 impl Kms {
     pub fn from_environment() -> Self {
@@ -49,8 +62,8 @@ impl Kms {
     async fn call(&self, ciphertext: &[u8]) -> Result<Vec<u8>, KmsError> {
         let region = self.0.get("AWS_REGION").or_else(|| self.0.get("AWS_DEFAULT_REGION"));
         let region = region.ok_or(KmsError::Variable("AWS_REGION"))?;
-        let endpoint = self.0.get(ENDPOINT).cloned();
-        let endpoint = endpoint.unwrap_or_else(|| format!("https://kms.{region}.amazonaws.com"));
+        let url_of = |service: &str| format!("https://{service}.{region}.{}", domain(region));
+        let endpoint = self.0.get(ENDPOINT).cloned().unwrap_or_else(|| url_of("kms"));
         let endpoint = Url::parse(&endpoint).ok().filter(Url::has_host);
         let body = json!({"CiphertextBlob": STANDARD.encode(ciphertext)}).to_string();
         let mut request =
@@ -67,6 +80,7 @@ impl Kms {
             ClientOptions::new().with_config(ClientConfigKey::RandomizeAddresses, "false");
         // The crate finds credentials only for a bucket. No request is sent to this one.
         let mut builder = AmazonS3Builder::new().with_bucket_name("unused");
+        builder = builder.with_config(AmazonS3ConfigKey::StsEndpoint, url_of("sts"));
         for (name, value) in &self.0 {
             match name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>() {
                 Ok(AmazonS3ConfigKey::Client(key)) => options = options.with_config(key, value),
@@ -88,7 +102,8 @@ impl Kms {
         let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
         let key = answer["Plaintext"].as_str().and_then(|key| STANDARD.decode(key).ok());
         let kind = answer["__type"].as_str().unwrap_or_default().to_owned();
-        key.ok_or(KmsError::Refused { status, kind })
+        let message = answer["message"].as_str().or(answer["Message"].as_str());
+        key.ok_or(KmsError::Refused { status, kind, message: message.unwrap_or_default().into() })
     }
 }
 
@@ -112,7 +127,8 @@ mod tests {
         if body.contains(&STANDARD.encode("known")) {
             return (StatusCode::OK, json!({"Plaintext": STANDARD.encode([7_u8; 32])}).to_string());
         }
-        (StatusCode::BAD_REQUEST, json!({"__type": "InvalidCiphertextException"}).to_string())
+        let refusal = json!({"__type": "DisabledException", "message": "key is disabled"});
+        (StatusCode::BAD_REQUEST, refusal.to_string())
     }
 
     #[tokio::test]
@@ -132,6 +148,10 @@ mod tests {
         let kms = Kms(variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
         assert_eq!(kms.call(b"known").await.unwrap(), [7_u8; 32]);
         let refused = kms.call(b"other").await.unwrap_err().to_string();
-        assert!(refused.contains("InvalidCiphertextException"), "{refused}");
+        assert!(refused.contains("DisabledException") && refused.contains("key is disabled"));
+        assert_eq!(
+            ["cn-north-1", "us-gov-west-1"].map(domain),
+            ["amazonaws.com.cn", "amazonaws.com"]
+        );
     }
 }

@@ -26,6 +26,7 @@ use tokio_rustls::LazyConfigAcceptor;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::server::Connected;
 
+use super::refusal::refused_peer;
 use super::socket::{Socket, buffer};
 use super::{Connection, Loaded, Peer, Security};
 use crate::port::{self, Port};
@@ -171,6 +172,9 @@ impl Acceptor {
                 self.metrics.plain_connections().inc();
                 counted = Some(self.metrics.plain_connections().clone());
             }
+            (_, Peer::Refused(_, message)) => {
+                self.report(remote, &io::Error::other(message.clone()))
+            }
             _ => {}
         }
         let certificate = proof.chain.first().cloned();
@@ -204,7 +208,9 @@ impl Acceptor {
         let at = UnixTime::now();
         let identified = match self.side {
             Side::Peers => loaded.trust.check_member(&chain, at).map(|()| Peer::Member),
-            Side::Clients => loaded.trust.identify(&chain, at),
+            Side::Clients => {
+                loaded.trust.identify(&chain, at).or_else(|why| Ok(refused_peer(&chain, &why)))
+            }
         };
         let peer = identified.map_err(io::Error::other)?;
         let stream: Box<dyn Stream> = Box::new(secured);
@@ -219,6 +225,8 @@ impl Acceptor {
                 let end = certificate::describe_der(leaf).map_or(0, |it| it.validity.not_after);
                 Duration::from_secs((end + 1).saturating_sub(proof.at.as_secs()))
             }
+            // The next connection may have a renewed certificate.
+            (Peer::Refused(..), _) => limits::REFUSED_CONNECTION_LIFETIME,
             _ => Duration::MAX,
         };
         let _ = timeout(lifetime, self.wait_for_refusal(proof)).await;

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+use reckon_api::Reason;
 use rustls::pki_types::CertificateDer;
 
 use super::Security;
@@ -36,6 +37,8 @@ pub enum Peer {
     Client {
         names: Vec<String>,
     },
+    /// A certificate that the client port does not trust. Each call is refused with this reason and message.
+    Refused(Reason, String),
 }
 
 impl Connection {

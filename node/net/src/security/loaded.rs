@@ -20,6 +20,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use super::acceptor::Side;
 use super::dial::Transport;
 use super::files::{Files, LoadError};
+use super::refusal::KeyOnly;
 use super::trust::{Trust, is_valid_for, parse_host, provider};
 
 /// The policy, the authorities and the certificates of a node.
@@ -146,7 +147,9 @@ impl Presented {
     fn new(file: &str, pem: &[u8], trust: &Trust) -> Result<Self, CertificateError> {
         let key = Arc::new(certificate::read_certified_key(pem)?);
         let validity = certificate::describe(pem)?.validity;
-        let for_clients = build_config(&trust.all_callers, &key);
+        let callers: Arc<dyn ClientCertVerifier> =
+            Arc::new(KeyOnly(Arc::clone(&trust.all_callers)));
+        let for_clients = build_config(&callers, &key);
         Ok(Self { file: file.to_owned(), key, validity, for_clients })
     }
 }

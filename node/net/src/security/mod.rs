@@ -7,6 +7,7 @@ mod connection;
 mod dial;
 mod files;
 mod loaded;
+mod refusal;
 mod reload;
 mod socket;
 mod trust;

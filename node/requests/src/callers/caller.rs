@@ -136,7 +136,9 @@ impl From<TokenError> for Refusal {
     fn from(error: TokenError) -> Self {
         let reason = match error {
             TokenError::Parse(_) => Reason::ParseError,
-            TokenError::InvalidSignature => Reason::InvalidSignature,
+            TokenError::InvalidSignature | TokenError::UnsupportedAlgorithm(_) => {
+                Reason::InvalidSignature
+            }
             TokenError::Expired { .. } => Reason::Expired,
             TokenError::NotYetValid { .. } => Reason::NotYetValid,
             TokenError::Revoked => Reason::Revoked,

@@ -35,7 +35,7 @@ impl<'a> Credential<'a> {
             return Self::Token(Cow::Owned(Vec::from(header.to_bytes().unwrap_or_default())));
         }
         match peer {
-            None | Some(Peer::Plain | Peer::Anonymous) => Self::Missing,
+            None | Some(Peer::Plain | Peer::Anonymous | Peer::Refused(..)) => Self::Missing,
             Some(Peer::Member) => Self::Member,
             Some(Peer::Operator) => Self::Operator,
             Some(Peer::Client { names }) => Self::Certificate(Cow::Borrowed(names.as_slice())),

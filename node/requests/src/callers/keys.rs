@@ -135,6 +135,7 @@ fn https_client(provider: &Oidc) -> reqwest::Result<reqwest::Client> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut builder = reqwest::Client::builder()
         .https_only(true)
+        .user_agent(concat!("reckon/", env!("CARGO_PKG_VERSION")))
         .redirect(reqwest::redirect::Policy::none())
         .timeout(limits::OIDC_FETCH_TIMEOUT);
     if let Some(pem) = &provider.trusted_certificates {

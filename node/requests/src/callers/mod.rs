@@ -25,6 +25,7 @@ use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
 use reckon_member::node::Node;
+use reckon_member::raft::Member;
 use reckon_net::security::{Connection, Loaded, Security};
 use reckon_security::policy::Mode;
 use reckon_security::right::{Action, Rights};
@@ -48,8 +49,8 @@ struct Shared {
     environment: Environment,
     metrics: Metrics,
     known: watch::Receiver<Arc<Known>>,
-    /// The node that loads the revocations. `None`: they never change.
-    node: Option<Node>,
+    /// `None`: the revocations never change.
+    revocations: Option<Revocations>,
     /// Every caller of a node without a security folder.
     open: Arc<Caller>,
     current: RwLock<Option<Current>>,
@@ -72,7 +73,7 @@ impl Callers {
             }));
         }
         let (security, environment) = (node.security().clone(), node.environment().clone());
-        Self::new(security, environment, metrics, revocations.changes(), Some(node.clone()))
+        Self::new(security, environment, metrics, revocations.changes(), Some(revocations.clone()))
     }
 
     /// Callers with fixed revocations, for measurements.
@@ -120,10 +121,29 @@ impl Callers {
         if self.verifier().is_some_and(|verifier| verifier.generation != caller.policy_generation) {
             return false;
         }
-        let known = self.shared.known.borrow();
-        caller.token().is_none()
-            || (known.progress == Progress::Complete
-                && caller.check_token(&known, self.now()).is_ok())
+        let is_valid = |known: &Known| {
+            known.progress == Progress::Complete && caller.check_token(known, self.now()).is_ok()
+        };
+        caller.token().is_none() || (self.member_ahead().is_none() && is_valid(&self.known()))
+    }
+
+    /// Refuses a caller whose revocation this member has applied.
+    pub async fn check_revocations(&self, caller: &Caller) -> Result<(), Refusal> {
+        if caller.token().is_none() {
+            return Ok(());
+        }
+        Ok(self.applied_revocations().await?.check(caller.links())?)
+    }
+
+    fn member_ahead(&self) -> Option<Arc<Member>> {
+        self.shared.revocations.as_ref()?.member_ahead()
+    }
+
+    async fn applied_revocations(&self) -> Result<Arc<Known>, Refusal> {
+        let ahead = self.shared.revocations.as_ref().zip(self.member_ahead());
+        let Some((revocations, member)) = ahead else { return Ok(self.known()) };
+        let loaded = Box::pin(revocations.refresh(&member)).await;
+        loaded.map_err(|_| Refusal::new(Reason::NotReady, "the node cannot read the revocations"))
     }
 
     /// Checks the credential of an open call again.
@@ -147,14 +167,14 @@ impl Callers {
         environment: Environment,
         metrics: &Metrics,
         known: watch::Receiver<Arc<Known>>,
-        node: Option<Node>,
+        revocations: Option<Revocations>,
     ) -> Self {
         let shared = Shared {
             security,
             environment,
             metrics: metrics.clone(),
             known,
-            node,
+            revocations,
             open: Arc::new(Caller::new(Credential::Missing, None, Rights::all(), 0)),
             current: RwLock::default(),
         };
@@ -199,7 +219,7 @@ impl Callers {
         } else {
             Box::pin(verifier.verify(token, now, origin, &self.environment().offload)).await?
         };
-        let mut known = self.known();
+        let mut known = self.applied_revocations().await?;
         if known.progress != Progress::Complete {
             known = Box::pin(self.wait_for_revocations(&caller, origin)).await?;
         }
@@ -213,7 +233,9 @@ impl Callers {
         caller: &Caller,
         origin: Origin,
     ) -> Result<Arc<Known>, Refusal> {
-        let Some(node) = &self.shared.node else { return Ok(self.known()) };
+        let Some(Revocations { node, .. }) = &self.shared.revocations else {
+            return Ok(self.known());
+        };
         let is_administrator = caller.rights().allows_somewhere(Action::ClusterAdmin);
         let reads_status =
             origin == Origin::Status && caller.rights().allows_somewhere(Action::ClusterRead);

@@ -128,6 +128,7 @@ impl Verifier {
             (None, u64::MAX)
         } else {
             let keys = self.keys.get(&peek.link.issuer).ok_or(TokenError::InvalidSignature)?;
+            peek.check_algorithm()?;
             (Some(keys.get(peek.key_id.as_deref()).await?), keys.trusted_until(now))
         };
         let slot = self.waiting.try_acquire();

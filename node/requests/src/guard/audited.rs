@@ -124,7 +124,19 @@ fn without_sink_secrets(definition: Option<&v1::SubscriptionDefinition>) -> Valu
     let sink = definition.sink.as_ref().and_then(|sink| Url::parse(&sink.url).ok());
     let selector = definition.selector.as_ref().and_then(|selector| selector.kind.as_ref());
     let host = sink.as_ref().and_then(Url::host_str);
-    object(vec![("selector", as_text(selector)), ("sink_host", host.into())])
+    object(vec![("selector", selector.map(without_values).into()), ("sink_host", host.into())])
+}
+
+/// Conditions, fields and tags contain values of events.
+fn without_values(selector: &v1::selector::Kind) -> String {
+    use v1::event_pattern::Kind::Fields;
+    use v1::selector::Kind;
+    match selector {
+        Kind::EventPattern(v1::EventPattern { kind: Some(Fields(_)) }) => "Fields".to_owned(),
+        Kind::EventPayload(_) => "EventPayload".to_owned(),
+        Kind::Tags(_) => "Tags".to_owned(),
+        names => format!("{names:?}"),
+    }
 }
 
 /// A caller may send a whole token by mistake. Unlike a token, an id has no dot, and an issuer has a colon.

@@ -12,6 +12,9 @@ use super::permit::{finish_act, limit_answer};
 use super::{Demand, Guard};
 use crate::answer::Pages;
 
+/// The methods that change the store and are not audited.
+const WRITES: [&str; 3] = ["Streams/Append", "Snapshots/Save", "Subscriptions/Ack"];
+
 impl Guard {
     /// One request and one answer.
     pub async fn unary<M: Demand, T, F: Future<Output = Result<T, Status>>>(
@@ -20,8 +23,13 @@ impl Guard {
         mut request: Request<M>,
         handler: impl FnOnce(Request<M>) -> F,
     ) -> Result<Response<T>, Status> {
-        self.admit(method, &mut request).await?;
-        handler(request).await.map(Response::new)
+        let permit = self.admit(method, &mut request).await?;
+        let answer = handler(request).await;
+        // A read can wait for a state that has the revocation. A write has taken effect, and needs its answer.
+        if let Some(permit) = permit.filter(|_| !WRITES.iter().any(|name| method.ends_with(name))) {
+            permit.check_revocations().await?;
+        }
+        answer.map(Response::new)
     }
 
     /// Like [`Self::unary`], with lines in the audit log before and after.
@@ -51,12 +59,9 @@ impl Guard {
         F: Future<Output = Result<Pages<T>, Status>>,
     {
         let permit = self.admit(method, &mut request).await?;
-        let lapse = permit.map(|permit| permit.lapse(request.get_ref().clone()));
-        let answer = Response::new(handler(request).await?);
-        Ok(match lapse {
-            Some(lapse) => limit_answer(answer, lapse),
-            None => answer,
-        })
+        let Some(permit) = permit else { return handler(request).await.map(Response::new) };
+        let lapse = permit.clone().lapse(request.get_ref().clone());
+        Ok(Response::new(limit_answer(handler(request).await?, lapse, permit)))
     }
 
     /// The progress of audited work, which continues after its token has expired.

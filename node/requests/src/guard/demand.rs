@@ -7,8 +7,8 @@ use reckon_api::v1;
 use reckon_delivery::links::definition::source_selector;
 use reckon_engine::engine::links::link_stream;
 use reckon_security::right::Action::{
-    self, ClusterAdmin, ClusterRead, SnapshotRead, StreamDelete, StreamRead, StreamSubscribe,
-    SubscriptionList,
+    self, ClusterAdmin, ClusterRead, SnapshotRead, StreamAppend, StreamDelete, StreamRead,
+    StreamSubscribe, SubscriptionList,
 };
 use reckon_security::right::Resource::{Store, Stream, Subscription, SubscriptionPrefix};
 use tonic::Streaming;
@@ -147,18 +147,24 @@ demands! {
 
     CreateLinkRequest => |request, holder| {
         holder.require(Self::ACTION, Store)?;
-        // The service refuses a link without a source.
-        if let Some(source) = request.definition.as_ref().and_then(|link| link.source.as_ref()) {
+        // The service refuses a link without a definition or a source.
+        let Some(link) = &request.definition else { return Ok(()) };
+        if let Some(source) = &link.source {
             holder.require_selected(StreamRead, Some(&source_selector(source)), None, false)?;
         }
-        Ok(())
+        if link.age_ms_max > 0 || link.events_max > 0 {
+            holder.require(StreamDelete, Stream(&link_stream(&link.name)))?;
+        }
+        holder.require(StreamAppend, Stream(&link_stream(&link.name)))
+    };
+    StartLinkRequest, StopLinkRequest => |request, holder| {
+        holder.require(Self::ACTION, Store)?;
+        holder.require(StreamAppend, Stream(&link_stream(&request.name)))
     };
     DeleteLinkRequest => |request, holder| {
         holder.require(Self::ACTION, Store)?;
-        if request.delete_stream {
-            holder.require(StreamDelete, Stream(&link_stream(&request.name)))?;
-        }
-        Ok(())
+        let action = if request.delete_stream { StreamDelete } else { StreamAppend };
+        holder.require(action, Stream(&link_stream(&request.name)))
     };
 }
 

@@ -106,6 +106,12 @@ impl Guard {
         connection: Option<&Connection>,
     ) -> Result<Arc<Caller>, Status> {
         self.check_transport(call)?;
+        if let Some(Peer::Refused(reason, message)) = connection.map(Connection::peer) {
+            let status = self.refuse(call, None, Refusal::new(*reason, message));
+            // The certificate of a forwarded call is a member's, and the client can use another node.
+            let is_forwarded = forward::was_forwarded(metadata);
+            return Err(if is_forwarded { Reason::NotReady.plain(message) } else { status });
+        }
         let origin =
             if STATUS_METHODS.contains(&call.method) { Origin::Status } else { Origin::NewCall };
         let identified = self.callers.identify(metadata, connection, origin).await;

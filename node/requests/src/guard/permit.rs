@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 use reckon_api::Reason;
 use reckon_security::right::Rights;
-use tonic::{Response, Status};
+use tonic::Status;
 
 use super::audited::Audited;
 use super::demand::Demand;
@@ -44,6 +44,12 @@ impl Permit {
     pub async fn refresh(&mut self) -> Result<(), Status> {
         let identified = self.guard.callers.identify_again(&self.caller).await;
         self.renew(identified)
+    }
+
+    /// Refuses a token whose revocation this member has applied. The lease notices that only a moment later.
+    pub async fn check_revocations(&self) -> Result<(), Status> {
+        let checked = self.guard.callers.check_revocations(&self.caller).await;
+        checked.map_err(|refusal| self.guard.refuse(self.call, Some(&self.caller), refusal))
     }
 
     /// Returns the permit with its current rights after each change of the policy. The call must end at the first error.
@@ -139,15 +145,17 @@ pub(super) fn finish_act(act: Option<Act>, failure: Option<&Status>) {
 
 /// Ends a streamed answer when its permit lapses.
 pub(super) fn limit_answer<T: Send + 'static>(
-    answer: Response<Pages<T>>,
+    pages: Pages<T>,
     lapse: BoxFuture<'static, Status>,
-) -> Response<Pages<T>> {
-    answer.map(|pages| stream::unfold(Some(LimitedAnswer { pages, lapse }), next_page).boxed())
+    permit: Permit,
+) -> Pages<T> {
+    stream::unfold(Some(LimitedAnswer { pages, lapse, permit }), next_page).boxed()
 }
 
 struct LimitedAnswer<T> {
     pages: Pages<T>,
     lapse: BoxFuture<'static, Status>,
+    permit: Permit,
 }
 
 async fn next_page<T>(
@@ -159,6 +167,8 @@ async fn next_page<T>(
         status = &mut answer.lapse => Err(status),
         page = answer.pages.next() => page?,
     };
+    // The page may have events from after a revocation.
+    let page = if page.is_ok() { answer.permit.check_revocations().await.and(page) } else { page };
     let rest = page.is_ok().then_some(answer);
     Some((page, rest))
 }

@@ -78,15 +78,17 @@ fn filter_does_not_open_a_system_stream() {
 }
 
 #[test]
-fn link_needs_its_source_and_deleted_stream() {
+fn link_needs_its_source_and_own_stream() {
     use v1::link_definition::Source;
     for (source, streams) in [
         (Source::StreamId("a".into()), "stream/read stream/a"),
         (Source::Pattern("a-*".into()), "stream/read stream/a-*"),
         (Source::All(true), "stream/read stream/*"),
     ] {
-        let definition = Some(v1::LinkDefinition { source: Some(source), ..Default::default() });
-        check(&v1::CreateLinkRequest { definition, start: false }, &["link/write store", streams]);
+        let link = v1::LinkDefinition { source: Some(source), events_max: 1, ..Default::default() };
+        let own = ["stream/delete stream/$link:", "stream/append stream/$link:"];
+        let create = v1::CreateLinkRequest { definition: Some(link), start: false };
+        check(&create, &["link/write store", streams, own[0], own[1]]);
     }
     let delete = v1::DeleteLinkRequest { name: "a".into(), delete_stream: true };
     check(&delete, &["link/write store", "stream/delete stream/$link:a"]);

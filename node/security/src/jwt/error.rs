@@ -2,7 +2,7 @@
 
 use crate::limits::LEEWAY_SECONDS;
 
-/// Why a token is refused, with one variant for each reason code. No message contains a token or its facts.
+/// Why a token is refused. No message contains a token or its facts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     #[error("the token is malformed: {0}")]
@@ -10,6 +10,11 @@ pub enum TokenError {
     /// The signature is wrong, or the issuer or its key is unknown.
     #[error("the token has no valid signature of a trusted issuer")]
     InvalidSignature,
+    #[error(
+        "the token is signed with {0:?}, which is not supported; the algorithms are {supported}",
+        supported = super::keys::ALGORITHMS.join(", ")
+    )]
+    UnsupportedAlgorithm(String),
     #[error("the token has expired: `exp` is {expires_at}, and the time is {now}")]
     Expired { expires_at: u64, now: u64 },
     #[error(
@@ -36,7 +41,7 @@ impl TokenError {
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Parse(_) => "PARSE_ERROR",
-            Self::InvalidSignature => "INVALID_SIGNATURE",
+            Self::InvalidSignature | Self::UnsupportedAlgorithm(_) => "INVALID_SIGNATURE",
             Self::Expired { .. } => "EXPIRED",
             Self::NotYetValid { .. } => "NOT_YET_VALID",
             Self::Revoked => "REVOKED",

@@ -67,11 +67,12 @@ impl Fields {
 
     /// A missing field is an empty list, and a single value is a list of one.
     pub fn list(&self, name: &str) -> &[Value] {
-        match self.get(name) {
-            None | Some(Value::Null) => &[],
-            Some(Value::Array(values)) => values.as_slice(),
-            Some(value) => std::slice::from_ref(value),
-        }
+        as_list(self.get(name))
+    }
+
+    /// Like [`Self::list`], for a path of names with dots between them.
+    pub fn nested_list(&self, path: &str) -> &[Value] {
+        as_list(find(&self.0, path))
     }
 
     /// RFC 7519 allows fractions of seconds. They are dropped.
@@ -84,6 +85,20 @@ impl Fields {
             ))),
         }
     }
+}
+
+fn as_list(value: Option<&Value>) -> &[Value] {
+    match value {
+        None | Some(Value::Null) => &[],
+        Some(Value::Array(values)) => values.as_slice(),
+        Some(value) => std::slice::from_ref(value),
+    }
+}
+
+/// A name may contain dots itself, as a URL does. The longest name takes precedence.
+fn find<'a>(fields: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
+    let inside = |dot: usize| find(fields.get(&path[..dot])?.as_object()?, &path[dot + 1..]);
+    fields.get(path).or_else(|| path.rmatch_indices('.').find_map(|(dot, _)| inside(dot)))
 }
 
 /// Decodes header, payload and signature. Only the canonical encoding is accepted, so that each token has one text.

@@ -2,14 +2,19 @@
 
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256,
-    RsaPublicKeyComponents, UnparsedPublicKey,
+    RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256,
+    RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512, RsaPublicKeyComponents, UnparsedPublicKey,
 };
 use serde_json::Value;
 
 use super::jws::decode;
 use crate::limits::{KEY_SET_BYTES_MAX, KEY_SET_KEYS_MAX};
 
-/// The public keys of an issuer, for `RS256`, `ES256`, `ES384` and `EdDSA`.
+/// The values of `alg` that can be verified. ring has no P-521, which `ES512` needs.
+pub(super) const ALGORITHMS: [&str; 10] =
+    ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "Ed25519"];
+
+/// The public keys of an issuer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeySet {
     keys: Vec<(Option<String>, PublicKey)>,
@@ -26,7 +31,12 @@ pub enum KeySetError {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum PublicKey {
-    Rsa { modulus: Vec<u8>, exponent: Vec<u8> },
+    /// `only`: the one algorithm that the issuer permits for the key.
+    Rsa {
+        modulus: Vec<u8>,
+        exponent: Vec<u8>,
+        only: Option<String>,
+    },
     P256(Vec<u8>),
     P384(Vec<u8>),
     Ed25519(Vec<u8>),
@@ -57,7 +67,7 @@ impl KeySet {
         self.keys.iter().any(|(id, _)| ids_agree(id.as_deref(), key_id))
     }
 
-    /// The key determines the algorithm. The token's `algorithm` only has to agree with it.
+    /// The token's `algorithm` must be one that the key permits.
     pub(super) fn verifies(
         &self,
         key_id: Option<&str>,
@@ -67,8 +77,8 @@ impl KeySet {
     ) -> bool {
         self.keys.iter().any(|(id, key)| {
             ids_agree(id.as_deref(), key_id)
-                && key.algorithm() == algorithm
-                && key.verifies(message, signature)
+                && key.permits(algorithm)
+                && key.verifies(algorithm, message, signature)
         })
     }
 }
@@ -85,31 +95,47 @@ impl PublicKey {
         // The byte 4 marks an uncompressed point.
         let point = || Some([vec![4_u8], bytes("x")?, bytes("y")?].concat());
         let key = match (jwk["kty"].as_str()?, jwk["crv"].as_str()) {
-            ("RSA", _) => Self::Rsa { modulus: number("n")?, exponent: number("e")? },
+            ("RSA", _) => Self::Rsa {
+                modulus: number("n")?,
+                exponent: number("e")?,
+                only: jwk["alg"].as_str().map(str::to_owned),
+            },
             ("EC", Some("P-256")) => Self::P256(point()?),
             ("EC", Some("P-384")) => Self::P384(point()?),
             ("OKP", Some("Ed25519")) => Self::Ed25519(bytes("x")?),
             _ => return None,
         };
         let is_usable = jwk["use"].as_str().is_none_or(|usage| usage == "sig")
-            && jwk["alg"].as_str().is_none_or(|algorithm| algorithm == key.algorithm());
+            && jwk["alg"].as_str().is_none_or(|algorithm| key.permits(algorithm));
         is_usable.then_some(key)
     }
 
-    fn algorithm(&self) -> &'static str {
+    fn permits(&self, algorithm: &str) -> bool {
         match self {
-            Self::Rsa { .. } => "RS256",
-            Self::P256(_) => "ES256",
-            Self::P384(_) => "ES384",
-            Self::Ed25519(_) => "EdDSA",
+            Self::Rsa { only, .. } => {
+                matches!(algorithm, "RS256" | "RS384" | "RS512" | "PS256" | "PS384" | "PS512")
+                    && only.as_ref().is_none_or(|only| only == algorithm)
+            }
+            Self::P256(_) => algorithm == "ES256",
+            Self::P384(_) => algorithm == "ES384",
+            Self::Ed25519(_) => matches!(algorithm, "EdDSA" | "Ed25519"),
         }
     }
 
-    fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
+    fn verifies(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
         let key = match self {
-            Self::Rsa { modulus, exponent } => {
+            Self::Rsa { modulus, exponent, .. } => {
+                let parameters = match algorithm {
+                    "RS256" => &RSA_PKCS1_2048_8192_SHA256,
+                    "RS384" => &RSA_PKCS1_2048_8192_SHA384,
+                    "RS512" => &RSA_PKCS1_2048_8192_SHA512,
+                    "PS256" => &RSA_PSS_2048_8192_SHA256,
+                    "PS384" => &RSA_PSS_2048_8192_SHA384,
+                    "PS512" => &RSA_PSS_2048_8192_SHA512,
+                    _ => return false,
+                };
                 let key = RsaPublicKeyComponents { n: modulus, e: exponent };
-                return key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature).is_ok();
+                return key.verify(parameters, message, signature).is_ok();
             }
             Self::P256(point) => UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point),
             Self::P384(point) => UnparsedPublicKey::new(&ECDSA_P384_SHA384_FIXED, point),

@@ -36,6 +36,8 @@ pub struct Link {
 pub struct Peek {
     pub is_capability: bool,
     pub key_id: Option<String>,
+    /// `alg`, cut to 16 characters.
+    algorithm: String,
     /// For a capability token, its last link.
     pub link: Link,
 }
@@ -51,7 +53,8 @@ pub struct Claims {
 pub fn peek(token: &str) -> Result<Peek, TokenError> {
     let jws = Jws::parse(token)?;
     let key_id = jws.header.text("kid").ok().map(str::to_owned);
-    Ok(Peek { is_capability: jws.is_capability(), key_id, link: jws.link()? })
+    let algorithm = jws.header.text("alg").unwrap_or_default().chars().take(16).collect();
+    Ok(Peek { is_capability: jws.is_capability(), key_id, algorithm, link: jws.link()? })
 }
 
 /// Checks signature, issuer, audience and times. It does not check revocations.
@@ -76,6 +79,16 @@ pub fn verify(
     link.check_time(now)?;
     let subject = jws.payload.text("sub")?.to_owned();
     Ok(Claims { link, subject, payload: jws.payload })
+}
+
+impl Peek {
+    /// Refuses an algorithm for which no issuer can have a usable key.
+    pub fn check_algorithm(&self) -> Result<(), TokenError> {
+        if keys::ALGORITHMS.contains(&self.algorithm.as_str()) {
+            return Ok(());
+        }
+        Err(TokenError::UnsupportedAlgorithm(self.algorithm.clone()))
+    }
 }
 
 impl Link {
@@ -108,9 +121,9 @@ impl Claims {
         }
     }
 
-    /// The identity, for a token of an OIDC provider.
+    /// The identity, for a token of an OIDC provider. `groups_claim` is a name, or a path such as `realm_access.roles`.
     pub fn oidc_user(&self, groups_claim: &str) -> Identity {
-        let groups = self.payload.list(groups_claim).iter().filter_map(Value::as_str);
+        let groups = self.payload.nested_list(groups_claim).iter().filter_map(Value::as_str);
         Identity::Oidc {
             issuer: self.link.issuer.clone(),
             subject: self.subject.clone(),

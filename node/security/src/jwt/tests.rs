@@ -32,9 +32,10 @@ fn signatures_of_other_implementations_verify() {
     for vector in &vectors {
         let (signed, signature) = vector["token"].as_str().unwrap().rsplit_once('.').unwrap();
         let signature = jws::decode(signature).unwrap();
-        for algorithm in ["RS256", "ES256", "ES384", "EdDSA", "HS256", "none"] {
+        for algorithm in keys::ALGORITHMS.into_iter().chain(["ES512", "HS256", "none"]) {
             let verifies = keys.verifies(None, algorithm, signed.as_bytes(), &signature);
-            assert_eq!(verifies, vector["alg"] == algorithm, "{} as {algorithm}", vector["source"]);
+            let expected = vector["alg"] == algorithm.replace("Ed25519", "EdDSA");
+            assert_eq!(verifies, expected, "{} as {algorithm}", vector["source"]);
             assert!(!keys.verifies(None, algorithm, b"other", &signature));
         }
     }
@@ -46,7 +47,7 @@ fn unusable_keys_are_skipped() {
         json!({"kty": "oct", "k": "AQAB"}),
         json!({"kty": "RSA", "n": "AQAB"}),
         json!({"kty": "RSA", "n": "AQAB", "e": "AQAB", "use": "enc"}),
-        json!({"kty": "RSA", "n": "AQAB", "e": "AQAB", "alg": "PS256"}),
+        json!({"kty": "RSA", "n": "AQAB", "e": "AQAB", "alg": "RSA-OAEP"}),
         json!({"kty": "EC", "crv": "P-521", "x": "AQAB", "y": "AQAB"}),
         json!(7),
     ] {
@@ -104,4 +105,39 @@ fn claims_name_the_identity() {
     for groups in [json!("staff"), json!(["staff", 7])] {
         assert_eq!(check("roles", groups, 1500).unwrap().oidc_user("roles"), user);
     }
+}
+
+#[test]
+fn groups_are_found_in_nested_claims() {
+    for (claim, value, path) in [
+        ("realm_access", json!({"roles": ["staff"]}), "realm_access.roles"),
+        ("access", json!({"shop.app": {"roles": "staff"}}), "access.shop.app.roles"),
+        ("https://shop.test/groups", json!(["staff"]), "https://shop.test/groups"),
+    ] {
+        let user = check(claim, value, 1500).unwrap().oidc_user(path);
+        assert!(matches!(user, Identity::Oidc { groups, .. } if groups == ["staff"]), "{path}");
+    }
+}
+
+#[test]
+fn token_may_have_200_long_group_names() {
+    check("groups", json!(vec!["g".repeat(100); 200]), 1500).unwrap();
+}
+
+#[test]
+fn refusal_names_an_unsupported_algorithm() {
+    let payload = json!({"iss": ISSUER, "exp": 2000});
+    let token = Key::from_seed(&SEED).sign(&json!({"alg": "ES512"}), &payload);
+    let refused = peek(&token).unwrap().check_algorithm().unwrap_err();
+    assert!(refused.to_string().contains("ES512"), "{refused}");
+}
+
+#[test]
+fn key_verifies_only_its_declared_algorithm() {
+    let vectors: Vec<Value> = serde_json::from_str(include_str!("vectors.json")).unwrap();
+    let mut vector = vectors.into_iter().find(|vector| vector["alg"] == "PS256").unwrap();
+    vector["key"]["alg"] = json!("RS256");
+    let (signed, signature) = vector["token"].as_str().unwrap().rsplit_once('.').unwrap();
+    let signature = jws::decode(signature).unwrap();
+    assert!(!key_set(&[&vector["key"]]).verifies(None, "PS256", signed.as_bytes(), &signature));
 }

@@ -90,7 +90,7 @@ pub struct Oidc {
     /// The audience of its tokens, if that is not the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audience: Option<String>,
-    /// The claim that lists the groups of a user.
+    /// The claim that lists the groups of a user, or its path with dots.
     #[serde(default = "default_groups_claim")]
     pub groups_claim: String,
     /// Its public keys, as the text of a JSON Web Key Set. Without them, the nodes fetch the keys from the issuer.
@@ -163,6 +163,16 @@ impl Policy {
     /// Equal policies have equal texts. `grants` is the last field, and is omitted if it is empty.
     pub fn to_yaml(&self) -> String {
         serde_saphyr::to_string(self).expect("texts, lists and maps can be written as YAML")
+    }
+
+    /// The trusted issuers of tokens: providers, and the keys that have a grant.
+    pub fn issuers(&self) -> impl Iterator<Item = &str> {
+        let accounts = self.service_accounts.iter().map(|accounts| accounts.issuer.as_str());
+        let keys = self.grants.iter().filter_map(|grant| match &grant.to {
+            Subject::Did(did) => Some(did.as_str()),
+            _ => None,
+        });
+        self.oidc.iter().map(|provider| provider.issuer.as_str()).chain(accounts).chain(keys)
     }
 
     /// The sum of all grants to the identity.

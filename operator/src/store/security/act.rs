@@ -12,17 +12,18 @@ use kube::api::{
 };
 use kube::{Client, ResourceExt};
 use reckon_crds::{EventStore, pods};
+use reckon_security::policy::Policy;
 use reckon_security::{certificate, files};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::{debug, info};
 
-use super::Files;
 use super::limits::is_due;
 use super::observe::{self, ANNOTATION_SETTINGS, Stored, annotation, read, read_secret};
 use super::plan::{self, Answer, Plan};
 use super::report::Report;
 use super::settings::Stage;
+use super::{Files, read_text};
 use crate::failpoint;
 use crate::ownership::{Foreign, check_ownership, is_controlled, is_own};
 use crate::requests::{self, Namespaced};
@@ -113,6 +114,29 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
         }
     }
     Ok(Report::new(store, &observed, &plan))
+}
+
+/// Replaces only the cluster's signing keys in the policy of a paused store. With outdated keys, the nodes would refuse
+/// all new tokens of service accounts.
+pub async fn refresh_signing_keys(context: &Context, store: &EventStore) -> Result<(), Error> {
+    let (client, name) = (&context.client, Names::security(&store.name_any()));
+    let mounted = with_action_name(SECURE, read_secret(client, store, &name).await)?;
+    let Some(mounted) = mounted.filter(|it| is_controlled(&it.metadata, store)) else {
+        return Ok(());
+    };
+    let policy = read_text(&mounted.files, files::ACCESS).and_then(|text| Policy::parse(text).ok());
+    let Some(mut policy) = policy.filter(|it| it.service_accounts.is_some()) else { return Ok(()) };
+    let current = context.issuer.read(client).await;
+    if current.is_none() || current == policy.service_accounts {
+        return Ok(());
+    }
+    if !context.leadership.holds() {
+        return Err(Error::NotLeading);
+    }
+    policy.service_accounts = current;
+    let mut wanted = mounted.files.clone();
+    wanted.insert(files::ACCESS.to_owned(), policy.to_yaml().into_bytes());
+    write_secret(client, store, &name, Some(&mounted), &wanted).await
 }
 
 /// Reports the first expiry among the certificates of a paused store that are due for renewal. Writes nothing.

@@ -16,7 +16,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use act::{apply, check_expiry};
+pub(crate) use act::{apply, check_expiry, refresh_signing_keys};
 pub(crate) use issuer::IssuerCache;
 pub(crate) use limits::{FEATURE_LEVEL_OF_TLS, certificate_validity};
 pub(crate) use observe::{Seen, credentials, read_authority};

@@ -154,3 +154,24 @@ async fn paused_store_warns_of_due_certificates() {
     }
     cluster.expect_events(&["RenewalPaused"]);
 }
+
+#[tokio::test]
+async fn paused_store_gets_only_new_signing_keys() {
+    let cluster = Cluster::with(three_replicas()).await;
+    cluster.server.create("/.well-known/openid-configuration", json!({ "issuer": "https://a" }));
+    cluster.server.create("/openid/v1/jwks", json!({ "keys": [{ "kid": "current" }] }));
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    let policy = || read_file(&cluster, "orders-security", "access.yaml").unwrap();
+    let current = policy();
+    let outdated = json!(ByteString(current.replace("current", "outdated").into_bytes()));
+    cluster.server.change(STORE, |store| {
+        store["spec"]["paused"] = json!(true);
+        let grant = json!({ "to": { "serviceAccount": "a" }, "can": ["*"], "scopes": ["*"] });
+        store["spec"]["access"] = json!({ "grants": [grant] });
+    });
+    let secret = format!("{SECRETS}/orders-security");
+    cluster.server.change(&secret, |it| it["data"]["access.yaml"] = outdated.clone());
+    assert_ne!(policy(), current);
+    cluster.step().await;
+    assert_eq!(policy(), current);
+}

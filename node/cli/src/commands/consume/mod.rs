@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use reckon_api::client::{ConsumerOptions, Progress, Settlement};
 use reckon_api::{Client, v1};
+use tokio::sync::oneshot;
 
 use self::exec::Exec;
 use crate::arguments::time::duration;
@@ -64,9 +65,9 @@ pub struct Consume {
 impl Consume {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let termination_signal = termination_signal()?;
-        // Report a missing subscription or an unavailable store immediately, instead of retrying.
-        let subscription = Some(v1::SubscriptionRef::named(&self.subscription));
-        client.get_subscription(v1::GetSubscriptionRequest { subscription }).await?;
+        // An unavailable store ends the command if the consumer has never been open.
+        let (give_up, gave_up) = oneshot::channel();
+        let mut give_up = Some(give_up);
 
         let options = ConsumerOptions {
             name: consumer_name(),
@@ -80,13 +81,19 @@ impl Consume {
             .consumer(self.subscription.as_str())
             .options(options)
             .upcast(self.upcast)
-            .observe(|progress| match progress {
-                Progress::Opened(opened) if opened.standby => print_status_line("on standby"),
+            .observe(move |progress| match progress {
+                Progress::Opened(opened) => {
+                    give_up = None;
+                    if opened.standby {
+                        print_status_line("on standby");
+                    }
+                }
                 Progress::Standby(true) => print_status_line("on standby"),
                 Progress::Standby(false) => print_status_line("receiving events"),
-                Progress::Interrupted(error) => {
-                    print_status_line(&format!("waiting for the store: {error}"));
-                }
+                Progress::Interrupted(error) => match give_up.take() {
+                    Some(give_up) => drop(give_up.send(error)),
+                    None => print_status_line(&format!("waiting for the store: {error}")),
+                },
                 _ => {}
             });
         let exec = Exec::new(self.exec, self.park_on, &self.subscription);
@@ -110,6 +117,12 @@ impl Consume {
             Ok(Settlement::Ack)
         };
         let (handler, first_failure) = (&handler, &first_failure);
+        let shutdown = async {
+            tokio::select! {
+                () = termination_signal => {}
+                Ok(error) = gave_up => drop(first_failure.replace(Some(error.into()))),
+            }
+        };
         let ended = consumer
             .run_while(
                 |delivery| async move {
@@ -118,7 +131,7 @@ impl Consume {
                     };
                     handler(delivery).await.map_err(record).ok()
                 },
-                termination_signal,
+                shutdown,
             )
             .await;
         match first_failure.take() {

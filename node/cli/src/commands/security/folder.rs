@@ -19,6 +19,8 @@ const AUTHORITY_KEY: &str = "ca.key";
 const CLIENTS: &str = "clients";
 const NODES: &str = "nodes";
 const ADMIN: &str = "admin";
+/// The lifetime of the certificates of nodes and clients, unless the user chooses one.
+pub const LIFETIME_SECONDS_DEFAULT: u64 = 365 * 24 * 3600;
 const AUTHORITY_LIFETIME_SECONDS: u64 = 10 * 365 * 24 * 3600;
 
 /// A folder and its new files. Only [`Folder::write`] changes the disk, so invalid input changes nothing.
@@ -31,6 +33,8 @@ pub struct Folder {
     validity: Validity,
     /// The paths and contents of the new files.
     pending: Vec<(PathBuf, String)>,
+    /// The clients that a renewal has left with their previous expiry.
+    pub kept: Vec<(String, Validity)>,
 }
 
 impl Folder {
@@ -83,6 +87,17 @@ impl Folder {
         self.validity
     }
 
+    /// Gives new certificates no longer a lifetime than those of the nodes have.
+    pub fn keep_lifetime(mut self) -> Self {
+        let read = |member: &String| fs::read(self.path.join(NODES).join(member).join(NODE)).ok();
+        let described = self.members.iter().filter_map(|it| certificate::describe(read(it)?).ok());
+        if let Some(longest) = described.map(|it| lifetime(it.validity)).max() {
+            let Validity { not_before, not_after } = self.validity;
+            self.validity.not_after = not_after.min(not_before + longest);
+        }
+        self
+    }
+
     /// Prepares the security folder of each member. Its certificate keeps the names of the previous one.
     pub fn issue_nodes(mut self, aliases: &[String]) -> Result<Self, Failure> {
         for member in &self.members {
@@ -105,7 +120,12 @@ impl Folder {
     }
 
     /// Prepares the certificate of a client.
-    pub fn issue_client(mut self, name: &str) -> Result<Self, Failure> {
+    pub fn issue_client(self, name: &str) -> Result<Self, Failure> {
+        let validity = self.validity;
+        self.issue_client_for(name, validity)
+    }
+
+    fn issue_client_for(mut self, name: &str, validity: Validity) -> Result<Self, Failure> {
         check_name(name)?;
         let is_member = self.members.iter().any(|member| member.eq_ignore_ascii_case(name));
         if is_member || name.eq_ignore_ascii_case(OPERATOR_NAME) || name.parse::<IpAddr>().is_ok() {
@@ -113,13 +133,14 @@ impl Folder {
                 "the client name `{name}` must not be an IP address, the name of a member, or `{OPERATOR_NAME}`"
             )));
         }
-        let issued = self.authority.issue(name, &[name.to_owned()], Usage::Client, self.validity);
+        let issued = self.authority.issue(name, &[name.to_owned()], Usage::Client, validity);
         let file = self.path.join(CLIENTS).join(format!("{name}.pem"));
         self.pending.push((file, issued.map_err(invalid(name))?.pem()));
         Ok(self)
     }
 
-    /// Prepares a new certificate for each client that has one in the folder.
+    /// Prepares a new certificate for each client that has one in the folder. A certificate with a shorter lifetime
+    /// than the new ones, and than the default, was meant to end: it keeps its validity.
     pub fn renew_clients(mut self) -> Result<Self, Failure> {
         let folder = self.path.join(CLIENTS);
         if !folder.exists() {
@@ -128,7 +149,15 @@ impl Folder {
         for entry in fs::read_dir(&folder).map_err(inaccessible(&folder))? {
             let file = entry.map_err(inaccessible(&folder))?.file_name();
             if let Some(name) = file.to_str().and_then(|file| file.strip_suffix(".pem")) {
-                self = self.issue_client(name)?;
+                let path = folder.join(&file);
+                let pem = fs::read(&path).map_err(inaccessible(&path))?;
+                let mut validity = certificate::describe(pem).map_err(invalid(name))?.validity;
+                if lifetime(validity) < lifetime(self.validity).min(LIFETIME_SECONDS_DEFAULT) {
+                    self.kept.push((name.to_owned(), validity));
+                } else {
+                    validity = self.validity;
+                }
+                self = self.issue_client_for(name, validity)?;
             }
         }
         Ok(self)
@@ -153,8 +182,20 @@ impl Folder {
         if validity.not_after <= validity.not_before {
             return Err(Failure::usage(format!("the CA in {} has expired", path.display())));
         }
-        Ok(Self { path, authority, access, members, validity, pending: Vec::new() })
+        Ok(Self {
+            path,
+            authority,
+            access,
+            members,
+            validity,
+            pending: Vec::new(),
+            kept: Vec::new(),
+        })
     }
+}
+
+const fn lifetime(validity: Validity) -> u64 {
+    validity.not_after.saturating_sub(validity.not_before)
 }
 
 /// A name becomes part of a path, and must not be a wildcard.
@@ -221,8 +262,9 @@ mod tests {
         let authority = read(AUTHORITIES);
         let access = read(ACCESS).replace("\"store-1\"", "store-1, store-2");
         fs::write(root.path().join(ACCESS), &access).unwrap();
-        let later = Validity { not_before: 1_500, not_after: 3_000 };
-        let folder = Folder::open(root.path().to_owned(), later).unwrap();
+        let later = Validity { not_before: 1_500, not_after: 2_500 };
+        let longer = Validity { not_after: 9_000, ..later };
+        let folder = Folder::open(root.path().to_owned(), longer).unwrap().keep_lifetime();
         folder.issue_nodes(&[]).unwrap().renew_clients().unwrap().write().unwrap();
         assert_eq!(read("nodes/store-1/access.yaml"), access);
         for (file, names) in [
@@ -234,6 +276,21 @@ mod tests {
             assert_eq!((described.names.join(" "), described.validity), (names.to_owned(), later));
             assert!(certificate::is_issued_by(read(file), &authority), "{file}");
         }
+    }
+
+    #[test]
+    fn short_certificate_keeps_its_expiry() {
+        let root = TempDir::new().unwrap();
+        create(root.path()).unwrap();
+        let open = |validity| Folder::open(root.path().to_owned(), validity).unwrap();
+        let short = Validity { not_after: 1_100, ..VALIDITY };
+        open(short).issue_client("guest").unwrap().write().unwrap();
+        let renewed =
+            open(Validity { not_before: 1_500, not_after: 2_500 }).renew_clients().unwrap();
+        renewed.write().unwrap();
+        assert_eq!(renewed.kept, [("guest".to_owned(), short)]);
+        let pem = fs::read(root.path().join("clients/guest.pem")).unwrap();
+        assert_eq!(certificate::describe(pem).unwrap().validity, short);
     }
 
     #[test]

@@ -2,11 +2,12 @@
 
 mod folder;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use clap::Subcommand;
-use folder::Folder;
+use folder::{Folder, LIFETIME_SECONDS_DEFAULT};
 use reckon_security::authority::Validity;
 use serde_json::json;
 
@@ -23,9 +24,10 @@ Examples:
   reckon security init secrets --audience reckon://shop/orders --node store-1
   reckon security renew secrets")]
 pub struct Security {
-    /// How long new certificates of nodes and clients are valid, at most as long as the CA.
-    #[arg(long, global = true, value_name = "TIME", default_value = "365d", value_parser = duration)]
-    valid_for: Duration,
+    /// How long new certificates of nodes and clients are valid, at most as long as the CA. Default: 365d; for `renew`,
+    /// no longer than the certificates of the nodes were.
+    #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
+    valid_for: Option<Duration>,
 
     #[command(subcommand)]
     action: Action,
@@ -61,6 +63,8 @@ Examples:
         client: String,
     },
     /// Check the policy, copy it into the folder of each node, and renew the certificates of nodes and clients.
+    ///
+    /// A client certificate that was issued for a shorter time than the new ones keeps its expiry.
     #[command(after_help = "\
 Examples:
   reckon security renew secrets --alias orders.example.com")]
@@ -78,7 +82,9 @@ impl Security {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         let validity = Validity {
             not_before: now.saturating_sub(BACKDATING_SECONDS),
-            not_after: now.saturating_add(self.valid_for.as_secs()),
+            not_after: now.saturating_add(
+                self.valid_for.map_or(LIFETIME_SECONDS_DEFAULT, |time| time.as_secs()),
+            ),
         };
         let folder = match self.action {
             Action::Init { folder, audience, nodes, aliases } => {
@@ -88,17 +94,27 @@ impl Security {
                 Folder::open(folder, validity)?.issue_client(&client)?
             }
             Action::Renew { folder, aliases } => {
-                Folder::open(folder, validity)?.issue_nodes(&aliases)?.renew_clients()?
+                let folder = Folder::open(folder, validity)?;
+                let folder = if self.valid_for.is_some() { folder } else { folder.keep_lifetime() };
+                folder.issue_nodes(&aliases)?.renew_clients()?
             }
         };
         let files = folder.write()?;
-        let expiry = output::time(folder.validity().not_after.saturating_mul(1_000_000));
+        let end = |validity: Validity| output::time(validity.not_after.saturating_mul(1_000_000));
+        let expiry = end(folder.validity());
+        let kept: BTreeMap<_, _> = folder.kept.iter().map(|(name, it)| (name, end(*it))).collect();
         if output.is_json() {
-            return output.json(&json!({ "files": files, "expiry": expiry }));
+            output.json(&json!({ "files": files, "expiry": expiry, "kept_expiries": kept }))?;
+        } else {
+            for file in &files {
+                output.line(&format!("wrote {file}"))?;
+            }
+            output.line(&format!("the certificates are valid until {expiry}"))?;
         }
-        for file in &files {
-            output.line(&format!("wrote {file}"))?;
-        }
-        output.line(&format!("the certificates are valid until {expiry}"))
+        kept.iter().try_for_each(|(name, expiry)| {
+            output.notice(&format!(
+                "the certificate of {name} has a shorter lifetime, and keeps its expiry {expiry}; `reckon security issue` replaces it"
+            ))
+        })
     }
 }

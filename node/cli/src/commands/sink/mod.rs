@@ -57,7 +57,8 @@ Examples:
 pub struct Sink {
     /// The name of the subscription.
     subscription: String,
-    /// The store's name in the source attribute of every event. Default: the store's cluster id.
+    /// The store's name in the source attribute of every event. Default: the store's cluster id, which needs the right
+    /// `cluster/read`.
     #[arg(long, value_name = "NAME", env = "RECKON_STORE")]
     store: Option<String>,
     /// A header of every request, in addition to those in the definition. Can be repeated.
@@ -107,8 +108,10 @@ impl Sink {
             url: sink.url,
             store,
         };
+        // The other parts of the URL often contain a secret.
+        let uri = target.url.parse::<http::Uri>().ok();
         tracing::info!(
-            subscription = self.subscription, url = target.url, mode = ?target.mode, batch_max, concurrency,
+            subscription = self.subscription, host = uri.as_ref().and_then(http::Uri::host), mode = ?target.mode, batch_max, concurrency,
             "delivering"
         );
         let requests = Arc::new(Requests::new(target, metrics)?);

@@ -82,7 +82,7 @@ pub fn headers(
     }
     for Header { name, value: variable } in from_environment {
         let value = std::env::var(variable).map_err(|_| {
-            Failure::usage(format!("the environment variable `{variable}` is not set"))
+            Failure::usage(format!("the environment variable of the header `{name}` is not set"))
         })?;
         insert(name, text::trimmed(&value), true)?;
     }

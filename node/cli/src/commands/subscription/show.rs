@@ -36,7 +36,7 @@ pub fn print_one(subscription: &v1::Subscription, output: &mut Output) -> Result
         rows.push(("partition", format!("{index}/{count}")));
     }
     if let Some(sink) = &definition.sink {
-        rows.push(("sink", sink.url.clone()));
+        rows.push(("sink", reckon_security::secrets::hide(&sink.url)));
     }
     rows.extend([
         ("created", output::time(subscription.created_at_us)),

@@ -23,7 +23,7 @@ pub struct Inspect {
     file: PathBuf,
 }
 
-/// Ask the store whether it accepts a token.
+/// Ask the store whether it accepts a token. Without other credentials, the call uses this token.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -40,6 +40,10 @@ pub struct Verify {
     /// The resource of the action.
     #[arg(long, value_name = "RESOURCE", requires = "can")]
     on: Option<String>,
+
+    /// The content of the file. Standard input can be read only once.
+    #[arg(skip)]
+    token: Option<String>,
 }
 
 #[derive(Default, Serialize)]
@@ -81,8 +85,13 @@ impl Inspect {
 }
 
 impl Verify {
-    pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let token = bytes::Bytes::from(read_token(&self.file)?);
+    pub fn read_token(&mut self) -> Result<&str, Failure> {
+        let token = self.token.take().map_or_else(|| read_token(&self.file), Ok)?;
+        Ok(self.token.insert(token))
+    }
+
+    pub async fn run(mut self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let token = bytes::Bytes::from(self.read_token()?.to_owned());
         let verified = if let Some((action, resource)) = self.can.zip(self.on) {
             client.authorize(v1::AuthorizeRequest { token, action, resource }).await?.token
         } else {

@@ -12,6 +12,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use reckon_api::Client;
+use reckon_api::client::Token;
 use reckon_security::capability::{self, TokenError};
 
 use crate::failure::Failure;
@@ -48,6 +49,12 @@ impl TokenArgs {
     pub fn needs_store(&self) -> bool {
         use TokenCommand::{Create, Delegate, Inspect, Key};
         !matches!(self.command, Key(_) | Create(_) | Delegate(_) | Inspect(_))
+    }
+
+    /// The token of `verify`, so that its holder can call with it. `None`: another command, or a file without a token.
+    pub fn read_token_to_verify(&mut self) -> Result<Option<Token>, Failure> {
+        let TokenCommand::Verify(verify) = &mut self.command else { return Ok(None) };
+        Ok(Token::fixed(verify.read_token()?).ok())
     }
 
     /// Calls `connect` only for the commands that need a store.

@@ -1,11 +1,12 @@
 //! `reckon token revoke`, `revocations` and `unrevoke`.
 
 use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
 
 use futures::TryStreamExt as _;
 use reckon_api::v1::revocation_target::Kind;
-use reckon_api::{Client, v1};
-use reckon_security::jwt;
+use reckon_api::{Client, Reason, v1};
+use reckon_security::{capability, jwt};
 use serde::Serialize;
 use serde_json::json;
 
@@ -76,20 +77,59 @@ struct PrintedRevocation {
     revoked_by: String,
     revoked_us: u64,
     expiry_us: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    notice: Option<String>,
 }
 
 impl Revoke {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let (target, expiry_us) = self.tokens.read()?;
+        let (target, token) = self.tokens.read()?;
+        // The id is a hash that includes the expiry, so an unverified token cannot shorten a revocation.
+        let peek = token.as_deref().map(jwt::peek).transpose()?;
+        let expiry_us = peek.map(|peek| peek.link.expires_at * MICROSECONDS_PER_SECOND);
         let reason = self.reason.unwrap_or_default();
         let answer =
             client.revoke(v1::RevokeRequest { target: Some(target), reason, expiry_us }).await?;
-        let printed = PrintedRevocation::from(answer.revocation.unwrap_or_default());
+        let revocation = answer.revocation.unwrap_or_default();
+        wait_for_end_of_second(&revocation).await;
+        let notice = match token {
+            Some(token) if answer.notice.is_empty() => find_other_refusal(client, token).await,
+            _ => Some(answer.notice).filter(|notice| !notice.is_empty()),
+        };
+        let printed = PrintedRevocation { notice, ..PrintedRevocation::from(revocation) };
         if output.is_json() {
-            return output.json(&printed);
+            output.json(&printed)?;
+        } else {
+            output
+                .line(&escape_control(&format!("revoked: {} {}", printed.kind, printed.target)))?;
         }
-        output.line(&escape_control(&format!("revoked: {} {}", printed.kind, printed.target)))
+        printed.notice.map_or(Ok(()), |notice| output.notice(&notice))
     }
+}
+
+/// The store rounds a time up to seconds. A token that is signed after this command must not be revoked.
+async fn wait_for_end_of_second(revocation: &v1::Revocation) {
+    if let Some(v1::RevocationTarget { kind: Some(Kind::IssuedBeforeUs(end)) }) = revocation.target
+    {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let left = Duration::from_micros(end).saturating_sub(now);
+        tokio::time::sleep(left.min(Duration::from_secs(1))).await;
+    }
+}
+
+/// Finds out whether the token belongs to another store, where it stays valid.
+async fn find_other_refusal(client: &Client, token: String) -> Option<String> {
+    let last = capability::inspect(&token).ok().and_then(|mut chain| chain.pop());
+    // The store refuses every proof.
+    if last.is_some_and(|link| link.audience != link.store) {
+        return None;
+    }
+    let error = client.verify_token(v1::VerifyTokenRequest { token: token.into() }).await.err()?;
+    let is_foreign = matches!(
+        error.reason()?,
+        Reason::InvalidSignature | Reason::InvalidDelegation | Reason::InvalidResource
+    );
+    is_foreign.then(|| format!("the revocation matches no token that this store accepts: {error}"))
 }
 
 impl Revocations {
@@ -126,13 +166,12 @@ impl Unrevoke {
 }
 
 impl TokenChoice {
-    /// Returns the target and, for a file, the expiry of its token in microseconds.
-    fn read(self) -> Result<(v1::RevocationTarget, Option<u64>), Failure> {
+    /// Returns the target and, for a file, its token.
+    fn read(self) -> Result<(v1::RevocationTarget, Option<String>), Failure> {
         if let Some(file) = &self.file {
-            // The id is a hash that includes the expiry, so an unverified token cannot shorten a revocation.
-            let link = jwt::peek(&read_token(file)?)?.link;
-            let target = v1::RevocationTarget { kind: Some(Kind::TokenId(link.id)) };
-            return Ok((target, Some(link.expires_at * MICROSECONDS_PER_SECOND)));
+            let token = read_token(file)?;
+            let kind = Some(Kind::TokenId(jwt::peek(&token)?.link.id));
+            return Ok((v1::RevocationTarget { kind }, Some(token)));
         }
         let by_time = self.issued_before.map(|moment| Kind::IssuedBeforeUs(moment.0));
         let kind = self.id.map(Kind::TokenId).or(self.issuer.map(Kind::Issuer)).or(by_time);
@@ -149,6 +188,6 @@ impl From<v1::Revocation> for PrintedRevocation {
             Some(Kind::IssuedBeforeUs(time_us)) => ("issued-before", time(time_us)),
             None => ("unknown", String::new()),
         };
-        Self { kind, target, reason, revoked_by, revoked_us, expiry_us }
+        Self { kind, target, reason, revoked_by, revoked_us, expiry_us, notice: None }
     }
 }
