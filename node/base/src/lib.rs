@@ -10,4 +10,5 @@ pub mod opaque;
 pub mod pace;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;
+pub mod rate;
 pub mod supervise;

@@ -14,6 +14,7 @@ use reckon_api::Reason;
 use reckon_base::environment::Environment;
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
+use reckon_base::rate::Rate;
 use reckon_net::security::Security;
 use reckon_security::limits::AUDIT_FLUSH_SECONDS_MAX;
 use serde_json::{Value, json};
@@ -30,7 +31,8 @@ pub struct Audit {
     metrics: Metrics,
     /// The first line starts the thread, so a node without a security folder has none.
     writer: OnceLock<Writer>,
-    refusals: Mutex<RefusalRate>,
+    /// Limited, so that callers without rights cannot fill the log.
+    refusals: Mutex<Rate>,
 }
 
 /// The call that a line describes.
@@ -80,7 +82,8 @@ impl Audit {
 
     /// Records that a call was refused because of its credentials or rights.
     pub fn record_refusal(&self, entry: Entry<'_>, refusal: &Status) {
-        if !self.refusals.lock().admit((self.environment.clock)()) {
+        let now_us = (self.environment.clock)();
+        if !self.refusals.lock().admit(now_us, limits::AUDIT_REFUSALS_PER_SECOND_MAX) {
             self.metrics.security().count_dropped_audit_line();
             return;
         }
@@ -221,37 +224,9 @@ impl Writer {
     }
 }
 
-/// Counts the refusals of the current second, so that callers without rights cannot fill the log.
-#[derive(Debug, Default)]
-struct RefusalRate {
-    second: u64,
-    refusals: u32,
-}
-
-impl RefusalRate {
-    fn admit(&mut self, now_us: u64) -> bool {
-        let second = now_us / 1_000_000;
-        if second != self.second {
-            *self = Self { second, refusals: 0 };
-        }
-        self.refusals = self.refusals.saturating_add(1);
-        self.refusals <= limits::AUDIT_REFUSALS_PER_SECOND_MAX
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn refusals_are_limited_in_each_second() {
-        let mut rate = RefusalRate::default();
-        for start_us in [5_000_000_u64, 6_000_000, 2_000_000] {
-            let admitted =
-                (0..1_000_u64).filter(|offset_us| rate.admit(start_us + offset_us)).count();
-            assert_eq!(admitted, limits::AUDIT_REFUSALS_PER_SECOND_MAX as usize);
-        }
-    }
 
     #[test]
     fn waiting_lines_are_written_before_the_end() {

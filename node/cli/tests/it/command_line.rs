@@ -25,6 +25,27 @@ fn unused_address() -> String {
 }
 
 #[test]
+fn secrets_in_wrong_places_are_not_printed() {
+    let token = "eyJhbGciOiJFZERTQSJ9.e30.planted";
+    let key = "-----BEGIN PRIVATE KEY-----\nplanted\n-----END PRIVATE KEY-----";
+    for arguments in [
+        &[token] as &[&str],
+        &["read", "s", "--token-file", token],
+        &["read", "s", "--ca-file", token],
+        &["read", "s", "--timeout", token],
+        &["read", "s", "--endpoint", "https://ann:planted@"],
+        &["token", "key", "--show", key],
+        &["token", "key", "--show", "--", key],
+        &["sink", "s", "--header", "x-key: planted"],
+        &["read", "--help"],
+    ] {
+        let (_, stdout, stderr) = ended(reckon().args(arguments).env("RECKON_TOKEN_FILE", token));
+        let printed = stdout + &stderr;
+        assert!(!printed.is_empty() && !printed.contains("planted"), "{printed}");
+    }
+}
+
+#[test]
 fn usage_errors_exit_with_2() {
     for arguments in [
         &["fly"] as &[&str],

@@ -178,6 +178,18 @@ impl StateReader {
         self.stored_event(event_id)?.map(|event| self.decrypt(event)).transpose()
     }
 
+    /// Like [`Self::event`], but an event of another stream stays encrypted, so its key cannot fail the look-up.
+    pub fn event_for(
+        &self,
+        stream_id: &str,
+        event_id: Uuid,
+    ) -> Result<Option<RecordedEvent>, ReadError> {
+        match self.stored_event(event_id)? {
+            Some(event) if event.stream_id() == stream_id => self.decrypt(event).map(Some),
+            other => Ok(other),
+        }
+    }
+
     /// Like [`Self::event`], without decryption.
     fn stored_event(&self, event_id: Uuid) -> Result<Option<RecordedEvent>, ReadError> {
         let event_id = event_id.as_bytes();

@@ -49,7 +49,7 @@ impl Batch {
         let mut new = Vec::with_capacity(self.events.len());
         for (index, event) in self.events.iter().enumerate() {
             let event_id = event.event().event_id;
-            match reader.event(event_id)? {
+            match reader.event_for(event.record.stream_id(), event_id)? {
                 None => new.push(index),
                 Some(recorded) if event.repeats(&recorded, self.mode) => {}
                 Some(_) => return Ok(Err(Refusal::EventIdReused { event_id })),

@@ -173,7 +173,7 @@ impl Acceptor {
                 counted = Some(self.metrics.plain_connections().clone());
             }
             (_, Peer::Refused(_, message)) => {
-                self.report(remote, &io::Error::other(message.clone()))
+                self.report(remote, &io::Error::other(message.clone()));
             }
             _ => {}
         }

@@ -161,11 +161,6 @@ async fn download(client: &reqwest::Client, url: &str) -> Result<String, FetchEr
 
 /// The error of a request names only its URL. Its causes name the failure of DNS or TLS.
 fn with_causes(error: &reqwest::Error) -> String {
-    let mut texts = vec![error.to_string()];
-    let mut next = std::error::Error::source(error);
-    while let Some(cause) = next {
-        texts.push(cause.to_string());
-        next = cause.source();
-    }
-    texts.join(": ")
+    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

@@ -65,6 +65,7 @@ async fn token_commands_succeed() {
     page.set_variable("RECKON_CERTIFICATE_FILE", "secrets/clients/admin.pem");
     let printed = page.run_until("reckon token unrevoke").await;
     assert_contains(&printed, &["OrderPlaced", "laptop lost"]);
+    page.run("env -u RECKON_CERTIFICATE_FILE reckon token verify - < app.token").await;
     eventually("the delegated token is refused", || async {
         let read = page.run("RECKON_TOKEN=$(cat job.token) reckon read orders-1 2>&1 || true");
         read.await.contains("[REVOKED]").then_some(())

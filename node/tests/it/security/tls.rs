@@ -210,6 +210,27 @@ async fn ports_accept_only_their_certificates() {
 }
 
 #[tokio::test]
+async fn refused_certificate_is_named_and_audited() {
+    let store = SecureStore::start(1, OPEN).await;
+    for (authority, validity, reason) in [
+        (&store.authority, days(-2, -1), Reason::Expired),
+        (&store.authority, days(1, 2), Reason::NotYetValid),
+        (&new_authority(), days(-1, 1), Reason::InvalidSignature),
+    ] {
+        let tls = presenting(&store, &issue(authority, "client.test", validity));
+        let mut cluster = ClusterClient::new(connect(store.node(0).client, &tls));
+        let refusal = cluster.status(v1::StatusRequest {}).await.unwrap_err();
+        assert_eq!(Reason::of(&refusal), Some(reason), "{refusal}");
+        assert!(refusal.message().contains("certificate \"client.test\""), "{refusal}");
+        let is_audited = |line: &str| line.contains("auditID") && line.contains(reason.as_str());
+        eventually("the refusal is audited", || async {
+            store.log(0).lines().any(is_audited).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn sender_needs_the_certificate_of_its_host() {
     let mut store = start_three(OPEN).await;
     let leader = store.ready().await;

@@ -66,7 +66,7 @@ impl Consume {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let termination_signal = termination_signal()?;
         // An unavailable store ends the command if the consumer has never been open.
-        let (give_up, gave_up) = oneshot::channel();
+        let (give_up, never_opened) = oneshot::channel();
         let mut give_up = Some(give_up);
 
         let options = ConsumerOptions {
@@ -120,7 +120,7 @@ impl Consume {
         let shutdown = async {
             tokio::select! {
                 () = termination_signal => {}
-                Ok(error) = gave_up => drop(first_failure.replace(Some(error.into()))),
+                Ok(error) = never_opened => drop(first_failure.replace(Some(error.into()))),
             }
         };
         let ended = consumer

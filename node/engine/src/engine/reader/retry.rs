@@ -22,7 +22,9 @@ impl StateReader {
         for StreamAppend { record, .. } in appends {
             let mut previous: Option<u64> = None;
             for again in record.events() {
-                let Some(first) = self.event(again.event_id)? else { return Ok(None) };
+                let Some(first) = self.event_for(record.stream_id(), again.event_id)? else {
+                    return Ok(None);
+                };
                 let same = first.stream_id() == record.stream_id()
                     && previous.is_none_or(|previous| previous + 1 == first.version)
                     && is_same_event(&first, &again);

@@ -90,7 +90,20 @@ async fn planted_secrets_appear_in_no_output() {
 }
 
 /// The node connects to none of these URLs: it only stores a sink, and refuses a backup URL with options.
-fn requests_with_secrets(store: &SecureStore, token: &str) -> [(&'static str, Vec<u8>); 3] {
+fn requests_with_secrets(store: &SecureStore, token: &str) -> Vec<(&'static str, Vec<u8>)> {
+    use v1::selector::Kind;
+    let fields = v1::event_pattern::Kind::Fields(json!({"actor_id": PLANTED}).to_string());
+    let expression = format!("event.data.name == '{PLANTED}'");
+    let selecting = [
+        Kind::EventPattern(v1::EventPattern { kind: Some(fields) }),
+        Kind::EventPayload(v1::EventPayload { expression, ..Default::default() }),
+        Kind::Tags(v1::Tags { tags: vec![PLANTED.to_owned()], ..Default::default() }),
+    ]
+    .map(|kind| {
+        let selector = Some(v1::Selector { kind: Some(kind) });
+        let definition = Some(v1::SubscriptionDefinition { selector, ..definition("other", "") });
+        ("Subscriptions/Update", v1::UpdateSubscriptionRequest { definition }.encode_to_vec())
+    });
     let sink = Some(v1::Sink {
         url: format!("http://127.0.0.1:{}/{PLANTED}", store.node(0).http),
         headers: [("x-key".to_owned(), PLANTED.to_owned())].into(),
@@ -110,6 +123,9 @@ fn requests_with_secrets(store: &SecureStore, token: &str) -> [(&'static str, Ve
             v1::VerifyTokenRequest { token: token.to_owned().into() }.encode_to_vec(),
         ),
     ]
+    .into_iter()
+    .chain(selecting)
+    .collect()
 }
 
 fn dump_config(store: &SecureStore) -> String {

@@ -91,6 +91,9 @@ fn policy() -> String {
         json!({"to": {"serviceAccount": "shop/all"}, "can": ["*"]}),
         json!({"to": {"serviceAccount": CHECKOUT}, "can": ["*"], "on": ["stream/other", "subscription/other"]}),
     ];
+    // These calls also need a right on the stream of the link; `commands` tests that.
+    let to = json!({"serviceAccount": account("only", "link/write")});
+    grants.push(json!({"to": to, "can": ["stream/append"], "on": ["stream/$link:*"]}));
     let actions = Action::ALL.map(Action::as_str);
     for action in actions {
         let others: Vec<&str> = actions.into_iter().filter(|other| *other != action).collect();

@@ -1,6 +1,7 @@
 //! The rights that calls need, and the audit log.
 
 mod audit;
+mod commands;
 mod headers;
 mod methods;
 mod resources;

@@ -9,7 +9,7 @@ use reckon_api::v1::append_batch_response::Outcome;
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_api::{Reason, v1};
-use reckon_testkit::DEADLINE;
+use reckon_testkit::{DEADLINE, eventually};
 use tonic::{Code, Status, Streaming};
 use tonic_types::StatusExt as _;
 
@@ -33,6 +33,34 @@ async fn refusals_do_not_show_what_exists() {
         .await
         .unwrap();
     assert_eq!(hidden_answers(&store).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missing_master_key_shows_no_hidden_event() {
+    let keys = tempfile::tempdir().unwrap();
+    std::fs::write(keys.path().join("key-1"), [7; 32]).unwrap();
+    let setting = format!("encryption.master_keys_dir={}", keys.path().display());
+    let mut store = SecureStore::prepare(1, CHECKOUT_POLICY, &[&setting]);
+    store.processes.nodes[0].start();
+    let streams = Some(v1::encryption_rule::Streams::StreamId("salaries".to_owned()));
+    let rule = Some(v1::EncryptionRule { streams, ..Default::default() });
+    eventually("the store accepts the rule", || async {
+        let request = v1::EncryptRequest { rule: rule.clone() };
+        v1::keys_client::KeysClient::new(store.admin(0)).encrypt(request).await.ok()
+    })
+    .await;
+    let [hidden, reused] =
+        ["salaries", "orders-1"].map(|it| reckon_testkit::append(it, EVENT_ID, "1"));
+    StreamsClient::new(store.admin(0)).append(hidden).await.unwrap();
+    store.processes.nodes[0].kill();
+    std::fs::remove_file(keys.path().join("key-1")).unwrap();
+    store.processes.nodes[0].start();
+    store.ready().await;
+
+    hidden_answers(&store).await;
+    let request = with_token(reused, &store.token(CHECKOUT));
+    let answer = StreamsClient::new(store.channel(0)).append(request).await;
+    assert_eq!(refusal(answer), Some(Reason::EventIdReused));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

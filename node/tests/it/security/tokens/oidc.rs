@@ -80,7 +80,9 @@ impl Provider {
     }
 
     fn claims(&self, realm: &str) -> Value {
-        json!({"iss": self.issuer(realm), "sub": "ada", "aud": "reckon", "groups": ["admins"], "exp": now() + 600})
+        let groups: Vec<_> =
+            (1..200).map(|n| format!("{n:0100}")).chain(["admins".into()]).collect();
+        json!({"iss": self.issuer(realm), "sub": "ada", "aud": "reckon", "groups": groups, "exp": now() + 600})
     }
 }
 
@@ -94,6 +96,7 @@ async fn answer(
     while !head.ends_with("\r\n\r\n") {
         head.push(char::from(stream.read_u8().await?));
     }
+    assert!(head.contains("user-agent: reckon/"), "{head}");
     let body = documents.lock().get(head.split(' ').nth(1).unwrap()).cloned().unwrap_or_default();
     let text = format!(
         "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",

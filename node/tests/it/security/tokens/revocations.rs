@@ -5,6 +5,7 @@ use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::v1::revocation_target::Kind;
 use reckon_api::v1::security_client::SecurityClient;
 use reckon_api::v1::streams_client::StreamsClient;
+use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_api::{Reason, v1};
 use reckon_node::security::revocations::STREAM;
 use reckon_security::capability::{self, Draft, Key};
@@ -124,6 +125,33 @@ async fn revocation_that_locks_out_caller_is_refused() {
         let answer = SecurityClient::new(store.channel(0)).revoke(request).await;
         assert_eq!(outcome(answer), Err(Reason::InvalidArgument));
         assert_eq!(probe(&store, 0, &token).await, Ok(()));
+    }
+}
+
+#[tokio::test]
+async fn follower_sends_no_event_after_a_revocation() {
+    let root = Key::generate();
+    let store = SecureStore::start(3, &policy(&root)).await;
+    let leader = store.ready().await;
+    let follower = (leader + 1) % 3;
+    for stream in ["a", "b", "c", "d"] {
+        let token = token_of(&root);
+        assert_eq!(first_outcome(&store, follower, &token).await, Ok(()));
+        let selector = v1::Selector { kind: Some(v1::selector::Kind::Stream(stream.to_owned())) };
+        let request = v1::FollowRequest { selector: Some(selector), ..Default::default() };
+        let mut client = SubscriptionsClient::new(store.channel(follower));
+        let mut answers = client.follow(with_token(request, &token)).await.unwrap().into_inner();
+        let admin = store.token(ADMIN);
+        append(&store, "other", &admin).await.unwrap();
+        revoke(&store, leader, by_id(&token)).await;
+        append(&store, stream, &admin).await.unwrap();
+        let refusal = loop {
+            match answers.message().await {
+                Ok(answer) => assert!(!format!("{:?}", answer.unwrap()).contains("event_id")),
+                Err(status) => break status,
+            }
+        };
+        assert_eq!(Reason::of(&refusal), Some(Reason::Revoked));
     }
 }
 
