@@ -35,7 +35,9 @@ fn run() -> anyhow::Result<()> {
     let command = match Cli::try_parse() {
         Ok(cli) => cli.command,
         Err(error) if secrets::hide(&error.to_string()) == error.to_string() => error.exit(),
-        Err(error) => anyhow::bail!("{error}"),
+        Err(error) => {
+            anyhow::bail!("{}", error.to_string().trim_start_matches("error: ").trim_end())
+        }
     };
     let stays_local = command.stays_local();
     let is_dev = matches!(command, Command::Dev(_));

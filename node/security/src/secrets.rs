@@ -34,6 +34,13 @@ fn secret_length(before: &str, rest: &str) -> usize {
     if is_key || before.ends_with("Bearer ") || before.ends_with("bearer ") {
         return word().len();
     }
+    // An error of YAML quotes numbered lines of its file, which may be a key.
+    if before.strip_suffix(" | ").is_some_and(|it| it.ends_with(|c: char| c.is_ascii_digit())) {
+        let fills_line = !rest[word().len()..].starts_with([':', ' ']);
+        if fills_line && word().len() >= 16 {
+            return word().len();
+        }
+    }
     // JSON in base64 begins with these letters. Only a token has dots.
     if rest.starts_with("eyJ") && !before.ends_with(char::is_alphanumeric) {
         let has_parts = word().trim_end_matches('.').find('.').is_some_and(|dot| dot >= 16);
@@ -107,11 +114,12 @@ mod tests {
     }
 
     #[test]
-    fn credentials_of_urls_and_headers_are_hidden() {
+    fn urls_headers_and_quoted_lines_lose_secrets() {
         for (text, expected) in [
             ("`s3://id:se/cret@bucket/a` is", "`s3://id:<hidden>@bucket/a` is"),
             ("'ann:secret@store:7430'", "'ann:<hidden>@store:7430'"),
             ("\"https://a.test/in?sig=secret\"", "\"https://a.test/in?<hidden>\""),
+            ("3 | WtwMaVp7bKvHYBZcKa6R+/\n4 | max_age: 3d", "3 | <hidden>\n4 | max_age: 3d"),
             ("Authorization: Bearer secret", "Authorization: Bearer <hidden>"),
         ] {
             assert_eq!(hide(text), expected);
