@@ -164,7 +164,11 @@ impl Workload for Follows {
                     return (0, Ok(Since::Due));
                 }
                 Some(Ok(Followed::CaughtUp { .. })) => {}
-                Some(Err(error)) => return (0, Err(error)),
+                Some(Err(error)) => {
+                    // An error ends the stream.
+                    *slot = None;
+                    return (0, Err(error));
+                }
                 None => return (0, Ok(Since::Due)),
             }
         }

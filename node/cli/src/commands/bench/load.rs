@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use reckon_api::Reason;
 use reckon_api::client::Error;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -159,9 +160,9 @@ async fn wait_for_events(recorder: &Recorder, events: u64) {
     }
 }
 
-/// Waits for `until`. Returns true if all clients ended before. Fails if a client has panicked.
+/// Waits for `until`. Returns true if all clients ended before. Fails if a client lacks a right or has panicked.
 async fn wait_unless_ended(
-    tasks: &mut JoinSet<()>,
+    tasks: &mut JoinSet<Result<(), Error>>,
     until: impl Future<Output = ()>,
 ) -> Result<bool, Failure> {
     tokio::pin!(until);
@@ -170,7 +171,7 @@ async fn wait_unless_ended(
             () = &mut until => return Ok(false),
             ended = tasks.join_next() => match ended {
                 None => return Ok(true),
-                Some(Ok(())) => {}
+                Some(Ok(ended)) => ended?,
                 Some(Err(panic)) => return Err(Failure::usage(format!("a client panicked: {panic}"))),
             },
         }
@@ -190,11 +191,11 @@ struct Run<W> {
 }
 
 impl<W: Workload> Run<W> {
-    async fn client(self: Arc<Self>, client: u64) {
+    async fn client(self: Arc<Self>, client: u64) -> Result<(), Error> {
         loop {
             let number = self.next.fetch_add(1, Ordering::Relaxed);
             if number >= self.end {
-                return;
+                return Ok(());
             }
             let due = match self.rate {
                 None => Instant::now(),
@@ -206,6 +207,12 @@ impl<W: Workload> Run<W> {
             };
             let events = self.recorder.events();
             let (kind, ended) = self.workload.operate(client, number, events).await;
+            // Each further operation would be refused too, and fill the audit log.
+            if let Err(error) = &ended
+                && error.reason() == Some(Reason::InsufficientPermissions)
+            {
+                return Err(error.clone());
+            }
             let failed = ended.is_err();
             let since = match ended {
                 Ok(Since::At(moment)) => moment,
