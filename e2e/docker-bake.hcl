@@ -12,7 +12,7 @@ variable "REGISTRY" {
 }
 
 variable "VERSION" {
-  default = "0.2.2"
+  default = "0.2.3"
 }
 
 group "default" {

@@ -6,7 +6,7 @@
 name: reckon
 services:
   store:
-    image: reckon.dev/node:0.2.2
+    image: reckon.dev/node:0.2.3
     build:
       context: ..
       dockerfile: node/Dockerfile

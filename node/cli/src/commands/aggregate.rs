@@ -14,8 +14,8 @@ use crate::event_json;
 use crate::failure::Failure;
 use crate::input::{content, json};
 use crate::output::Output;
-use crate::output::removed::{describe_removed, report_removed};
 use crate::output::failures::Failures;
+use crate::output::removed::{describe_removed, report_removed};
 
 /// Fold the data of events into one state, add up a field, or count types and fields.
 #[derive(Debug, clap::Args)]
@@ -176,8 +176,9 @@ struct PrintedEvent {
 impl From<Option<v1::CoveredEvents>> for Covered {
     fn from(covered: Option<v1::CoveredEvents>) -> Self {
         let failures = failures(covered.as_ref());
-        let v1::CoveredEvents { events, first, last, next_position, removed, snapshot_version, .. } =
-            covered.unwrap_or_default();
+        let v1::CoveredEvents {
+            events, first, last, next_position, removed, snapshot_version, ..
+        } = covered.unwrap_or_default();
         Self {
             events,
             first: first.map(PrintedEvent::from),
@@ -194,6 +195,7 @@ fn failures(covered: Option<&v1::CoveredEvents>) -> Failures {
     let of = |it: &v1::CoveredEvents| Failures {
         filter: it.filter_failures,
         upcast: it.upcast_failures.clone(),
+        erased: it.erased_events.try_into().ok(),
     };
     covered.map(of).unwrap_or_default()
 }

@@ -9,8 +9,8 @@ use crate::arguments::time::Times;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
-use crate::output::removed::report_removed;
 use crate::output::failures::Failures;
+use crate::output::removed::report_removed;
 
 /// Count events.
 #[derive(Debug, clap::Args)]

@@ -10,8 +10,8 @@ use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::events::{Shown, Until, print_all, print_until};
-use crate::output::removed::{ask_and_report_removed, print_versions, report_gap, report_removed};
 use crate::output::failures::Failures;
+use crate::output::removed::{ask_and_report_removed, print_versions, report_gap, report_removed};
 
 /// Read the events of one stream.
 #[derive(Debug, clap::Args)]

@@ -5,8 +5,8 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::output::Output;
-use crate::output::removed::report_removed;
 use crate::output::failures::Failures;
+use crate::output::removed::report_removed;
 use crate::output::words::count;
 
 /// A count, as it is printed.

@@ -1,4 +1,6 @@
-//! Says for how many events a filter or an upcast has failed.
+//! Says for how many events a filter or an upcast has failed, or the data was erased.
+
+use std::num::NonZeroU64;
 
 use reckon_api::v1;
 use serde::Serialize;
@@ -16,11 +18,13 @@ pub struct Failures {
     #[serde(rename = "upcast_failures", skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "upcast_events")]
     pub upcast: Option<v1::UpcastFailures>,
+    #[serde(rename = "erased_events", skip_serializing_if = "Option::is_none")]
+    pub erased: Option<NonZeroU64>,
 }
 
 impl Failures {
     pub const fn of_filter(filter: Option<v1::FilterFailures>) -> Self {
-        Self { filter, upcast: None }
+        Self { filter, upcast: None, erased: None }
     }
 
     /// Counts the event if it lacks its upcast.
@@ -55,7 +59,10 @@ impl Failures {
             let (events, position) = (count(it.events, "event"), it.first_position);
             format!("{events} did not reach the current schema version, first at position {position}: {}", it.first_error)
         });
-        filter.into_iter().chain(upcast)
+        let erased = self
+            .erased
+            .map(|it| format!("the answer lacks {} with erased data", count(it.get(), "event")));
+        filter.into_iter().chain(upcast).chain(erased)
     }
 }
 

@@ -36,6 +36,13 @@ struct Partial<A> {
     direction: Direction,
 }
 
+/// The events of a page that are not aggregated as they were appended.
+#[derive(Debug)]
+struct Lacks {
+    erased: u64,
+    not_upcast: Option<v1::UpcastFailures>,
+}
+
 impl Run<'_> {
     /// Aggregates the selected events. Starts again if some of them were removed meanwhile: the result would contain a
     /// part of the removed events, and belong to no state that the store ever had. `start` returns the state before
@@ -91,11 +98,11 @@ impl Run<'_> {
         let Some(first) = events.first else { return Ok((partial, Ok(()))) };
         let mut read = self.read_page(events, first).await?;
         loop {
-            let (Page { events: found, next }, not_upcast) = match read {
+            let (Page { events: found, next }, lacks) = match read {
                 Ok(page) => page,
                 Err(status) => return Ok((partial, Err(status))),
             };
-            partial.count_upcast_failures(not_upcast);
+            partial.count_lacks(lacks);
             let adding = self.look(move |_reader| {
                 let added = partial.add(&found);
                 (partial, added)
@@ -137,18 +144,17 @@ impl Run<'_> {
         &self,
         events: &Arc<Events>,
         from: u64,
-    ) -> Result<Result<(Page, Option<v1::UpcastFailures>), Status>, Status> {
+    ) -> Result<Result<(Page, Lacks), Status>, Status> {
         let (events, upcaster) = (Arc::clone(events), self.upcaster.clone());
         self.look(move |reader| {
             let mut page = events.page(reader, from)?;
-            page.events.retain(|event| !event.is_erased());
-            let Some(upcaster) = upcaster else { return Ok((page, None)) };
+            let erased = page.events.extract_if(.., |event| event.is_erased()).count() as u64;
+            let Some(upcaster) = upcaster else {
+                return Ok((page, Lacks { erased, not_upcast: None }));
+            };
             let (converted, next) = upcaster.upcast_page(&page, |event| events.number(event));
-            let failures = upcast_failures(&converted);
-            Ok((
-                Page { events: converted.into_iter().map(|it| it.event).collect(), next },
-                failures,
-            ))
+            let lacks = Lacks { erased, not_upcast: upcast_failures(&converted) };
+            Ok((Page { events: converted.into_iter().map(|it| it.event).collect(), next }, lacks))
         })
         .await
     }
@@ -171,7 +177,8 @@ fn upcast_failures(page: &[Converted]) -> Option<v1::UpcastFailures> {
 }
 
 impl<A: Aggregate> Partial<A> {
-    fn count_upcast_failures(&mut self, of_page: Option<v1::UpcastFailures>) {
+    fn count_lacks(&mut self, Lacks { erased, not_upcast: of_page }: Lacks) {
+        self.covered.erased_events += erased;
         match &mut self.covered.upcast_failures {
             Some(earlier) => earlier.events += of_page.map_or(0, |failures| failures.events),
             none => *none = of_page,

@@ -114,7 +114,13 @@ impl StreamsService {
         }
         let Begun { next_position, removed, .. } = begun;
         let filter_failures = begun.scan.take_failures();
-        Ok(v1::AnyResponse { any: position.is_some(), position, removed, next_position, filter_failures })
+        Ok(v1::AnyResponse {
+            any: position.is_some(),
+            position,
+            removed,
+            next_position,
+            filter_failures,
+        })
     }
 
     async fn begin(&self, asked: Asked, deadline: Instant) -> Result<Begun, Status> {

@@ -43,6 +43,9 @@ async fn plain_data_is_named_in_every_place() {
     reckon(&store.nodes[0], &["append", "old-1", "--type", "T"]);
     assert_eq!(places(&client.erase_key("shared").await.unwrap().uncovered), expected);
     let covered = client.erase_stream("user-1").await.unwrap();
+    let summed =
+        reckon(&store.nodes[0], &["aggregate", "user-1", "--sum", "n", "--output", "json"]);
+    assert!(summed.contains(r#""erased_events":1"#), "{summed}");
     assert_eq!((covered.readable_events, covered.uncovered), (Some(false), Vec::new()));
 }
 
