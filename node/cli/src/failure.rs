@@ -281,72 +281,75 @@ pub fn hint_for(error: &Error) -> Option<String> {
             Reason::InvalidArgument if error.value("next_version").is_some() => {
                 "if the missing versions were removed, `--fill-gaps` stores erased events in their place"
             }
-            Reason::StreamDeleted => "`reckon streams --include-deleted` lists such streams",
-            Reason::StreamTombstoned => "the name cannot be used again: choose another one",
-            Reason::InvalidExpression => "test it with `reckon check-expression`",
-            Reason::SchemaNotFound | Reason::InvalidSchemaVersion => {
-                "`reckon schema list` shows the registered types and versions"
-            }
-            Reason::SchemaExists | Reason::SchemaViolation => {
-                "`reckon schema get` shows the definition of a version"
-            }
-            Reason::SnapshotNotFound => "`reckon snapshot list` shows the snapshots of a stream",
-            Reason::SnapshotRequired => "save a newer snapshot first, or set `--force`",
-            Reason::EventNotFound => {
-                "a removed event is not found by its id; `reckon archive read` shows archived events"
-            }
-            Reason::LinkNotFound => "`reckon link list` shows all links",
-            Reason::SubscriptionNotFound => "`reckon subscription list` shows all subscriptions",
-            Reason::SubscriptionExists => {
-                "`reckon subscription update` changes it, except for its selector"
-            }
             Reason::NotAggregatable => {
                 let event_id = error.value("event_id")?;
                 return Some(format!("`reckon event {event_id}` shows the event"));
             }
-            Reason::TlsRequired => {
-                "set --ca-file to the CA certificates of the store, or set --tls"
-            }
-            Reason::CredentialsRequired => "set --token-file, RECKON_TOKEN or --certificate-file",
-            Reason::KeyNotFound => "`reckon key list` shows all keys",
-            Reason::KeyErased => "`reckon key renew` permits appends again",
-            Reason::KeyUnavailable | Reason::ErasureIncomplete => {
-                "`reckon key status` shows the master keys and the backup locations"
-            }
-            Reason::StreamNotFound => "`reckon streams` lists all streams",
-            Reason::NoQuorum | Reason::NotLeader => {
-                "too few voters answer, or an election is in progress: `reckon status` shows which nodes answer"
-            }
-            Reason::NotInitialised => {
-                "the store is not formed yet: `reckon discover` shows which nodes find each other"
-            }
-            Reason::NotActivated => {
-                "wait until the store is formed; a restored store opens when `reckon restore` is repeated with --activate"
-            }
-            Reason::Fenced => {
-                "use another endpoint; `reckon status` shows why the member is fenced"
-            }
-            Reason::DeadlineExceeded => "increase --timeout",
-            Reason::OutcomeUnknown => "check whether the change was made before you repeat it",
-            Reason::BackupNotFound => "`reckon backup list` shows all backups",
-            Reason::BackupDamaged => {
-                "`reckon backup list` shows other backups; `--point id:ID` restores one of them"
-            }
-            Reason::BackupForeign => {
+            Reason::BackupForeign if error.value("own").is_some() => {
                 "choose another prefix: this one has the backups of another store"
             }
-            Reason::BackupFailed => {
-                "see the node's log; credentials and endpoints come from the node's environment"
-            }
-            Reason::AlreadyInitialised => "only a node with an empty volume can start a new store",
-            Reason::FeatureLevel => {
-                "`reckon status` shows the version and feature level of each node; upgrade the older ones"
-            }
-            Reason::DiskFull => "delete or truncate streams, or enlarge the store's volumes",
-            _ => return None,
+            reason => hint_for_reason(reason)?,
         },
     };
     Some(hint.to_owned())
+}
+
+/// The hints that are the same for all refusals with a reason.
+const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
+    Some(match reason {
+        Reason::StreamDeleted => "`reckon streams --include-deleted` lists such streams",
+        Reason::StreamTombstoned => "the name cannot be used again: choose another one",
+        Reason::InvalidExpression => "test it with `reckon check-expression`",
+        Reason::SchemaNotFound | Reason::InvalidSchemaVersion => {
+            "`reckon schema list` shows the registered types and versions"
+        }
+        Reason::SchemaExists | Reason::SchemaViolation => {
+            "`reckon schema get` shows the definition of a version"
+        }
+        Reason::SnapshotNotFound => "`reckon snapshot list` shows the snapshots of a stream",
+        Reason::SnapshotRequired => "save a newer snapshot first, or set `--force`",
+        Reason::EventNotFound => {
+            "a removed event is not found by its id; `reckon archive read` shows archived events"
+        }
+        Reason::LinkNotFound => "`reckon link list` shows all links",
+        Reason::SubscriptionNotFound => "`reckon subscription list` shows all subscriptions",
+        Reason::SubscriptionExists => {
+            "`reckon subscription update` changes it, except for its selector"
+        }
+        Reason::TlsRequired => "set --ca-file to the CA certificates of the store, or set --tls",
+        Reason::CredentialsRequired => "set --token-file, RECKON_TOKEN or --certificate-file",
+        Reason::KeyNotFound => "`reckon key list` shows all keys",
+        Reason::KeyErased => "`reckon key renew` permits appends again",
+        Reason::KeyUnavailable | Reason::ErasureIncomplete => {
+            "`reckon key status` shows the master keys and the backup locations"
+        }
+        Reason::StreamNotFound => "`reckon streams` lists all streams",
+        Reason::NoQuorum | Reason::NotLeader => {
+            "too few voters answer, or an election is in progress: `reckon status` shows which nodes answer"
+        }
+        Reason::NotInitialised => {
+            "the store is not formed yet: `reckon discover` shows which nodes find each other"
+        }
+        Reason::NotActivated => {
+            "wait until the store is formed; a restored store opens when `reckon restore` is repeated with --activate"
+        }
+        Reason::Fenced => "use another endpoint; `reckon status` shows why the member is fenced",
+        Reason::DeadlineExceeded => "increase --timeout",
+        Reason::OutcomeUnknown => "check whether the change was made before you repeat it",
+        Reason::BackupNotFound => "`reckon backup list` shows all backups",
+        Reason::BackupDamaged => {
+            "`reckon backup list` shows other backups; `--point id:ID` restores one of them"
+        }
+        Reason::BackupFailed => {
+            "see the node's log; credentials and endpoints come from the node's environment"
+        }
+        Reason::AlreadyInitialised => "only a node with an empty volume can start a new store",
+        Reason::FeatureLevel => {
+            "`reckon status` shows the version and feature level of each node; upgrade the older ones"
+        }
+        Reason::DiskFull => "delete or truncate streams, or enlarge the store's volumes",
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

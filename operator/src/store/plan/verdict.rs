@@ -190,7 +190,7 @@ impl Verdict {
         Self::new(
             Outcome::Paused,
             reason::PAUSED,
-            "spec.paused is set: the operator changes nothing.",
+            "spec.paused is set: the operator changes nothing but the signing keys of tokens.",
         )
     }
 
