@@ -27,7 +27,7 @@ struct Release {
 }
 
 /// The versions with a new storage format or feature level, oldest first.
-static RELEASES: [Release; 4] = [
+static RELEASES: [Release; 5] = [
     Release { since: Version::new(0, 1, 0), format: 2, level: 1 },
     Release { since: Version::new(0, 2, 0), format: 2, level: 4 },
     Release { since: Version::new(0, 2, 1), format: 2, level: 5 },
