@@ -207,7 +207,7 @@ pub struct EventStoreSpec {
     #[schemars(length(max = 256))]
     pub links: Vec<LinkSpec>,
 
-    /// If true, the operator reports the status but changes nothing. It does not renew certificates either.
+    /// If true, the operator reports the status, and changes only the signing keys of tokens. It renews no certificates.
     #[serde(default)]
     pub paused: bool,
 

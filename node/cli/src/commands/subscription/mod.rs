@@ -290,6 +290,17 @@ fn doubts(definition: &v1::SubscriptionDefinition) -> Vec<String> {
                 "the pattern `{pattern}` selects nothing: patterns leave out system streams"
             )];
         }
+        Some(Kind::EventPayload(payload)) => {
+            let fields = payload.conditions.iter().map(|condition| condition.field.as_str());
+            let in_cel =
+                fields.filter_map(|field| Some((field, field.strip_prefix("event.data.")?)));
+            let doubt = |(field, meant)| {
+                format!(
+                    "a condition names a field inside the data: `{field}` probably means `{meant}`"
+                )
+            };
+            return in_cel.map(doubt).collect();
+        }
         _ => return Vec::new(),
     };
     names.iter().filter_map(|name| literal_wildcard(what, name)).collect()
