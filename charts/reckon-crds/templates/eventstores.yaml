@@ -546,8 +546,8 @@ spec:
               paused:
                 default: false
                 description: >-
-                  If true, the operator reports the status but changes nothing. It does not renew
-                  certificates either.
+                  If true, the operator reports the status, and changes only the signing keys of
+                  tokens. It renews no certificates.
                 type: boolean
               podMetadata:
                 description: Additional labels and annotations for the pods.

@@ -1,5 +1,6 @@
 //! Writes and reads the objects of archives.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -27,6 +28,8 @@ pub struct Archiver {
     repository: Option<Repository>,
     metrics: ArchiveMetrics,
     writing: Arc<Mutex<()>>,
+    /// The objects that this process has deleted last. The journal may name an object many times.
+    pub(super) deleted: Arc<parking_lot::Mutex<VecDeque<Uuid>>>,
 }
 
 impl Archiver {
@@ -35,7 +38,8 @@ impl Archiver {
         repository: Option<Repository>,
         metrics: ArchiveMetrics,
     ) -> Self {
-        Self { environment: Arc::new(environment), repository, metrics, writing: Arc::default() }
+        let (writing, deleted) = Default::default();
+        Self { environment: Arc::new(environment), repository, metrics, writing, deleted }
     }
 
     /// Fails if this node has no archive URL.

@@ -92,6 +92,9 @@ impl Archiver {
         object: &ArchiveObject,
         existed: bool,
     ) -> Result<(), ArchiveError> {
+        if self.deleted.lock().contains(&object.id) {
+            return Ok(());
+        }
         let (folder, path) = self.locate(object)?;
         let directory = match self.read_frame(object, &object.directory).await {
             Err(ArchiveError::Damaged { damage: Damage::Missing, .. }) => {
@@ -104,6 +107,9 @@ impl Archiver {
         if !member.offload().run(move || is_used(&reader, &checked, &directory)).await? {
             folder.delete(&path).await?;
             self.metrics().count_swept_object();
+            let mut deleted = self.deleted.lock();
+            deleted.push_front(object.id);
+            deleted.truncate(ARCHIVES_PAGE_MAX);
         }
         Ok(())
     }

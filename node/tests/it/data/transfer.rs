@@ -162,7 +162,7 @@ async fn import_stops_at_the_refused_line() {
         (line(3, "a", "[]"), "SCHEMA_VIOLATION"),
         (line(3, "$a", "3"), "INVALID_FIELD"),
         (line(1, "a", "3"), "EVENT_ID_REUSED"),
-        ("{".to_owned(), "EOF"),
+        ("{".to_owned(), "key must be a string"),
     ] {
         save(third);
         let error = reckon_fails(node, &["import", &file]);
