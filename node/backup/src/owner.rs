@@ -10,6 +10,8 @@ use crate::error::BackupError;
 use crate::repository::{Folder, get};
 
 const OWNER: &str = "owner.json";
+/// Has the incarnation that took the archives over. Absent: they belong to the store that is no copy.
+const ARCHIVES_OWNER: &str = "archives-owner";
 
 /// A part of the history of a folder in which its backups and keys follow each other without a loss.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,6 +76,17 @@ impl Folder {
         let missing = || BackupError::NotFound(format!("{} has no backups", self.path));
         let generation = self.owner().await?.ok_or_else(missing)?.generation + 1;
         self.put(&self.owner_path(), self.encode_owner(Some(own), generation)).await
+    }
+
+    /// Makes this incarnation the only one that deletes archives.
+    pub async fn take_archives(&self, own: Incarnation) -> Result<(), BackupError> {
+        self.put(&self.path.clone().join(ARCHIVES_OWNER), text_of(own).into_bytes()).await
+    }
+
+    /// Whether another incarnation has taken the archives over.
+    pub async fn has_lost_archives(&self, own: Option<Incarnation>) -> Result<bool, BackupError> {
+        let owner = self.get(&self.path.clone().join(ARCHIVES_OWNER)).await?;
+        Ok(owner.is_some_and(|owner| own.is_none_or(|own| owner != text_of(own))))
     }
 
     /// The error for a folder that has something that the history of this store lacks.

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::error::BackupError;
 use crate::job::Job;
 use crate::lock::Lock;
-use crate::manifest::Manifest;
+use crate::manifest::{File, Manifest};
 use crate::repository::Folder;
 
 /// The backups to keep. A backup is kept if one of the rules applies. The newest backup is always kept.
@@ -52,11 +52,24 @@ pub async fn prune(
     let removed = async {
         let backups = read_manifests(folder, &BTreeSet::new(), job).await?;
         let ids = expired(&backups, keep, now_us);
+        if let Some((id, newest)) = backups.last().filter(|_| !ids.is_empty()) {
+            check_complete(folder, id, newest).await?;
+        }
         remove(folder, ids, &lock, job).await
     }
     .await;
     lock.release().await;
     removed
+}
+
+/// Older backups are not removed on the strength of one that cannot be restored.
+async fn check_complete(folder: &Folder, id: &str, newest: &Manifest) -> Result<(), BackupError> {
+    let files = folder.files().await?;
+    let lost = newest.objects().find(|file| files.get(&file.digest) != Some(&file.bytes));
+    lost.map_or(Ok(()), |File { name, .. }| {
+        let why = format!("the newest backup lacks its file {name}; make a new one before a prune");
+        Err(BackupError::damaged(id, why))
+    })
 }
 
 /// Removes one backup, even if its manifest cannot be read.
@@ -153,7 +166,7 @@ fn expired(backups: &[(String, Manifest)], keep: Keep, now_us: u64) -> Vec<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::{FORMAT_VERSION, File, LastLog};
+    use crate::manifest::{FORMAT_VERSION, LastLog};
 
     fn backup(created_us: u64) -> (String, Manifest) {
         let file = File { name: String::new(), digest: "0".repeat(64), bytes: 1 };

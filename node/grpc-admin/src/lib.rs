@@ -35,7 +35,13 @@ pub fn add_services(
     let (node, metrics) = (pipeline.admission.node(), pipeline.admission.metrics());
     let (forwarder, memory) = (pipeline.router.forwarder(), monitors.memory.clone());
     cluster::ClusterService::new(node.clone(), forwarder.clone(), memory).add_to(routes);
-    backups::BackupsService::new(node.clone(), forwarder.clone(), metrics.clone()).add_to(routes);
+    backups::BackupsService::new(
+        node.clone(),
+        forwarder.clone(),
+        metrics.clone(),
+        archiver.clone(),
+    )
+    .add_to(routes);
     health::HealthService::new(monitors, node.clone()).add_to(routes);
     security::SecurityService::new(pipeline, callers, revocations).add_to(routes);
     keys::KeysService::new(pipeline, archiver).add_to(routes);

@@ -15,7 +15,7 @@ use reckon_api::{Reason, v1};
 use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::KeyCommand;
 use reckon_log::types::{TypeConfig, Vote};
-use reckon_member::incarnation;
+use reckon_member::incarnation::{self, Declared};
 use reckon_member::keys;
 use reckon_member::node::Node;
 use reckon_member::raft::offers::Offer;
@@ -330,7 +330,12 @@ impl v1::peer_server::Peer for PeerService {
         if !member.leads() {
             return Err(Reason::NotLeader.plain("this node is not the leader"));
         }
-        let settled = incarnation::settle(&self.node, &member, request.get_ref().take_over).await;
+        let declared = match request.get_ref() {
+            v1::GetIncarnationRequest { take_over: true, .. } => Declared::Successor,
+            v1::GetIncarnationRequest { is_copy: true, .. } => Declared::Copy,
+            _ => Declared::Nothing,
+        };
+        let settled = incarnation::settle(&self.node, &member, declared).await;
         let lags = || Reason::NotReady.plain("this node has not applied the feature level yet");
         let Incarnation { id, is_copy } = settled.or_status()?.ok_or_else(lags)?;
         Ok(Response::new(v1::GetIncarnationResponse { id, is_copy }))

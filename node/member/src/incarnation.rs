@@ -12,12 +12,21 @@ use crate::node::Node;
 use crate::raft::proposer::ProposeError;
 use crate::raft::{Member, wire};
 
+/// What a caller knows about the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Declared {
+    Nothing,
+    /// It is no longer a copy.
+    Successor,
+    /// It is a copy, because a backup has a history that it lacks.
+    Copy,
+}
+
 /// The incarnation in whose name this member changes backups and archives; `None` if the feature level has none yet.
-/// `take_over` declares that the store is no longer a copy.
 pub async fn settle(
     node: &Node,
     member: &Member,
-    take_over: bool,
+    declared: Declared,
 ) -> Result<Option<Incarnation>, KeyError> {
     let place = node.keys().new_place.lock().clone();
     let copied = place.as_ref().map(NewPlace::id);
@@ -25,15 +34,15 @@ pub async fn settle(
         return Ok(copied.map(|id| Incarnation { id, is_copy: true }));
     }
     let mut settled = member.engine().read().incarnation();
-    if settled.is_some() && copied.is_none() && !take_over {
+    if settled.is_some() && copied.is_none() && declared == Declared::Nothing {
         return Ok(settled);
     }
     if member.leads() {
         let id = u64::from_le_bytes(random(node));
-        let last = if take_over {
-            IncarnationCommand::TakeOver(id)
-        } else {
-            IncarnationCommand::Begin(id)
+        let last = match declared {
+            Declared::Nothing => IncarnationCommand::Begin(id),
+            Declared::Successor => IncarnationCommand::TakeOver(id),
+            Declared::Copy => IncarnationCommand::Copied(id),
         };
         for command in copied.map(IncarnationCommand::Copied).into_iter().chain([last]) {
             let proposing =
@@ -45,7 +54,7 @@ pub async fn settle(
             settled = Some(incarnation);
         }
     } else {
-        settled = Some(ask_leader(member, take_over).await.ok_or(ProposeError::Unknown)?);
+        settled = Some(ask_leader(member, declared).await.ok_or(ProposeError::Unknown)?);
     }
     if let Some(place) = place.filter(|_| member.engine().read().incarnation() == settled) {
         match member.offload().run(move || place.record()).await {
@@ -56,11 +65,12 @@ pub async fn settle(
     Ok(settled)
 }
 
-async fn ask_leader(member: &Member, take_over: bool) -> Option<Incarnation> {
+async fn ask_leader(member: &Member, declared: Declared) -> Option<Incarnation> {
     let (leader, peer) = member.other_leader()?;
     let request = v1::GetIncarnationRequest {
         envelope: Some(wire::envelope(member.identity(), leader)),
-        take_over,
+        take_over: declared == Declared::Successor,
+        is_copy: declared == Declared::Copy,
     };
     let mut client = member.connections().control(&peer.peer_address).ok()?;
     let Ok(Ok(answer)) = timeout(limits::KEY_CALL_TIMEOUT, client.get_incarnation(request)).await

@@ -185,7 +185,7 @@ impl IntoStatus for ArchiveError {
             Self::Damaged { object, .. } => {
                 Reason::ArchiveDamaged.status(message, [("object", object)])
             }
-            Self::Copy => Reason::BackupForeign.plain(message),
+            Self::Copy | Self::Replaced => Reason::BackupForeign.plain(message),
             Self::ObjectStore(_)
             | Self::NoLocation
             | Self::Timeout

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::versions::{Version, Versions, parse_name};
 use super::{KeySource, update_all};
+use crate::digest;
 use crate::error::BackupError;
 use crate::job::Job;
 use crate::owner::Lineage;
@@ -41,8 +42,14 @@ impl Folder {
         let mut due = source.reader.changed_key_pages(done.map_or(0, |done| done + 1))?;
         if done.is_none() {
             let listed = self.list_pages(source.lineage).await?;
-            let oldest = |page: &u64| listed.get(page)?.first().map(|version| version.1);
-            due.retain(|page, changed| oldest(page).is_none_or(|revision| revision < *changed));
+            for (page, versions) in listed.iter().filter(|(_, versions)| versions.len() == 1) {
+                let &(_, revision, number) = versions.first().expect("there is one");
+                if due.get(page).is_some_and(|changed| revision >= *changed)
+                    && number == fingerprint(&source.reader.key_page(*page)?)
+                {
+                    due.remove(page);
+                }
+            }
         }
         update_all(due.into_keys().map(|page| self.write_page(source, page))).await.map(drop)
     }
@@ -53,12 +60,12 @@ impl Folder {
         let own = self
             .page_since(source, page, newest.as_ref().map_or(0, |(version, _)| version.1))
             .await?;
-        let mut version = (source.lineage.epoch, own.revision(), 0);
+        let mut version = (source.lineage.epoch, own.revision(), fingerprint(&own));
         match newest {
             Some((found, Ok(table))) if table.keys == own.keys => {
                 return versions.delete_below(found).await;
             }
-            Some((found, Ok(table))) if found >= version || !own.continues(&table) => {
+            Some((found, Ok(table))) if found.1 >= own.revision() || !own.continues(&table) => {
                 return Err(self.other_history("keys"));
             }
             Some((found, Err(error))) => {
@@ -127,6 +134,15 @@ impl Folder {
     fn pages_path(&self, Lineage { generation, epoch }: Lineage) -> Path {
         self.path.clone().join(PAGES).join(format!("{generation:04}-{epoch:06}"))
     }
+}
+
+/// The last number in the name of a page: it stands for the erasures and master keys. The revision alone would not
+/// tell a page from that of another history, such as that of a volume before it was rolled back.
+fn fingerprint(page: &KeyTable) -> u64 {
+    let erased = page.keys.iter().filter(|key| key.is_erased()).flat_map(|key| key.id.0);
+    let masters = page.masters().into_iter().flat_map(|master| master.0);
+    let digest = digest::of(&erased.chain(masters).collect::<Vec<_>>());
+    digest[..5].iter().fold(0, |number, byte| (number << 8) | u64::from(*byte))
 }
 
 fn not_listed(error: object_store::Error) -> BackupError {

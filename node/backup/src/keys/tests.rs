@@ -178,6 +178,16 @@ async fn backup_refuses_keys_of_another_history() {
 }
 
 #[tokio::test]
+async fn erasure_of_another_history_does_not_count_as_the_own() {
+    let folder = folder();
+    let after_erasure = |name| store(PAGED, 1, &[Create(1, 1), Create(2, 2), Erase(name)]);
+    back_up(&folder, &after_erasure(1)).await.unwrap();
+    folder.update_keys(&after_erasure(1), None).await.unwrap();
+    let refused = folder.update_keys(&after_erasure(2), None).await;
+    assert!(matches!(refused, Err(BackupError::OtherHistory { .. })), "{refused:?}");
+}
+
+#[tokio::test]
 async fn backup_replaces_a_damaged_page() {
     let (folder, source) = (folder(), store(PAGED, 1, &[Create(1, 1)]));
     back_up(&folder, &source).await.unwrap();
@@ -204,4 +214,15 @@ async fn only_the_owner_changes_a_folder() {
     folder.take_over(copy).await.unwrap();
     assert_eq!(folder.claim(Some(copy)).await.unwrap(), 1);
     assert!(folder.claim(Some(original)).await.is_err());
+}
+
+#[tokio::test]
+async fn only_the_successor_has_archives_that_were_taken_over() {
+    let folder = folder();
+    let [original, successor] = [1, 2].map(|id| Incarnation { id, is_copy: false });
+    assert!(folder.has_lost_archives(Some(original)).await.is_ok_and(|lost| !lost));
+    folder.take_archives(successor).await.unwrap();
+    for (own, lost) in [(Some(original), true), (None, true), (Some(successor), false)] {
+        assert_eq!(folder.has_lost_archives(own).await.unwrap(), lost, "{own:?}");
+    }
 }

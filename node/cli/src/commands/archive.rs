@@ -55,7 +55,7 @@ enum ArchiveCommand {
         #[arg(long, value_name = "STREAM")]
         into: String,
     },
-    /// Delete the oldest archives of a stream permanently, also for stores that are restored from its backups.
+    /// Delete the oldest archives of a stream permanently. Stores that are restored from its backups may lose them too.
     #[command(after_help = "\
 Examples:
   reckon archive delete orders-1 --before 100

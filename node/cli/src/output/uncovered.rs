@@ -31,6 +31,7 @@ pub fn print_uncovered(
                 DataPlace::Snapshots => format!("snapshots of {stream}"),
                 DataPlace::Archives => format!("archives of {stream}"),
                 DataPlace::Copies => format!("copies in {stream}"),
+                DataPlace::FurtherStreams if stream.is_empty() => "the streams".to_owned(),
                 DataPlace::FurtherStreams => format!("the streams from {stream} on"),
             };
             let verb = if data.unexamined { "were not examined, and may be" } else { "are" };

@@ -5,9 +5,10 @@ use reckon_backup::{Lineage, manifest};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::keys::KeyCommand;
+use reckon_member::incarnation::{self, Declared};
+use reckon_member::keys;
 use reckon_member::node::Node;
 use reckon_member::raft::{Member, wire as peer_wire};
-use reckon_member::{incarnation, keys};
 use reckon_requests::leading::until;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{consistency, level};
@@ -26,7 +27,7 @@ impl BackupsService {
         url: &str,
         claim: bool,
     ) -> Result<Lineage, Status> {
-        let own = incarnation::settle(&self.node, member, false).await.or_status()?;
+        let own = incarnation::settle(&self.node, member, Declared::Nothing).await.or_status()?;
         let (cluster_id, epoch) = (member.identity().cluster_id.clone(), member.identity().epoch);
         let examining = self.run_job(
             url.to_owned(),
@@ -49,15 +50,20 @@ impl BackupsService {
         if is_newer() {
             consistency::ensure(member, None, Instant::now() + limits::BACKUP_SEAL_TIMEOUT).await?;
         }
-        if is_newer() { Err(job_error_status(&newer)) } else { Ok(lineage) }
+        if !is_newer() {
+            return Ok(lineage);
+        }
+        // Otherwise the store would be accepted once it has sealed more often than the backup.
+        incarnation::settle(&self.node, member, Declared::Copy).await.or_status()?;
+        Err(job_error_status(&newer))
     }
 
     pub(super) async fn take_location(&self, url: String) -> Result<(), Status> {
         let member = self.member()?;
         level::require(&member, FeatureLevel::SEALED_KEYS)?;
+        let own = incarnation::settle(&self.node, &member, Declared::Nothing).await.or_status()?;
+        let own = own.expect("the feature level never falls");
         if !url.is_empty() {
-            let own = incarnation::settle(&self.node, &member, false).await.or_status()?;
-            let own = own.expect("the feature level never falls");
             let cluster_id = member.identity().cluster_id.clone();
             let taking = self.run_job(
                 url.clone(),
@@ -71,7 +77,8 @@ impl BackupsService {
                 register_location(&self.node, &member, &url).await?;
             }
         }
-        incarnation::settle(&self.node, &member, true).await.or_status().map(drop)
+        self.archiver.take_over(&member, own).await.or_status()?;
+        incarnation::settle(&self.node, &member, Declared::Successor).await.or_status().map(drop)
     }
 }
 

@@ -26,6 +26,7 @@ use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Forwarder, Route};
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{outcome_or_status, serve};
+use reckon_retention::archive::Archiver;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -40,15 +41,16 @@ pub struct BackupsService {
     node: Node,
     forwarder: Forwarder,
     metrics: Metrics,
+    archiver: Archiver,
     jobs: Arc<Semaphore>,
 }
 
 serve!(Backups for BackupsService, control);
 
 impl BackupsService {
-    pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics) -> Self {
+    pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics, archiver: Archiver) -> Self {
         let jobs = Arc::new(Semaphore::new(limits::BACKUP_JOBS_MAX));
-        Self { node, forwarder, metrics, jobs }
+        Self { node, forwarder, metrics, archiver, jobs }
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {

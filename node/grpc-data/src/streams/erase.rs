@@ -33,10 +33,11 @@ async fn erase_here(
     let (node, rules) = (service.admission.node(), member.reader().keys());
     let name = wire::key_to_erase(&request, &rules)?;
     let asked = name.clone();
-    let is_known = read_state(&member, deadline, move |reader| {
-        Ok(reader.key_named(&asked)?.is_some() || reader.stream(&asked)?.summary().is_some())
+    let known = read_state(&member, deadline, move |reader| {
+        Ok((reader.key_named(&asked)?.is_some(), reader.stream(&asked)?.summary().is_some()))
     });
-    if !is_known.await? {
+    let (is_key, is_stream) = known.await?;
+    if !is_key && !is_stream {
         return Err(wire::key_not_found(&name));
     }
     let outcome = until(deadline, keys::erase(node, &member, name.clone())).await?;
@@ -45,7 +46,14 @@ async fn erase_here(
     let backup_locations = wait_for_locations(node, &member, halfway()).await?;
     let search = Search::new(&member, &service.archiver, Wanted::Readable, halfway());
     let has_key = |stream_id: &str| rules.key_name_of(stream_id).unwrap_or(stream_id) == name;
-    let uncovered = search.run(streams_of(&name, &rules), has_key).await;
+    let streams = streams_of(&name, &rules);
+    let uncovered = if is_stream || streams.len() > 1 {
+        search.run(streams, has_key).await
+    } else {
+        // The rules of the key were removed, so any stream may have used it.
+        let place = v1::DataPlace::FurtherStreams.into();
+        vec![v1::UncoveredData { place, stream_id: String::new(), unexamined: true }]
+    };
     let is_readable = uncovered.iter().any(|data| !data.unexamined);
     let names_stream = matches!(request.target, Some(v1::erase_request::Target::StreamId(_)));
     Ok(v1::EraseResponse {

@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 use super::used_masters;
-use crate::incarnation;
+use crate::incarnation::{self, Declared};
 use crate::node::Node;
 use crate::raft::Member;
 
@@ -115,7 +115,9 @@ async fn write_table(
     member: &Member,
     url: String,
 ) -> Result<Option<(Lineage, BTreeSet<MasterKeyId>)>, String> {
-    let own = incarnation::settle(node, member, false).await.map_err(|error| error.to_string())?;
+    let own = incarnation::settle(node, member, Declared::Nothing)
+        .await
+        .map_err(|error| error.to_string())?;
     let (identity, own_folder) = (member.identity().clone(), PathBuf::from(node.store().folder()));
     let (reader, keyring) = (member.reader(), node.environment().keyring.clone());
     // The check without a cause examines all pages.

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::reports::Report;
 use super::{KeyError, propose, reports};
-use crate::incarnation;
+use crate::incarnation::{self, Declared};
 use crate::node::Node;
 use crate::raft::Member;
 use crate::raft::proposer::ProposeError;
@@ -36,7 +36,7 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
         metrics.keys().set_keys(&keys, missing.count());
         if node.keys().new_place.lock().is_some() && node.ready().is_ok() {
             // The next round repeats a failed attempt.
-            let _ = incarnation::settle(&node, &member, false).await;
+            let _ = incarnation::settle(&node, &member, Declared::Nothing).await;
         }
         if keys.master().is_none() || !member.leads() || node.ready().is_err() {
             continue;

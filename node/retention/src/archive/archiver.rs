@@ -158,7 +158,7 @@ impl Archiver {
         }
     }
 
-    fn repository(&self) -> Result<&Repository, ArchiveError> {
+    pub(super) fn repository(&self) -> Result<&Repository, ArchiveError> {
         self.repository.as_ref().ok_or(ArchiveError::NotConfigured)
     }
 }

@@ -24,6 +24,10 @@ pub enum ArchiveError {
     )]
     Copy,
     #[error(
+        "another store has replaced this one with `reckon backup take-over`, and may need the archives"
+    )]
+    Replaced,
+    #[error(
         "archive.url has no archives of this store; check the setting, and whether its volume is mounted"
     )]
     NoLocation,

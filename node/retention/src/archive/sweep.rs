@@ -6,15 +6,31 @@ use reckon_base::limits::{ARCHIVE_CALL_TIMEOUT, ARCHIVES_PAGE_MAX, SWEEP_FAILURE
 use reckon_engine::engine::archives::{
     Archive, ArchiveCommand, ArchiveObject, Indexed, JOURNAL_STREAM, JournalEntry, index_stream,
 };
-use reckon_engine::engine::{Command, CutOutcome, Outcome, Scavenge, StateReader, StreamCut};
+use reckon_engine::engine::{
+    Command, CutOutcome, Incarnation, Outcome, Scavenge, StateReader, StreamCut,
+};
 use reckon_member::raft::Member;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::archiver::journal;
 use super::format::decode_directory;
 use super::{ArchiveError, Archiver, Damage};
 
 impl Archiver {
+    /// Makes this incarnation the only one that deletes objects. Does nothing without an archive URL.
+    pub async fn take_over(&self, member: &Member, own: Incarnation) -> Result<(), ArchiveError> {
+        let Ok(repository) = self.repository() else { return Ok(()) };
+        let folder = repository.folder(&member.identity().cluster_id);
+        let taking = async { Ok(folder.take_archives(own).await?) };
+        self.within(Instant::now() + ARCHIVE_CALL_TIMEOUT, taking).await
+    }
+
+    async fn check_not_replaced(&self, member: &Member) -> Result<(), ArchiveError> {
+        let folder = self.repository()?.folder(&member.identity().cluster_id);
+        let own = member.engine().read().incarnation();
+        if folder.has_lost_archives(own).await? { Err(ArchiveError::Replaced) } else { Ok(()) }
+    }
+
     /// Deletes the first page of a stream's archives below a version from the index, and returns it.
     pub async fn delete(
         &self,
@@ -23,6 +39,13 @@ impl Archiver {
         before_version: u64,
         deadline: Instant,
     ) -> Result<Vec<Indexed<Archive>>, ArchiveError> {
+        // The index can change without the object store. The sweep checks again.
+        let soon = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 4;
+        if let Ok(Err(ArchiveError::Replaced)) =
+            timeout_at(soon, self.check_not_replaced(member)).await
+        {
+            return Err(ArchiveError::Replaced);
+        }
         let _lock = self.lock(deadline).await?;
         let (reader, stream) = (member.reader(), stream_id.to_owned());
         let mut oldest =
@@ -105,6 +128,7 @@ impl Archiver {
         };
         let (reader, checked) = (member.reader(), object.clone());
         if !member.offload().run(move || is_used(&reader, &checked, &directory)).await? {
+            self.check_not_replaced(member).await?;
             folder.delete(&path).await?;
             self.metrics().count_swept_object();
             let mut deleted = self.deleted.lock();
@@ -116,7 +140,8 @@ impl Archiver {
 }
 
 /// The object of an entry, if this store may delete it. An upload of an earlier epoch, or of the origin of a restored
-/// store, may be committed in a part of the log that this store does not have.
+/// store, may be committed in a part of the log that this store does not have. An object from before the restore is
+/// that of an origin, even if that had the same cluster id.
 pub(super) fn own_object<'a>(
     indexed: &'a Indexed<JournalEntry>,
     cluster_id: &str,
@@ -127,10 +152,17 @@ pub(super) fn own_object<'a>(
         JournalEntry::Upload(object) => {
             (object, object.epoch == epoch && indexed.epoch_us > restored_us)
         }
-        JournalEntry::Deletion(object) => (object, true),
+        JournalEntry::Deletion(object) => {
+            (object, made_us(object).is_none_or(|made_us| made_us >= restored_us))
+        }
         JournalEntry::Sweep => return None,
     };
     (is_decided && object.cluster_id == cluster_id).then_some(object)
+}
+
+fn made_us(object: &ArchiveObject) -> Option<u64> {
+    let (seconds, nanoseconds) = object.id.get_timestamp()?.to_unix();
+    Some(seconds * 1_000_000 + u64::from(nanoseconds / 1_000))
 }
 
 fn is_used(

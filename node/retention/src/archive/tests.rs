@@ -80,6 +80,7 @@ fn sweep_skips_other_stores_and_epochs() {
         epoch,
         ..ArchiveObject::default()
     };
+    let made_at = |ms| uuid::Builder::from_unix_timestamp_millis(ms, &[0; 10]).into_uuid();
     for (entry, epoch_us, is_swept) in [
         (Upload(object("own", 2)), 11, true),
         (Upload(object("own", 2)), 9, false),
@@ -87,6 +88,8 @@ fn sweep_skips_other_stores_and_epochs() {
         (Upload(object("origin", 2)), 11, false),
         (Deletion(object("own", 1)), 11, true),
         (Deletion(object("origin", 2)), 11, false),
+        (Deletion(ArchiveObject { id: made_at(0), ..object("own", 2) }), 11, false),
+        (Deletion(ArchiveObject { id: made_at(1), ..object("own", 2) }), 11, true),
     ] {
         let indexed = Indexed { version: 0, epoch_us, entry };
         assert_eq!(sweep::own_object(&indexed, "own", 2, 10).is_some(), is_swept, "{indexed:?}");

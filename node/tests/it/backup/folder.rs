@@ -1,6 +1,7 @@
 //! Backups in a folder: back up a store with a history, restore it, continue, and prune old backups.
 
 use std::collections::BTreeSet;
+use std::fs;
 
 use reckon_api::Reason;
 use reckon_api::v1::{self, restore_request, selector, subscription_ref};
@@ -274,7 +275,20 @@ async fn pruning_keeps_files_of_remaining_backups() {
         "a dry run removes no files"
     );
 
-    let pruned = prune(&v1::PruneBackupsRequest { dry_run: false, ..request }).await;
+    let request = v1::PruneBackupsRequest { dry_run: false, ..request };
+    let newest = target
+        .files()
+        .into_iter()
+        .max_by_key(|it| it.metadata().and_then(|it| it.modified()).ok())
+        .expect("a file");
+    let contents = fs::read(&newest).expect("a file");
+    fs::remove_file(&newest).expect("a file");
+    let refused =
+        node.backups().prune(request.clone()).await.expect_err("the newest backup is damaged");
+    assert_eq!((Reason::of(&refused), target.manifests().len()), (Some(Reason::BackupDamaged), 3));
+    fs::write(&newest, contents).expect("a file");
+
+    let pruned = prune(&request).await;
     assert_eq!(pruned.removed, [backups[0].id.clone()]);
     assert!(pruned.removed_files >= 1, "at least the checkpoint is removed: {pruned:?}");
     for backup in &backups[1..] {

@@ -97,3 +97,51 @@ async fn reused_cluster_id_is_refused() {
     let again = ["restore", "--from", &url, "--from-cluster-id", &from, "--cluster-id", "restored"];
     assert!(reckon_fails(&start_empty(1).await.nodes[0], &again).contains("needs another id"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replaced_original_deletes_no_archives() {
+    let archive = TempDir::new().unwrap();
+    let setting = format!("archive.url=file://{}", archive.path().display());
+    let (mut store, _client) = start_with_users(1, &[&setting]).await;
+    let scavenge = ["scavenge", "user-1", "--before", "1", "--without-snapshot", "--archive"];
+    reckon(&store.nodes[0], &scavenge);
+    restart_on_copy(&mut store.nodes[0]);
+    store.ready().await;
+    reckon(&store.nodes[0], &["backup", "take-over"]);
+    let node = &mut store.nodes[0];
+    node.kill();
+    fs::remove_dir_all(&node.data).unwrap();
+    fs::rename(node.data.with_extension("original"), &node.data).unwrap();
+    node.start();
+    store.ready().await;
+    let refused = reckon_fails(&store.nodes[0], &["archive", "delete", "user-1", "--all"]);
+    assert!(refused.contains("has replaced this one"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn store_behind_its_backup_stays_refused() {
+    let (mut store, _client) = start_with_users(1, &[]).await;
+    let (_folder, url) = back_up(&store.nodes[0]);
+    let seal = |node: &NodeProcess| {
+        reckon(node, &["append", "plain", "--type", "T"]);
+        reckon(node, &["checkpoint"]);
+    };
+    store.nodes[0].kill();
+    let (data, backup) = (store.nodes[0].data.clone(), ["backup", "create", "--to", &url]);
+    let earlier = data.with_extension("earlier");
+    assert!(Command::new("cp").arg("-a").args([&data, &earlier]).status().unwrap().success());
+    // Like a volume that is rolled back, the folder then shows no sign of a copy.
+    fs::remove_file(earlier.join("place.json")).unwrap();
+    store.nodes[0].start();
+    store.ready().await;
+    (0..3).for_each(|_| seal(&store.nodes[0]));
+    reckon(&store.nodes[0], &backup);
+    store.nodes[0].kill();
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&earlier, &data).unwrap();
+    store.nodes[0].start();
+    store.ready().await;
+    assert!(reckon_fails(&store.nodes[0], &backup).contains("newer than the store"));
+    (0..6).for_each(|_| seal(&store.nodes[0]));
+    assert!(reckon_fails(&store.nodes[0], &backup).contains("take-over"));
+}

@@ -62,3 +62,13 @@ async fn refused_requests_leave_no_key() {
     }
     assert_eq!(reckon(&store.nodes[0], &["key", "list", "--output", "json"]).lines().count(), 2);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn key_without_a_rule_leaves_its_streams_unexamined() {
+    let (store, client) = start_with_users(1, &[]).await;
+    reckon(&store.nodes[0], &["key", "encrypt", "--stream", "order", "--key", "shared"]);
+    reckon(&store.nodes[0], &["append", "order", "--type", "T"]);
+    reckon(&store.nodes[0], &["key", "remove-rule", "--stream", "order"]);
+    let uncovered = client.erase_key("shared").await.unwrap().uncovered;
+    assert!(matches!(uncovered[..], [UncoveredData { unexamined: true, .. }]), "{uncovered:?}");
+}
