@@ -18,6 +18,12 @@ const FORMS: &str = "a time must be 2026-03-01T12:00:00Z, seconds, milliseconds 
 /// overlap, so the size of a number determines its unit.
 const SECONDS: std::ops::Range<u64> = 100_000_000..100_000_000_000;
 
+/// The first time that a number can mean, in microseconds: September 2001.
+const PLAUSIBLE_FROM_US: u64 = 1_000_000_000_000_000;
+
+/// How far in the future a number of seconds or milliseconds can be, in microseconds: a year.
+const PLAUSIBLE_AHEAD_US: u64 = 366 * 24 * 3_600_000_000;
+
 impl FromStr for Moment {
     type Err = String;
 
@@ -29,11 +35,22 @@ impl FromStr for Moment {
 impl Moment {
     fn parse(text: &str, now: Timestamp) -> Result<Self, String> {
         if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
-            return text.parse().ok().and_then(microseconds).map(Self).ok_or_else(|| {
+            let time_us = text.parse().ok().and_then(microseconds).ok_or_else(|| {
                 format!(
                     "{text} is out of range for seconds, milliseconds or microseconds since 1970: {FORMS}"
                 )
-            });
+            })?;
+            // A date without separators, such as 20240101120000, would be a time in another decade. Microseconds with
+            // 16 digits are always valid, because the store prints them.
+            let latest_us = now.as_microsecond().unsigned_abs() + PLAUSIBLE_AHEAD_US;
+            if text.len() != 16 && !(PLAUSIBLE_FROM_US..=latest_us).contains(&time_us) {
+                return Err(format!(
+                    "{text} would mean {}, but a number must be a time from September 2001 to a year from now; write \
+                     a date as 2026-03-01T12:00:00Z",
+                    crate::output::time(time_us)
+                ));
+            }
+            return Ok(Self(time_us));
         }
         let moment = if text == "now" {
             Some(now)
@@ -148,6 +165,10 @@ mod tests {
         for number in ["0", "7", "20260301", "1700000000000000000", "99999999999999999999999"] {
             check(number, None);
         }
+        for date in ["2024010112", "202401011200", "20240101120000", "20240101120000123"] {
+            check(date, None);
+        }
+        check("4102444800000000", Some("2100-01-01T00:00:00Z"));
     }
 
     #[test]
