@@ -2,4 +2,5 @@
 
 pub mod archive;
 pub mod scavenge;
+pub mod snapshot_content;
 pub mod uncovered;

@@ -3,6 +3,7 @@
 use reckon_base::limits;
 use reckon_engine::engine::{Snapshot, SnapshotAt, StateReader};
 use reckon_requests::wire;
+use reckon_retention::snapshot_content::is_saved_blank;
 use tonic::Status;
 
 /// The request to begin with the latest snapshot within the bounds of a fold.
@@ -28,13 +29,18 @@ impl FromSnapshot {
             let state = reader.stream(stream_id).map_err(wire::read_failed)?;
             let first_version = wire::require_live_stream(stream_id, &state)?.first_version;
             let saved = reader.snapshots(stream_id).map_err(wire::read_failed)?;
-            let latest = saved.entries().iter().rfind(|entry| {
-                // An empty snapshot has no state: the program that saved it has probably failed.
-                entry.data_bytes > 0
-                    && is_in_bounds(entry.version)
+            let matching = saved.entries().iter().rev().filter(|entry| {
+                is_in_bounds(entry.version)
                     && until_us.is_none_or(|until_us| entry.version_at_us <= until_us)
                     && self.schema_version.is_none_or(|wanted| entry.schema_version == wanted)
             });
+            let mut latest = None;
+            for entry in matching {
+                if !is_saved_blank(reader, stream_id, entry).map_err(wire::read_failed)? {
+                    latest = Some(entry);
+                    break;
+                }
+            }
             // A snapshot that is still listed after it could not be loaded is erased.
             let latest = latest.filter(|entry| unloadable != Some(entry.position));
             let needed = latest.map_or(saved.first_version(), |entry| entry.version + 1);

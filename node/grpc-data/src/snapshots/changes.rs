@@ -5,9 +5,11 @@ use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, Outcome};
 use reckon_requests::decide::{Arrival, Decision, Effect};
 use reckon_requests::{admission, wire};
+use reckon_retention::snapshot_content::is_blank;
 use tokio::time::Instant;
 use tonic::Status;
 
+use super::last_state::Change;
 use super::{SnapshotsService, client};
 
 impl SnapshotsService {
@@ -19,8 +21,11 @@ impl SnapshotsService {
         let command = wire::save_snapshot_command(&request)?;
         let data_bytes = request.data.len();
         let stream_id = request.stream_id.clone();
-        if data_bytes == 0 {
-            self.check_empty_snapshot(stream_id.clone(), arrival.deadline).await?;
+        if is_blank(&request.data) {
+            let value = if data_bytes == 0 { "" } else { "null" };
+            self.check_blank_snapshot(stream_id.clone(), value, arrival.deadline).await?;
+        } else {
+            self.check_last_state(&stream_id, Change::of_save(&request), arrival.deadline).await?;
         }
         let answer = self.executor.execute(
             Decision { request, command, effect: Effect::UsesSpace },
@@ -54,11 +59,12 @@ impl SnapshotsService {
         Ok(answer)
     }
 
-    /// Refuses an empty snapshot of a stream whose removed events are only in its snapshots. It could replace them, or
+    /// Refuses a blank snapshot of a stream whose removed events are only in its snapshots. It could replace them, or
     /// permit their deletion.
-    async fn check_empty_snapshot(
+    async fn check_blank_snapshot(
         &self,
         stream_id: String,
+        value: &'static str,
         deadline: Instant,
     ) -> Result<(), Status> {
         let Some(member) = self.admission.node().member() else { return Ok(()) };
@@ -72,8 +78,8 @@ impl SnapshotsService {
             return Ok(());
         }
         Err(Reason::InvalidArgument.status(
-            "data is empty, but the first events of the stream are removed, so its snapshot must have their state",
-            [("field", "data"), ("value", "")],
+            "data is empty or null, but the first events of the stream are removed, so its snapshot must have their state",
+            [("field", "data"), ("value", value)],
         ))
     }
 
@@ -83,6 +89,8 @@ impl SnapshotsService {
         arrival: Arrival,
     ) -> Result<v1::DeleteSnapshotsResponse, Status> {
         let command = wire::delete_snapshots_command(&request)?;
+        let change = Change::of_deletion(&request);
+        self.check_last_state(&request.stream_id, change, arrival.deadline).await?;
         let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,

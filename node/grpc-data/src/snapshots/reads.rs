@@ -75,7 +75,7 @@ impl SnapshotsService {
     }
 
     /// Executes one read after this node has applied the state that it requires.
-    async fn read<T, F>(
+    pub(super) async fn read<T, F>(
         &self,
         consistency: Option<v1::Consistency>,
         deadline: Instant,
@@ -92,7 +92,10 @@ impl SnapshotsService {
 }
 
 /// The first readable version of a stream, if it has lost events since it was created or opened again.
-fn removed_below(reader: &StateReader, stream_id: &str) -> Result<Option<u64>, ReadError> {
+pub(super) fn removed_below(
+    reader: &StateReader,
+    stream_id: &str,
+) -> Result<Option<u64>, ReadError> {
     let state = reader.stream(stream_id)?;
     let opened_at = reader.snapshots(stream_id)?.first_version();
     Ok(state.summary().map(|it| it.first_version).filter(|first| *first > opened_at))

@@ -215,6 +215,6 @@ pub fn no_snapshot(
         None => "read the stream from its beginning".to_owned(),
     };
     let message =
-        format!("stream {:?} has no snapshot{at}{schema}; {advice}", shortened(stream_id));
+        format!("stream {:?} has no readable snapshot{at}{schema}; {advice}", shortened(stream_id));
     Reason::SnapshotNotFound.status(message, values)
 }

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use super::cut::{Cut, Kept, Removal, Versions};
 use super::needs::Needs;
+use crate::snapshot_content::Content;
 
 /// A scavenge.
 #[derive(Debug)]
@@ -164,14 +165,12 @@ impl Choice {
     }
 }
 
-/// The version of the latest snapshot of a stream, unless it is empty or erased. Earlier snapshots do not count, because
-/// programs load the latest one.
+/// The version of the latest snapshot of a stream, if this node can load a state from it. Earlier snapshots do not
+/// count, because programs load the latest one.
 fn usable_snapshot(reader: &StateReader, stream_id: &str) -> Result<Option<u64>, ReadError> {
     let snapshots = reader.snapshots(stream_id)?;
-    let Some(latest) = snapshots.entries().last().filter(|it| it.data_bytes > 0) else {
-        return Ok(None);
-    };
-    Ok(reader.snapshot_key(latest)?.map(|_key| latest.version))
+    let Some(latest) = snapshots.entries().last() else { return Ok(None) };
+    Ok((Content::of(reader, stream_id, latest)? == Content::State).then_some(latest.version))
 }
 
 /// The first version of a stream that is not older than a time. Reads no file if the times of the first and the last

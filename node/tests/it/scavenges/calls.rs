@@ -110,6 +110,9 @@ async fn empty_snapshot_permits_no_scavenge() {
         v1::SaveSnapshotRequest { stream_id: "s".to_owned(), version: 1, ..Default::default() };
     client.save_snapshot(empty.clone()).await.expect("a snapshot");
     assert_eq!(removable().await, 0);
+    let null = v1::SaveSnapshotRequest { data: "null".into(), ..empty.clone() };
+    client.save_snapshot(null).await.expect("a snapshot");
+    assert_eq!(removable().await, 0);
     save_snapshot(&client, "s", 1).await;
     assert_eq!(removable().await, 2);
     scavenge(&client, below("s", 2)).await;

@@ -131,3 +131,31 @@ async fn all_calls_need_the_feature_level() {
     client.raise_feature_level().await.expect("the only member supports the newest level");
     client.save_snapshot(save("s", 0, "")).await.expect("a snapshot");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn blank_snapshot_replaces_no_removed_events() {
+    let (_store, client) = one_node(&[]).await;
+    for (stream, blank) in [("a", ""), ("b", "null\n")] {
+        append_events(&client, stream, 3).await;
+        client.save_snapshot(save(stream, 1, "{}")).await.expect("a snapshot");
+        client.save_snapshot(save(stream, 2, blank)).await.expect("a snapshot");
+        let request = v1::TruncateRequest {
+            stream_id: stream.to_owned(),
+            before_version: 2,
+            expectation: None,
+        };
+        client.truncate(request).await.expect("a truncation");
+        for which in [Which::Version(1), Which::AllButNewest(1)] {
+            refused(client.delete_snapshots(delete(stream, which)).await, Reason::SnapshotRequired);
+        }
+        let keeping =
+            |version| v1::SaveSnapshotRequest { keep: Some(1), ..save(stream, version, "{}") };
+        refused(client.save_snapshot(keeping(1)).await, Reason::SnapshotRequired);
+        refused_field(
+            client.save_snapshot(save(stream, 1, blank)).await,
+            Reason::InvalidArgument,
+            "data",
+        );
+        assert_eq!(client.save_snapshot(keeping(2)).await.expect("a snapshot").deleted, 1);
+    }
+}

@@ -41,6 +41,9 @@ async fn missing_master_key_stops_no_scavenge() {
     let selector = Some(v1::Selector { kind: Some(kind) });
     let definition = v1::SubscriptionDefinition { selector, ..all_events("mail") };
     create(&client, definition).await.expect("a subscription");
+    let (stream_id, data) = ("user-2".to_owned(), SECRET.into());
+    let save = v1::SaveSnapshotRequest { stream_id, data, ..Default::default() };
+    client.save_snapshot(save).await.expect("a snapshot");
     fs::remove_file(master_folder(&store.nodes[0]).join("key-1")).expect("a removal");
     eventually("the node lacks the master key", || async {
         let request = v1::ReadRequest { stream_id: "user-1".to_owned(), ..Default::default() };
@@ -52,4 +55,12 @@ async fn missing_master_key_stops_no_scavenge() {
     .await;
     assert_eq!(removable(&client, "clicks", false).await, 1);
     assert_eq!(removable(&client, "user-1", false).await, 0);
+    let request = v1::ScavengeRequest {
+        streams: Some(v1::scavenge_request::Streams::StreamId("user-2".to_owned())),
+        before_version: Some(100),
+        ignore_subscriptions: true,
+        ..Default::default()
+    };
+    let streams: Vec<_> = client.scavenge(request).try_collect().await.expect("a scavenge");
+    assert_eq!(streams[0].events, 0, "the snapshot cannot be loaded");
 }
