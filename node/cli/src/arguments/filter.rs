@@ -112,6 +112,11 @@ impl FilterArgs {
         wildcards.chain(hidden).collect()
     }
 
+    /// Whether the prefix or the pattern begins like the name of a system stream.
+    pub fn selects_only_system_streams(&self) -> bool {
+        self.prefix.iter().chain(&self.pattern).any(|name| name.starts_with('$'))
+    }
+
     /// Converts the options to the protocol's message. `None` if no option is given.
     pub fn to_message(&self) -> Option<v1::Filter> {
         let mut terms = Vec::new();

@@ -90,7 +90,13 @@ impl Aggregate {
             return print_statistics(answer, output);
         }
         if let Some(field) = self.sum {
-            let answer = client.sum(v1::SumRequest { events, field }).await?;
+            let answer = client.sum(v1::SumRequest { events, field: field.clone() }).await?;
+            if answer.numbers == 0 {
+                output.notice(&format!(
+                    "no selected event has the field `{field}` at the top level of its data; `--statistics` shows \
+                     the fields"
+                ))?;
+            }
             report_removed(removed(answer.covered.as_ref()), stream, output)?;
             return print_sum(answer, output);
         }
@@ -106,7 +112,9 @@ impl Aggregate {
         };
         let answer = client.aggregate(request).await?;
         if let Some(removed) = removed(answer.covered.as_ref()) {
-            let may_have_snapshot = stream.is_some() && !removed.deleted && !from_snapshot;
+            let may_have_snapshot = stream.is_some_and(|name| !name.starts_with('$'))
+                && !removed.deleted
+                && !from_snapshot;
             let hint = if may_have_snapshot {
                 "; `--from-snapshot` begins with a snapshot of them"
             } else {

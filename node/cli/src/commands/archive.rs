@@ -130,9 +130,15 @@ impl Archive {
                     let page = client.delete_archives(request.clone()).await?;
                     deleted.extend(page.archives);
                     if !page.has_more {
-                        return print_total(&deleted, "deleted", output);
+                        break;
                     }
                 }
+                if deleted.is_empty() {
+                    output.notice(
+                        "no archive matches: `reckon archive list` shows those of a stream",
+                    )?;
+                }
+                print_total(&deleted, "deleted", output)
             }
         }
     }

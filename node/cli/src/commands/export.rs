@@ -68,6 +68,10 @@ struct Report {
 
 impl Export {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        output.notices(self.filter.doubts(true))?;
+        if self.filter.selects_only_system_streams() {
+            output.notice("the filter matches only system streams, which an export never has")?;
+        }
         if self.file == STDOUT {
             if self.resume {
                 return Err(Failure::usage("--resume needs a file; use --from instead"));
@@ -120,10 +124,10 @@ impl Export {
             filter: self.filter.to_message(),
             ..v1::ReadAllRequest::default()
         };
-        check_history(client, &selected, tail).await?;
+        let doubt = check_history(client, &selected, tail).await?;
         let beginnings = Beginnings::list(client, &selected).await?;
         let since_us = self.times.since.map(|moment| moment.0);
-        let mut report = Report::default();
+        let mut report = Report { notices: Vec::from_iter(doubt), ..Report::default() };
         if let Some(last) = tail.last() {
             if from > last.position + 1 || since_us.is_some_and(|since| since > last.epoch_us) {
                 let text = "--from or --since is after the file's last event, so the events between them are missing";
@@ -166,8 +170,9 @@ impl Export {
         report.notices.extend(Failures::of_filter(events.take_filter_failures()).notices());
         let events_removed = removed.is_some() || example.is_some();
         if events_removed {
+            let verb = if example.is_some() { "was" } else { "may have been" };
             report.notices.push(format!(
-                "the beginning of streams was removed{}. An export has neither these events nor the snapshots and \
+                "the beginning of streams {verb} removed{}. An export has neither these events nor the snapshots and \
                  archives that replace them; `reckon backup create` copies a complete store",
                 example.unwrap_or_default()
             ));

@@ -99,6 +99,12 @@ impl Import {
         if let Some(text) = late.describe().filter(|_| self.from_line <= 1) {
             output.notice(&text)?;
         }
+        if !self.preserve {
+            output.notices(late.describe_gap())?;
+        }
+        if report.is_reordered {
+            output.notice("some events are stored after events that follow them in the file and were already stored")?;
+        }
         if output.is_json() { output.json(&report) } else { output.line(&report.text()) }
     }
 
@@ -117,6 +123,16 @@ impl Import {
             let (preserve, allow_plain) = (self.preserve, self.allow_plain);
             match client.import(v1::ImportRequest { events, preserve, allow_plain }).await {
                 Ok(answer) => {
+                    if answer.imported > 0 && report.first_imported.is_none() {
+                        report.first_imported = Some(sent[0].read.event.event_id.clone());
+                    }
+                    if let Some(first) = &report.first_imported
+                        && answer.skipped > 0
+                        && !report.is_reordered
+                    {
+                        let last = &sent[count - 1].read.event.event_id;
+                        report.is_reordered = is_stored_after(client, first, last).await;
+                    }
                     report.imported += answer.imported;
                     report.skipped += answer.skipped;
                     for line in sent.iter().filter(|line| line.read.is_first_readable) {
@@ -167,6 +183,15 @@ impl Import {
     }
 }
 
+/// Whether an event has a higher position than another one. False if the caller may not read them.
+async fn is_stored_after(client: &Client, event_id: &str, other_id: &str) -> bool {
+    let position = async |event_id: &str| {
+        let request = v1::GetEventRequest { event_id: event_id.to_owned(), ..Default::default() };
+        client.get_event(request).await.ok().map(|event| event.position)
+    };
+    position(event_id).await.zip(position(other_id).await).is_some_and(|(own, other)| own > other)
+}
+
 fn payload_bytes(event: &v1::Event) -> usize {
     event.data.len() + event.metadata.len() + event.tags.iter().map(String::len).sum::<usize>()
 }
@@ -181,6 +206,12 @@ fn find_refused_line(error: &Error, lines: &[NumberedLine<Parsed>]) -> Option<us
 struct Report {
     imported: u64,
     skipped: u64,
+    /// The first event id of the first request that has stored events.
+    #[serde(skip)]
+    first_imported: Option<String>,
+    /// That event is stored after one of a later line.
+    #[serde(skip)]
+    is_reordered: bool,
 }
 
 impl Report {

@@ -86,6 +86,7 @@ struct PrintedKept<'a> {
 impl Scavenge {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let (dry_run, is_one_stream) = (self.dry_run, self.stream.is_some());
+        let pattern = self.pattern.clone();
         let mut scavenged = client.scavenge(self.into_request());
         let (mut streams, mut events) = (0_u64, 0_u64);
         // A stream with several archives has consecutive entries.
@@ -106,6 +107,9 @@ impl Scavenge {
                 count(events, "event"),
                 count(streams, "stream")
             ))?;
+        }
+        if let Some(pattern) = pattern.filter(|_| previous.is_empty()) {
+            report_unmatched(client, pattern, output).await?;
         }
         let Some(kept) = last_kept else { return Ok(()) };
         if dry_run || !is_one_stream {
@@ -144,6 +148,18 @@ impl Scavenge {
             archive: self.archive,
         }
     }
+}
+
+/// Says if a pattern matches no stream. Says nothing if the caller may not list the streams.
+async fn report_unmatched(
+    client: &Client,
+    pattern: String,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let text = format!("the pattern `{pattern}` matches no stream; system streams do not count");
+    let mut streams =
+        client.list_streams(v1::ListStreamsRequest { pattern, page_size: 1, ..Default::default() });
+    if matches!(streams.try_next().await, Ok(None)) { output.notice(&text) } else { Ok(()) }
 }
 
 fn print(stream: &v1::ScavengedStream, dry_run: bool, output: &mut Output) -> Result<(), Failure> {

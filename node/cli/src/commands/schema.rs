@@ -1,7 +1,9 @@
 //! `reckon schema`: registers, shows and tries the schemas of event types.
 
+mod steps;
+
 use clap::{Subcommand, ValueEnum};
-use reckon_api::{Client, text, v1};
+use reckon_api::{Client, Reason, text, v1};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -147,8 +149,11 @@ impl Schema {
             SchemaCommand::Validate(example) => example.validate(client, output).await,
             SchemaCommand::Upcast(example) => example.upcast(client, output).await,
             SchemaCommand::Unregister { event_type } => {
-                let request = v1::UnregisterSchemaRequest { event_type };
+                let request = v1::UnregisterSchemaRequest { event_type: event_type.clone() };
                 let versions = client.unregister_schema(request).await?.versions;
+                if versions == 0 {
+                    output.notice(&describe_unknown(&event_type))?;
+                }
                 let line = format!("{} removed", count(u64::from(versions), "version"));
                 report(output, &json!({ "versions": versions }), &line)
             }
@@ -202,6 +207,9 @@ impl Register {
                 .notice(&format!("validation ignores these parts of the JSON Schema: {ignored}"))?;
         }
         let schema = schema.unwrap_or_default();
+        if created {
+            output.notices(steps::describe_shortened(client, &schema).await)?;
+        }
         let enforcement = enforcement_name(schema.enforcement());
         let v1::Schema { event_type, version, registered_at_us, .. } = schema;
         let done = if created { "registered" } else { "unchanged" };
@@ -255,6 +263,10 @@ impl Example {
         if !incomplete.is_empty() {
             output.notice(&incomplete)?;
         }
+        let schema = client.schema(&self.event_type, None).await;
+        if schema.is_err_and(|error| error.reason() == Some(Reason::SchemaNotFound)) {
+            output.notice(&describe_unknown(&self.event_type))?;
+        }
         let converted = Converted {
             data: on_one_line(&data),
             metadata: on_one_line(&metadata),
@@ -266,6 +278,10 @@ impl Example {
         let data = converted.data.as_deref().map_or("", RawValue::get);
         output.line(&format!("version {schema_version}: {}", escape_control(data)))
     }
+}
+
+fn describe_unknown(event_type: &str) -> String {
+    format!("the type `{event_type}` has no schema: `reckon schema list` shows the registered ones")
 }
 
 fn list(schemas: &[v1::SchemaInfo], output: &mut Output) -> Result<(), Failure> {

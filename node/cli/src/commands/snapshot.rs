@@ -181,9 +181,9 @@ impl Save {
         if is_json(&self.content_type) {
             data = json("data", &data)?;
         }
-        if data.is_empty() {
+        if data.is_empty() || data.trim_ascii() == b"null" {
             output.notice(
-                "the data is empty: this snapshot permits no scavenge, and folds ignore it",
+                "the data is empty or null: this snapshot permits no scavenge, and folds ignore it",
             )?;
         }
         let request = v1::SaveSnapshotRequest {
@@ -246,11 +246,19 @@ impl Load {
 impl List {
     async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let request = v1::ListSnapshotsRequest {
-            stream_id: self.stream,
+            stream_id: self.stream.clone(),
             consistency: self.consistency.to_message(),
             ..v1::ListSnapshotsRequest::default()
         };
         let snapshots: Vec<_> = client.list_snapshots(request).try_collect().await?;
+        if snapshots.is_empty() {
+            let (stream_id, consistency) = (self.stream, self.consistency.to_message());
+            // The caller may lack the right for this question.
+            let stream = client.get_stream(v1::GetStreamRequest { stream_id, consistency }).await;
+            if let Some(stream) = stream.ok().filter(|stream| stream.last_version < 0) {
+                output.notice(&format!("stream `{}` has never had an event", stream.stream_id))?;
+            }
+        }
         if output.is_json() {
             return snapshots.iter().try_for_each(|snapshot| output.json(&Printed::from(snapshot)));
         }

@@ -6,6 +6,7 @@ use reckon_api::{Client, client, v1};
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::events::{self, Shown};
+use crate::output::failures::Failures;
 
 /// Reports the removed events of one stream, or with `None` those of an answer about all streams.
 pub fn report_removed(
@@ -18,8 +19,8 @@ pub fn report_removed(
 
 pub fn describe_removed(removed: v1::RemovedEvents, stream: Option<&str>) -> String {
     let Some(stream) = stream else {
-        return "the beginning of streams was removed, so this answer may lack events; `reckon streams` shows the \
-                first version of each"
+        return "the beginning of streams may have been removed, so this answer may lack events; `reckon streams` \
+                shows the first version of each"
             .to_owned();
     };
     let v1::RemovedEvents { first_version, deleted, archived } = removed;
@@ -49,14 +50,16 @@ pub async fn print_versions(
     first: Option<u64>,
     output: &mut Output,
 ) -> Result<Option<u64>, Failure> {
-    let mut last = None;
+    let (mut last, mut failures) = (None, Failures::default());
     while let Some(event) = reading.try_next().await? {
         if let Some(expected) = last.map(|last| last + 1).or(first) {
             report_gap(expected, event.version, output)?;
         }
         events::print(&event, output, Shown::Version)?;
+        failures.add_event(&event);
         last = Some(event.version);
     }
+    failures.report(output)?;
     Ok(last)
 }
 

@@ -103,8 +103,29 @@ async fn export_resumes_only_on_the_same_history() {
     append(&other, "b", vec![event("T", "1"); 3]).await;
     assert!(reckon_fails(second, &resume).contains("another store"));
     assert!(reckon_fails(first, &resume[..3]).contains("other filters"));
+    let (_other_folder, whole) = new_file();
+    reckon(first, &["export", &whole]);
+    let narrower = reckon_fails(first, &["export", &whole, "--resume", "--prefix", "a"]);
+    assert!(narrower.contains("do not select"), "{narrower}");
     reckon(first, &["stream", "delete", "a"]);
-    assert!(reckon_notices(first, &resume).contains("`a` below version 2"));
+    let notices = reckon_notices(first, &resume);
+    assert!(
+        notices.contains("`a` below version 2") && notices.contains("cannot be checked"),
+        "{notices}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn import_reports_gaps_and_another_order() {
+    let ((source, client), (target, _)) = tokio::join!(one_node(&[]), one_node(&[]));
+    let (source, target, (_folder, file)) = (&source.nodes[0], &target.nodes[0], new_file());
+    append(&client, "a", vec![event("T", "1"); 4]).await;
+    let complete = reckon(source, &["export", "-"]);
+    let lines: Vec<_> = complete.lines().collect();
+    fs::write(&file, format!("{}\n{}\n", lines[1], lines[3])).unwrap();
+    assert!(reckon_notices(target, &["import", &file]).contains("first version 2 of stream `a`"));
+    fs::write(&file, &complete).unwrap();
+    assert!(reckon_notices(target, &["import", &file]).contains("events that follow them"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -17,7 +17,8 @@ async fn answers_report_a_removed_beginning() {
     reckon(node, &["stream", "delete", "gone"]);
     reckon(node, &["stream", "delete", "reused"]);
     append(&client, &["reused"]).await;
-    let (cut, any) = ("`cut` begins at version 2", "the beginning of streams was removed");
+    let (cut, any) =
+        ("`cut` begins at version 2", "the beginning of streams may have been removed");
     for (command, expected) in [
         ("read cut", cut),
         ("read cut --from 1", cut),
@@ -60,4 +61,36 @@ async fn answers_report_a_removed_beginning() {
     let error = reckon_fails(node, &["snapshot", "load", "cut", "--version", "0"]);
     assert!(error.contains("below version 2 are removed"), "{error}");
     assert!(reckon_fails(node, &["snapshot", "load", "reused"]).contains("from its beginning"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_report_what_they_did_not_find() {
+    let (store, _client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    for (command, expected) in [
+        (r#"append o --type T --data {"n":1}"#, ""),
+        (r#"append o --type T --data {"n":2}"#, ""),
+        ("aggregate o --sum n", ""),
+        ("aggregate o --sum m", "has the field `m`"),
+        ("export - --prefix $link:", "only system streams"),
+        ("scavenge --pattern x* --keep 5", "matches no stream"),
+        ("scavenge --pattern o* --keep 5", ""),
+        ("snapshot list x", "has never had an event"),
+        ("snapshot list o", ""),
+        ("schema unregister X", "has no schema"),
+        ("schema upcast X --data {}", "has no schema"),
+        (r#"schema register T --version 2 --upcast 1={"data":{"m":event.data.m}}"#, ""),
+        ("read o --upcast", "2 events did not reach"),
+        ("stream truncate o --before 1", ""),
+        (
+            "link create l --stream o --backfill --start --filter event.data.m>0",
+            "begins at version 1",
+        ),
+        ("link wait l", "begins at version 1"),
+        ("link wait l", "1 failure"),
+    ] {
+        let notices = reckon_notices(node, &command.split(' ').collect::<Vec<_>>());
+        let is_expected = notices.contains(expected) && notices.is_empty() == expected.is_empty();
+        assert!(is_expected, "{command}: {notices}");
+    }
 }

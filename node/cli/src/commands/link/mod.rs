@@ -1,5 +1,6 @@
 //! `reckon link`: creates, shows, starts, stops and deletes links.
 
+mod lacks;
 mod show;
 
 use std::time::Duration;
@@ -110,7 +111,11 @@ impl Link {
             LinkCommand::Create(create) => {
                 let answer = client.create_link(create.into_request()?).await?;
                 let verb = if answer.created { "is created and" } else { "exists and is" };
-                show::status(&answer.link.unwrap_or_default(), verb, output)
+                let link = answer.link.unwrap_or_default();
+                if answer.created {
+                    lacks::report_at_creation(client, &link, output).await?;
+                }
+                show::status(&link, verb, output)
             }
             LinkCommand::List => {
                 show::list(&client.list_links(v1::ListLinksRequest {}).await?.links, output)
@@ -131,7 +136,11 @@ impl Link {
                 show::status(&answer.link.unwrap_or_default(), "is", output)
             }
             LinkCommand::Wait(Named { name }) => {
-                show::status(&wait(client, &name).await?, "has caught up and is", output)
+                let info = client.link_info(v1::LinkInfoRequest { name: name.clone() }).await?;
+                let source = lacks::shortened_source(client, &info.link.unwrap_or_default()).await;
+                let link = wait(client, &name).await?;
+                lacks::report_after_wait(&link, source, output)?;
+                show::status(&link, "has caught up and is", output)
             }
             LinkCommand::Delete { name, with_stream } => {
                 let request =
