@@ -178,7 +178,7 @@ async fn backup_refuses_keys_of_another_history() {
 }
 
 #[tokio::test]
-async fn erasure_of_another_history_does_not_count_as_the_own() {
+async fn erasure_of_another_history_does_not_count() {
     let folder = folder();
     let after_erasure = |name| store(PAGED, 1, &[Create(1, 1), Create(2, 2), Erase(name)]);
     back_up(&folder, &after_erasure(1)).await.unwrap();
@@ -217,7 +217,7 @@ async fn only_the_owner_changes_a_folder() {
 }
 
 #[tokio::test]
-async fn only_the_successor_has_archives_that_were_taken_over() {
+async fn only_the_successor_owns_the_archives() {
     let folder = folder();
     let [original, successor] = [1, 2].map(|id| Incarnation { id, is_copy: false });
     assert!(folder.has_lost_archives(Some(original)).await.is_ok_and(|lost| !lost));

@@ -119,13 +119,21 @@ impl Archiver {
             return Ok(());
         }
         let (folder, path) = self.locate(object)?;
-        let directory = match self.read_frame(object, &object.directory).await {
-            Err(ArchiveError::Damaged { damage: Damage::Missing, .. }) => {
-                let is_there = folder.has_archives().await? || !existed;
-                return if is_there { Ok(()) } else { Err(ArchiveError::NoLocation) };
+        let read = || async {
+            match self.read_frame(object, &object.directory).await {
+                Err(ArchiveError::Damaged { damage: Damage::Missing, .. }) => Ok(None),
+                result => result.map(Some),
             }
-            result => result?,
         };
+        let mut directory = read().await?;
+        if directory.is_none() && existed {
+            if !folder.has_archives().await? {
+                return Err(ArchiveError::NoLocation);
+            }
+            // The location may have come back after the first read.
+            directory = read().await?;
+        }
+        let Some(directory) = directory else { return Ok(()) };
         let (reader, checked) = (member.reader(), object.clone());
         if !member.offload().run(move || is_used(&reader, &checked, &directory)).await? {
             self.check_not_replaced(member).await?;
