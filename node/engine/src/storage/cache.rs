@@ -1,10 +1,12 @@
-//! One cache of decoded blocks for all files, with one limit in bytes.
+//! One cache of decoded blocks for all files, with one limit in bytes. Up to half of the limit is reserved for the
+//! resident parts of filters, which their readers hold.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
+use parking_lot::Mutex;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
@@ -18,6 +20,8 @@ const BLOCK_BYTES_EXPECTED: u64 = 16 << 10;
 /// Memory for each cached block in addition to its bytes: its entry, shared pointers, and the allocator's
 /// rounding.
 const BLOCK_OVERHEAD_BYTES: usize = 128;
+/// The blocks give way to resident filters in steps of the limit divided by this number.
+const RESERVATION_STEPS: u64 = 16;
 
 /// The number of a file and the offset of a block in it. File numbers are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -55,6 +59,10 @@ type Lifecycle = DefaultLifecycle<BlockKey, Block>;
 pub struct BlockCache {
     /// The hash is the same in every process, so that every run of a simulation reads the same blocks.
     blocks: Cache<BlockKey, Block, ByBytes, FixedState, Lifecycle>,
+    capacity: AtomicU64,
+    reserved: AtomicU64,
+    /// Held while the limit of `blocks` changes.
+    resizing: Mutex<()>,
     files: AtomicU64,
     missed: AtomicU64,
 }
@@ -70,7 +78,8 @@ impl BlockCache {
             .expect("every required option is set");
         let blocks =
             Cache::with_options(options, ByBytes, FixedState::default(), Lifecycle::default());
-        Self { blocks, files: AtomicU64::new(0), missed: AtomicU64::new(0) }
+        let (reserved, resizing, files, missed) = Default::default();
+        Self { blocks, capacity: bytes.into(), reserved, resizing, files, missed }
     }
 
     /// How often a requested block was not in the cache.
@@ -78,19 +87,47 @@ impl BlockCache {
         self.missed.load(Ordering::Relaxed)
     }
 
-    /// Memory of the cached blocks, in bytes.
+    /// Memory of the cached blocks and the resident filters, in bytes.
     pub fn bytes(&self) -> u64 {
-        self.blocks.weight()
+        self.blocks.weight() + self.reserved.load(Ordering::Relaxed)
     }
 
     /// The limit of the cache, in bytes.
     pub fn capacity(&self) -> u64 {
-        self.blocks.capacity()
+        self.capacity.load(Ordering::Relaxed)
     }
 
     /// Changes the limit of the cache, in bytes, and evicts blocks beyond it.
     pub fn set_capacity(&self, bytes: u64) {
-        self.blocks.set_capacity(bytes);
+        let _one_at_a_time = self.resizing.lock();
+        self.capacity.store(bytes, Ordering::Relaxed);
+        self.blocks.set_capacity(self.room_for_blocks());
+    }
+
+    /// Whether more parts of filters may become resident.
+    pub(super) fn has_room_for_filters(&self) -> bool {
+        self.reserved.load(Ordering::Relaxed) < self.capacity() / 2
+    }
+
+    /// Removes a block that has become resident, and reserves its memory.
+    pub(super) fn reserve(&self, file: u64, offset: u64, bytes: u64) {
+        self.blocks.remove(&BlockKey { file, offset });
+        self.reserved.fetch_add(bytes, Ordering::Relaxed);
+        // The limit changes rarely, because `quick_cache` rounds its other limits down at each change.
+        let _one_at_a_time = self.resizing.lock();
+        if self.room_for_blocks() + (SHARDS as u64) < self.blocks.capacity() {
+            self.blocks.set_capacity(self.room_for_blocks());
+        }
+    }
+
+    /// Returns reserved memory, for other filters.
+    pub(super) fn release(&self, bytes: u64) {
+        self.reserved.fetch_sub(bytes, Ordering::Relaxed);
+    }
+
+    fn room_for_blocks(&self) -> u64 {
+        let step = (self.capacity() / RESERVATION_STEPS).max(1);
+        self.capacity().saturating_sub(self.reserved.load(Ordering::Relaxed).next_multiple_of(step))
     }
 
     /// Returns a new number for a file.

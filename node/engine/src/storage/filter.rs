@@ -117,15 +117,20 @@ impl FilterBuilder {
     }
 }
 
-/// Whether the page may contain a key. Fails with the reason if the bits are not a page.
-pub(super) fn may_contain(bits: &[u8], key: &[u8]) -> Result<bool, &'static str> {
+/// Fails with the reason if the bits are not a page.
+pub(super) const fn check_page(bits: &[u8]) -> Result<(), &'static str> {
     if bits.is_empty() || !bits.len().is_multiple_of(BLOCK_BYTES) {
         return Err("a filter page has an invalid size");
     }
+    Ok(())
+}
+
+/// Whether a [checked](check_page) page may contain a key.
+pub(super) fn may_contain(bits: &[u8], key: &[u8]) -> bool {
     let hash = XxHash3_64::oneshot(key);
     let start = block_of(hash, bits.len() / BLOCK_BYTES) * BLOCK_BYTES;
     let words = bits[start..start + BLOCK_BYTES].as_chunks::<4>().0;
-    Ok(words.iter().zip(word_masks(hash)).all(|(word, mask)| u32::from_le_bytes(*word) & mask != 0))
+    words.iter().zip(word_masks(hash)).all(|(word, mask)| u32::from_le_bytes(*word) & mask != 0)
 }
 
 /// The upper half of the hash selects the block.

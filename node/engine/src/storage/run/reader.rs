@@ -116,6 +116,10 @@ impl RunReader {
         self.table.verify()
     }
 
+    pub(crate) fn release_filter(&self) {
+        self.table.release_filter();
+    }
+
     pub(crate) fn evict(&self) {
         self.table.evict();
     }

@@ -323,6 +323,9 @@ impl Store {
 
     /// Changes the limit of the block cache, in bytes, and evicts blocks beyond it.
     pub fn set_cache_bytes_max(&self, bytes: u64) {
+        if bytes < self.cache_bytes_max() {
+            self.sealed().runs().for_each(|run| run.release_filter());
+        }
         self.shared.files.cache().set_capacity(bytes);
     }
 

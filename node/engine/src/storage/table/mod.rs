@@ -13,6 +13,7 @@
 mod footer;
 mod index;
 mod reader;
+mod resident;
 mod scan;
 mod writer;
 

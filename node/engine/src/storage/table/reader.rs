@@ -4,9 +4,11 @@
 //! read of the file reports the damage.
 
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 
 use super::super::block::{self, BlockKind, HEADER_BYTES, Handle};
 use super::super::cache::{Block, BlockCache};
@@ -19,6 +21,7 @@ use super::super::reports::DamageReports;
 use super::super::volume::{Volume, VolumeFile};
 use super::footer::{FOOTER_BYTES, Footer, Kind, PROPERTIES_BYTES, Root};
 use super::index::read_address;
+use super::resident::{FilterIndex, FilterPart, ResidentFilter};
 use super::scan::Scan;
 
 /// A search for the first entry for which `before` is false.
@@ -46,22 +49,16 @@ pub(in super::super) struct TableReader {
     bytes: u64,
     /// The number of the file in the cache and among the open handles.
     number: u64,
-    opened: OnceLock<Opened>,
-}
-
-#[derive(Debug)]
-struct Opened {
-    footer: Footer,
-    /// The root of the filter's index, once read. It is kept because every new stream and event id is looked
-    /// up in the filter of every run.
-    filter_index: OnceLock<Arc<Entries>>,
+    footer: OnceLock<Footer>,
+    filter: RwLock<ResidentFilter>,
 }
 
 impl TableReader {
     pub fn new(files: &Files, path: String, kind: Kind, bytes: u64) -> Self {
         let (volume, cache, reports) = files.shared();
         let (handles, number) = (files.file_handles(), cache.file_number());
-        Self { volume, cache, handles, reports, path, kind, bytes, number, opened: OnceLock::new() }
+        let (footer, filter) = Default::default();
+        Self { volume, cache, handles, reports, path, kind, bytes, number, footer, filter }
     }
 
     pub fn path(&self) -> &str {
@@ -74,11 +71,11 @@ impl TableReader {
     }
 
     pub fn properties(&self) -> Result<&[u8; PROPERTIES_BYTES], ReadError> {
-        Ok(&self.opened()?.footer.properties)
+        Ok(&self.footer()?.properties)
     }
 
     pub fn entries(&self) -> Result<u64, ReadError> {
-        Ok(self.opened()?.footer.entries)
+        Ok(self.footer()?.entries)
     }
 
     /// The value of a key.
@@ -97,7 +94,7 @@ impl TableReader {
 
     /// The last entry whose key is at or below `key`.
     pub fn last_until(&self, key: &[u8]) -> Result<Option<Found>, ReadError> {
-        let Some(root) = self.opened()?.footer.entries_root else { return Ok(None) };
+        let Some(root) = self.footer()?.entries_root else { return Ok(None) };
         let Some(leaf) = self.leaf_of(root, key)? else { return Ok(None) };
         let entries = self.entries_at(BlockKind::Entries, leaf)?;
         let after = entries.partition_point(|found, _| found <= key);
@@ -106,7 +103,7 @@ impl TableReader {
 
     /// The first entry for which `seek.before` is false.
     pub fn seek(&self, seek: &Seek<'_>) -> Result<Option<Found>, ReadError> {
-        match self.opened()?.footer.entries_root {
+        match self.footer()?.entries_root {
             Some(root) => self.seek_below(root, seek),
             None => Ok(None),
         }
@@ -114,24 +111,41 @@ impl TableReader {
 
     /// Whether the filter may contain a key. `false` is certain. Always `true` if the table has no filter.
     pub fn may_contain(&self, filter_key: &[u8]) -> Result<bool, ReadError> {
-        let opened = self.opened()?;
-        let Some(root) = opened.footer.filter_root else { return Ok(true) };
-        let Some(leaf) = self.filter_leaf(opened, root, filter_key)? else { return Ok(false) };
-        let bits = self.filter_at(leaf)?;
-        filter::may_contain(&bits, filter_key).map_err(|what| self.damaged(leaf.offset, what))
+        let Some(mut at) = self.footer()?.filter_root else { return Ok(true) };
+        let resident = self.filter.read();
+        let mut part = resident.root.get();
+        if part.is_none() {
+            part = self.make_resident(&resident, &resident.root, at)?;
+        }
+        while let Some(FilterPart::Index(index)) = part {
+            let Some(slot) = index.find(filter_key) else { return Ok(false) };
+            part = index.below[slot].get();
+            if !matches!(part, Some(FilterPart::Page(_))) {
+                let handle = self.address(&index.entries, slot, at.handle)?;
+                at = Root { handle, depth: at.depth - 1 };
+            }
+            if part.is_none() {
+                part = self.make_resident(&resident, &index.below[slot], at)?;
+            }
+        }
+        if let Some(FilterPart::Page(bits)) = part {
+            return Ok(filter::may_contain(bits, filter_key));
+        }
+        let Some(leaf) = self.leaf_of(at, filter_key)? else { return Ok(false) };
+        Ok(filter::may_contain(&self.filter_at(leaf)?, filter_key))
     }
 
     /// All entries in order. They are read in large pieces and not cached.
     pub fn scan(&self) -> Result<Scan, ReadError> {
-        let opened = self.opened()?;
-        let end = opened.footer.file_bytes - FOOTER_BYTES as u64;
+        let footer = self.footer()?;
+        let end = footer.file_bytes - FOOTER_BYTES as u64;
         let file = self.file().map_err(|source| self.io(0, source))?;
         Ok(Scan::new(file, self.path.clone(), end))
     }
 
     /// Reads and checks every byte of the file.
     pub fn verify(&self) -> Result<(), ReadError> {
-        let opened = self.opened()?;
+        let footer = self.footer()?;
         let mut scan = self.scan()?;
         let mut entries = 0;
         while let Some(block) = scan.next_block()? {
@@ -139,9 +153,8 @@ impl TableReader {
                 entries += scan.parse(block.raw)?.len() as u64;
             }
         }
-        if entries != opened.footer.entries {
-            let what =
-                format!("the file has {entries} entries instead of {}", opened.footer.entries);
+        if entries != footer.entries {
+            let what = format!("the file has {entries} entries instead of {}", footer.entries);
             return Err(self.damaged(self.bytes, what));
         }
         Ok(())
@@ -149,7 +162,14 @@ impl TableReader {
 
     /// Removes the blocks of the file from the cache.
     pub fn evict(&self) {
+        self.release_filter();
         self.cache.evict(self.number);
+    }
+
+    /// Frees the resident parts of the filter.
+    pub fn release_filter(&self) {
+        let resident = std::mem::take(&mut *self.filter.write());
+        self.cache.release(resident.bytes.into_inner());
     }
 
     pub fn damaged(&self, offset: u64, what: impl Into<String>) -> ReadError {
@@ -190,41 +210,37 @@ impl TableReader {
         let mut handle = root.handle;
         for _ in 0..root.depth {
             let index = self.entries_at(BlockKind::Index, handle)?;
-            let Some(below) = self.find_below(&index, key, handle)? else { return Ok(None) };
-            handle = below;
+            let after = index.partition_point(|first_key, _| first_key <= key);
+            let Some(slot) = after.checked_sub(1) else { return Ok(None) };
+            handle = self.address(&index, slot, handle)?;
         }
         Ok(Some(handle))
     }
 
-    /// The address of the last lower block whose first key is at or below `key`.
-    fn find_below(
+    /// Reads a part of the filter into its place. `None`: the cache has no room for it.
+    fn make_resident<'a>(
         &self,
-        index: &Entries,
-        key: &[u8],
-        at: Handle,
-    ) -> Result<Option<Handle>, ReadError> {
-        let after = index.partition_point(|first_key, _| first_key <= key);
-        after.checked_sub(1).map(|slot| self.address(index, slot, at)).transpose()
-    }
-
-    /// As [`Self::leaf_of`], with the root kept in memory.
-    fn filter_leaf(
-        &self,
-        opened: &Opened,
-        root: Root,
-        key: &[u8],
-    ) -> Result<Option<Handle>, ReadError> {
-        let Some(depth) = root.depth.checked_sub(1) else { return Ok(Some(root.handle)) };
-        let index = if let Some(index) = opened.filter_index.get() {
-            index
-        } else {
-            let index = self.entries_at(BlockKind::Index, root.handle)?;
-            opened.filter_index.get_or_init(|| index)
-        };
-        match self.find_below(index, key, root.handle)? {
-            Some(handle) => self.leaf_of(Root { handle, depth }, key),
-            None => Ok(None),
+        resident: &ResidentFilter,
+        place: &'a OnceLock<FilterPart>,
+        at: Root,
+    ) -> Result<Option<&'a FilterPart>, ReadError> {
+        if !self.cache.has_room_for_filters() {
+            return Ok(None);
         }
+        let (bytes, part) = if at.depth == 0 {
+            let bits = self.filter_at(at.handle)?;
+            (bits.len(), FilterPart::Page(bits))
+        } else {
+            let entries = self.entries_at(BlockKind::Index, at.handle)?;
+            let bytes = FilterIndex::memory_bytes(&entries);
+            (bytes, FilterPart::Index(Box::new(FilterIndex::new(entries))))
+        };
+        // Another thread may have been faster.
+        if place.set(part).is_ok() {
+            resident.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+            self.cache.reserve(self.number, at.handle.offset, bytes as u64);
+        }
+        Ok(place.get())
     }
 
     fn address(&self, index: &Entries, slot: usize, at: Handle) -> Result<Handle, ReadError> {
@@ -260,13 +276,14 @@ impl TableReader {
             None => {}
         }
         let bits = self.read_block(BlockKind::Filter, handle)?;
+        filter::check_page(&bits).map_err(|what| self.damaged(handle.offset, what))?;
         self.cache.insert(self.number, handle.offset, Block::Filter(bits.clone()));
         Ok(bits)
     }
 
     fn read_block(&self, kind: BlockKind, handle: Handle) -> Result<Bytes, ReadError> {
-        let opened = self.opened()?;
-        let blocks_end = opened.footer.file_bytes - FOOTER_BYTES as u64;
+        let footer = self.footer()?;
+        let blocks_end = footer.file_bytes - FOOTER_BYTES as u64;
         let end = handle.offset.checked_add(u64::from(handle.bytes));
         let bytes = handle.bytes as usize;
         if !(HEADER_BYTES..=block::STORED_BYTES_MAX).contains(&bytes)
@@ -284,9 +301,9 @@ impl TableReader {
             .map_err(|what| self.damaged(handle.offset, what))
     }
 
-    fn opened(&self) -> Result<&Opened, ReadError> {
-        if let Some(opened) = self.opened.get() {
-            return Ok(opened);
+    fn footer(&self) -> Result<&Footer, ReadError> {
+        if let Some(footer) = self.footer.get() {
+            return Ok(footer);
         }
         let failed = |source| self.io(0, source);
         let file = self.file().map_err(failed)?;
@@ -304,7 +321,7 @@ impl TableReader {
         let footer = Footer::read(&footer, self.kind, bytes)
             .map_err(|what| self.damaged(footer_offset, what))?;
         // Another thread may have read the same footer first.
-        Ok(self.opened.get_or_init(|| Opened { footer, filter_index: OnceLock::new() }))
+        Ok(self.footer.get_or_init(|| footer))
     }
 
     fn file(&self) -> io::Result<Arc<dyn VolumeFile>> {
@@ -314,6 +331,7 @@ impl TableReader {
 
 impl Drop for TableReader {
     fn drop(&mut self) {
+        self.release_filter();
         self.handles.close(self.number);
     }
 }

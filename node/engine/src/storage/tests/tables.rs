@@ -196,6 +196,21 @@ fn large_run_finds_every_key() {
 }
 
 #[test]
+fn resident_filter_takes_half_of_the_cache() {
+    let index = sample::index(&sample::records(0, 20_000, 5_000));
+    for (capacity, is_resident) in [(CACHE_BYTES, true), (32 << 10, false), (0, false)] {
+        let files = files();
+        let (cache, run) = (files.cache(), run(&files, &index));
+        cache.set_capacity(capacity);
+        assert!(index.keys().all(|key| run.may_contain(keys::filter_key(key)).unwrap()));
+        assert_eq!(cache.has_room_for_filters(), is_resident);
+        assert!(cache.bytes() <= capacity && (cache.bytes() > 0) == (capacity > 0));
+        run.evict();
+        assert_eq!(cache.bytes(), 0);
+    }
+}
+
+#[test]
 fn time_search_returns_first_of_equal_times() {
     let files = files();
     let all: Vec<_> = (0..600)
