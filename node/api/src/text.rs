@@ -29,6 +29,22 @@ pub fn trimmed(text: &str) -> &str {
     text.trim_matches(|letter: char| letter == '\u{feff}' || letter.is_whitespace())
 }
 
+/// The most bytes of data that can count as [blank](is_blank).
+pub const BLANK_BYTES_MAX: usize = 64;
+
+/// Whether data are empty, `null`, or a text without content. The program that has computed them has probably failed.
+pub fn is_blank(data: &[u8], content_type: &str) -> bool {
+    let content_type = content_type.to_ascii_lowercase();
+    let is_text = content_type.is_empty()
+        || content_type.starts_with("text/")
+        || content_type.contains("json");
+    let has_no_content = |text: String| match trimmed(&text) {
+        "" => is_text,
+        content => content == "null",
+    };
+    data.is_empty() || (data.len() <= BLANK_BYTES_MAX && read(data).is_ok_and(has_no_content))
+}
+
 /// The meaning of a word for yes or no in YAML 1.1. Files are read as YAML 1.2, but a switch accepts these words too.
 pub fn switch(word: &str) -> Option<bool> {
     match word.to_ascii_lowercase().as_str() {
@@ -70,6 +86,21 @@ fn utf8(bytes: Vec<u8>) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_texts_without_content_are_blank() {
+        let (text, binary) = ("text/plain", "application/octet-stream");
+        for (data, content_type, expected) in [
+            (&b""[..], binary, true),
+            (b"null\r\n", "", true),
+            (b"\xef\xbb\xbf\n", text, true),
+            (b"\xff\xfe\r\0\n\0", text, true),
+            (b"\n", binary, false),
+            (b"0", text, false),
+        ] {
+            assert_eq!(is_blank(data, content_type), expected, "{data:?}");
+        }
+    }
 
     #[test]
     fn text_is_read_with_any_byte_order_mark() {

@@ -1,5 +1,7 @@
 //! Creates a backup: sends missing files to the repository, reads them back, and then writes the manifest.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use object_store::{ObjectStoreExt as _, PutPayload};
@@ -79,8 +81,9 @@ async fn write(
         let keyring = (!needed.iter().eq(reader.keys().masters().keys())).then_some(keyring);
         check_keys(folder, &manifest, &checkpoint.state, keyring, Some(reader), job).await?;
     }
-    let existing = folder.files().await?;
-    let is_missing = |file: &File| existing.get(&file.digest) != Some(&file.bytes);
+    let missing: BTreeSet<_> =
+        folder.lost_files(&manifest).await?.into_iter().map(|file| &file.digest).collect();
+    let is_missing = |file: &File| missing.contains(&file.digest);
 
     job.begin_phase(Phase::Uploading, manifest.bytes());
     let mut uploaded = Vec::new();
@@ -106,6 +109,9 @@ async fn write(
     }
 
     verify_files(folder, &uploaded, source.thoroughness, job).await?;
+    for repaired in folder.damaged_files().await?.iter().filter(|it| missing.contains(it)) {
+        folder.delete(&folder.damage_mark_path(repaired)).await?;
+    }
     let (id, object) = manifest.encode();
     lock.check().await?;
     folder.put_manifest(&id, object).await?;
@@ -115,12 +121,10 @@ async fn write(
             "the manifest read back differs from the one written",
         ));
     }
-    let files = folder.files().await?;
-    if let Some(lost) = manifest.objects().find(|file| files.get(&file.digest) != Some(&file.bytes))
-    {
+    if let Some(lost) = folder.lost_files(&manifest).await?.first() {
         // Another process has removed a file without the lock, so the backup is incomplete.
         folder.delete_manifest(&id).await?;
-        return Err(BackupError::damaged(&lost.digest, "it was removed during the backup"));
+        return Err(BackupError::damaged(&lost.digest, "it was lost during the backup"));
     }
     let uploaded_bytes = uploaded.iter().map(|file| file.bytes).sum();
     Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })
@@ -151,6 +155,7 @@ fn create_manifest(
         streams: summary.streams,
         needs_keys: keys.has_keys(),
         has_key_pages: keys.has_keys() && keys.are_sealed(),
+        uses_archives: source.keys.reader.uses_archives()?,
         generation: source.keys.lineage.generation,
         last_log: LastLog { term: checkpoint.applied.term, index: checkpoint.applied.index },
         created_us: source.created_us,

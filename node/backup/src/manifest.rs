@@ -39,6 +39,9 @@ pub struct Manifest {
     /// Whether that table is in pages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_key_pages: bool,
+    /// Whether the store had moved events to archives, which no backup contains.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uses_archives: bool,
     /// How often the folder was taken over before the backup.
     #[serde(default)]
     pub generation: u64,
@@ -177,6 +180,7 @@ mod tests {
             streams: 1,
             needs_keys: false,
             has_key_pages: false,
+            uses_archives: false,
             generation: 0,
             last_log: LastLog { term: 3, index: 9 },
             created_us,

@@ -10,7 +10,8 @@ use crate::error::BackupError;
 use crate::repository::{Folder, get};
 
 const OWNER: &str = "owner.json";
-/// Has the incarnation that took the archives over. Absent: they belong to the store that is no copy.
+/// Has the incarnation that took the archives over. Absent: they belong to the owner of the backups in the same
+/// folder, or else to the store that is no copy.
 const ARCHIVES_OWNER: &str = "archives-owner";
 
 /// A part of the history of a folder in which its backups and keys follow each other without a loss.
@@ -83,9 +84,12 @@ impl Folder {
         self.put(&self.path.clone().join(ARCHIVES_OWNER), text_of(own).into_bytes()).await
     }
 
-    /// Whether another incarnation has taken the archives over.
+    /// Whether the archives belong to another incarnation.
     pub async fn has_lost_archives(&self, own: Option<Incarnation>) -> Result<bool, BackupError> {
-        let owner = self.get(&self.path.clone().join(ARCHIVES_OWNER)).await?;
+        let owner = match self.get(&self.path.clone().join(ARCHIVES_OWNER)).await? {
+            None => self.owner().await?.and_then(|owner| owner.incarnation).map(Into::into),
+            taken => taken,
+        };
         Ok(owner.is_some_and(|owner| own.is_none_or(|own| owner != text_of(own))))
     }
 

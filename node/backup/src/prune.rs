@@ -11,6 +11,7 @@ use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{File, Manifest};
 use crate::repository::Folder;
+use crate::verify::verify_keys;
 
 /// The backups to keep. A backup is kept if one of the rules applies. The newest backup is always kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,21 +41,16 @@ pub async fn prune(
     keep: Keep,
     now_us: u64,
     dry_run: bool,
-    job: &Job,
+    job: &mut Job,
 ) -> Result<Removed, BackupError> {
     folder.check_owner().await?;
     if dry_run {
-        let backups = read_manifests(folder, &BTreeSet::new(), job).await?;
-        let ids = expired(&backups, keep, now_us);
-        return Ok(Removed { kept: (backups.len() - ids.len()) as u64, ids, ..Removed::default() });
+        let (ids, kept) = choose(folder, keep, now_us, job).await?;
+        return Ok(Removed { ids, kept, ..Removed::default() });
     }
     let lock = Lock::acquire(folder, volume_id, "prune", job).await?;
     let removed = async {
-        let backups = read_manifests(folder, &BTreeSet::new(), job).await?;
-        let ids = expired(&backups, keep, now_us);
-        if let Some((id, newest)) = backups.last().filter(|_| !ids.is_empty()) {
-            check_complete(folder, id, newest).await?;
-        }
+        let (ids, _) = choose(folder, keep, now_us, job).await?;
         remove(folder, ids, &lock, job).await
     }
     .await;
@@ -62,14 +58,27 @@ pub async fn prune(
     removed
 }
 
-/// Older backups are not removed on the strength of one that cannot be restored.
-async fn check_complete(folder: &Folder, id: &str, newest: &Manifest) -> Result<(), BackupError> {
-    let files = folder.files().await?;
-    let lost = newest.objects().find(|file| files.get(&file.digest) != Some(&file.bytes));
-    lost.map_or(Ok(()), |File { name, .. }| {
-        let why = format!("the newest backup lacks its file {name}; make a new one before a prune");
-        Err(BackupError::damaged(id, why))
-    })
+/// The ids of the backups to remove, and the number of the others. Fails if the backup that a restore would use is known
+/// to be incomplete.
+async fn choose(
+    folder: &Folder,
+    keep: Keep,
+    now_us: u64,
+    job: &mut Job,
+) -> Result<(Vec<String>, u64), BackupError> {
+    let backups = read_manifests(folder, &BTreeSet::new(), job).await?;
+    let ids = expired(&backups, keep, now_us);
+    if let Some((id, newest)) = backups.last().filter(|_| !ids.is_empty()) {
+        if let Some(File { name, .. }) = folder.lost_files(newest).await?.first() {
+            let why = format!(
+                "the file {name} of the newest backup is missing or damaged; make a new one before a prune"
+            );
+            return Err(BackupError::damaged(id, why));
+        }
+        verify_keys(folder, newest, None, None, job).await?;
+    }
+    let kept = (backups.len() - ids.len()) as u64;
+    Ok((ids, kept))
 }
 
 /// Removes one backup, even if its manifest cannot be read.
@@ -183,6 +192,7 @@ mod tests {
             streams: 0,
             needs_keys: false,
             has_key_pages: false,
+            uses_archives: false,
             generation: 0,
             last_log: LastLog { term: 1, index: 1 },
             created_us,

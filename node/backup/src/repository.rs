@@ -5,13 +5,14 @@
 //! {prefix}/{cluster id}/lock.json                the lock of the job that changes these backups
 //! {prefix}/{cluster id}/manifests/{id}.json      one manifest for each backup; the backup exists once it does
 //! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
+//! {prefix}/{cluster id}/damaged/{digest}         marks a file that the next backup must write again
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
 //! {prefix}/{cluster id}/keys, key-pages          the key tables; see `keys`
 //! ```
 //!
 //! This module does not depend on the sealed state of a store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -31,12 +32,13 @@ use url::Url;
 
 use crate::environment;
 use crate::error::{BackupError, full_message};
-use crate::manifest::Manifest;
+use crate::manifest::{File, Manifest};
 use crate::owner::owner_of;
 
 const LOCK: &str = "lock.json";
 const MANIFESTS: &str = "manifests";
 const FILES: &str = "files";
+const DAMAGED: &str = "damaged";
 const ARCHIVES: &str = "archives";
 const JSON: &str = ".json";
 
@@ -45,6 +47,7 @@ const JSON: &str = ".json";
 pub struct Repository {
     objects: Arc<dyn ObjectStore>,
     prefix: Path,
+    is_local: bool,
 }
 
 /// The backups of one store.
@@ -78,6 +81,7 @@ impl Repository {
         if !url.username().is_empty() && scheme != ObjectStoreScheme::MicrosoftAzure {
             return Err(refused("it must not have a user name"));
         }
+        let is_local = scheme == ObjectStoreScheme::Local;
         let objects: Arc<dyn ObjectStore> = match scheme {
             ObjectStoreScheme::Local => {
                 let folder = url
@@ -88,12 +92,17 @@ impl Repository {
             }
             remote => connect(&remote, &url)?,
         };
-        Ok(Self { objects, prefix })
+        Ok(Self { objects, prefix, is_local })
     }
 
     /// A repository in any object store.
     pub fn of(objects: Arc<dyn ObjectStore>) -> Self {
-        Self { objects, prefix: Path::from("backups") }
+        Self { objects, prefix: Path::from("backups"), is_local: false }
+    }
+
+    /// Whether it is a folder. A write creates that, also where a volume should be mounted.
+    pub const fn is_local(&self) -> bool {
+        self.is_local
     }
 
     /// The backups of a store. There may be none yet.
@@ -184,6 +193,25 @@ impl Folder {
     /// The digests and the sizes in bytes of all files.
     pub async fn files(&self) -> Result<BTreeMap<String, u64>, BackupError> {
         self.names(&self.path.clone().join(FILES), "the files of backups cannot be listed").await
+    }
+
+    /// The digests of the files in which a verification has found damage.
+    pub async fn damaged_files(&self) -> Result<BTreeSet<String>, BackupError> {
+        let marks = self.path.clone().join(DAMAGED);
+        Ok(self.names(&marks, "the damaged files cannot be listed").await?.into_keys().collect())
+    }
+
+    pub fn damage_mark_path(&self, digest: &str) -> Path {
+        self.path.clone().join(DAMAGED).join(digest)
+    }
+
+    /// The files of a backup that are missing, have another size, or are marked as damaged.
+    pub async fn lost_files<'a>(&self, backup: &'a Manifest) -> Result<Vec<&'a File>, BackupError> {
+        let (files, damaged) = (self.files().await?, self.damaged_files().await?);
+        let is_lost = |file: &&File| {
+            files.get(&file.digest) != Some(&file.bytes) || damaged.contains(&file.digest)
+        };
+        Ok(backup.objects().filter(is_lost).collect())
     }
 
     pub async fn delete_file(&self, digest: &str) -> Result<(), BackupError> {

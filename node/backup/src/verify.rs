@@ -36,15 +36,27 @@ pub async fn verify(
     let manifest = folder.manifest(id).await?;
     let objects: Vec<File> = manifest.objects().cloned().collect();
     verify_files(folder, &objects, thoroughness, job).await?;
-    if manifest.needs_keys {
-        job.begin_phase(Phase::Verifying, manifest.checkpoint.bytes);
-        let checkpoint = fetch_checkpoint(folder, &manifest, job).await?;
-        check_keys(folder, &manifest, &checkpoint.state, Some(keyring), store, job).await?;
-    }
+    verify_keys(folder, &manifest, Some(keyring), store, job).await?;
     Ok(manifest)
 }
 
-/// Verifies files.
+/// Verifies that the folder has the keys of a backup; see [`check_keys`].
+pub(super) async fn verify_keys(
+    folder: &Folder,
+    manifest: &Manifest,
+    keyring: Option<&Keyring>,
+    store: Option<&StateReader>,
+    job: &mut Job,
+) -> Result<(), BackupError> {
+    if !manifest.needs_keys {
+        return Ok(());
+    }
+    job.begin_phase(Phase::Verifying, manifest.checkpoint.bytes);
+    let checkpoint = fetch_checkpoint(folder, manifest, job).await?;
+    check_keys(folder, manifest, &checkpoint.state, keyring, store, job).await
+}
+
+/// Verifies files, and marks each with wrong contents. Fails with the first damage.
 pub async fn verify_files(
     folder: &Folder,
     files: &[File],
@@ -53,23 +65,34 @@ pub async fn verify_files(
 ) -> Result<(), BackupError> {
     job.begin_phase(Phase::Verifying, files.iter().map(|file| file.bytes).sum());
     let existing = folder.files().await?;
+    let mut first_damage = None;
     for file in files {
-        let damaged = |what: &str| Err(BackupError::damaged(&label(file), what));
-        match existing.get(&file.digest) {
-            None => return damaged("the file is missing"),
+        let damage = match existing.get(&file.digest) {
+            None => BackupError::damaged(&label(file), "the file is missing"),
             Some(bytes) if *bytes != file.bytes => {
-                return damaged(&format!("the file has {bytes} bytes instead of {}", file.bytes));
+                let what = format!("the file has {bytes} bytes instead of {}", file.bytes);
+                BackupError::damaged(&label(file), what)
             }
-            Some(_) => {}
-        }
-        if thoroughness == Thoroughness::Sizes {
-            job.add_skipped(file.bytes);
-            job.check()?;
-            continue;
-        }
-        read(folder, file, job, |_piece| ()).await?;
+            Some(_) if thoroughness == Thoroughness::Sizes => {
+                job.add_skipped(file.bytes);
+                job.check()?;
+                continue;
+            }
+            Some(_) => match read(folder, file, job, |_piece| ()).await {
+                Ok(()) => continue,
+                Err(damage @ BackupError::Damaged { .. }) => {
+                    let mark = folder.damage_mark_path(&file.digest);
+                    if let Err(error) = folder.put(&mark, Vec::new()).await {
+                        tracing::warn!(%error, "a damaged file of a backup is not marked");
+                    }
+                    damage
+                }
+                Err(error) => return Err(first_damage.unwrap_or(error)),
+            },
+        };
+        first_damage.get_or_insert(damage);
     }
-    Ok(())
+    first_damage.map_or(Ok(()), Err)
 }
 
 /// The description of a file in messages.

@@ -161,6 +161,7 @@ pub fn health(
         redelivered: counters.redelivered,
         acknowledged: counters.acknowledged,
         skipped: counters.skipped,
+        filter_failures: running.filter_failures,
         stalled,
         reason,
         checkpoint_position: state.progress.as_ref().map_or(0, |it| it.next_position),

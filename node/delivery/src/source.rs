@@ -77,6 +77,11 @@ impl Source {
         self.cursor.map_or(0, |cursor| cursor.position)
     }
 
+    /// The next version of the stream. `None`: the selector has no single stream, or nothing was read yet.
+    pub fn next_version(&self) -> Option<u64> {
+        self.selector.stream().and(self.cursor).map(|cursor| cursor.version)
+    }
+
     /// Whether the next page can be read from memory. A seal may move it into a file right afterwards, which is then in
     /// the page cache.
     pub fn is_in_memory(&self, reader: &StateReader) -> bool {

@@ -73,6 +73,7 @@ impl KeysService {
         leading.require_level(FeatureLevel::DATA)?;
         let rule = wire::key_rule(request.rule)?;
         let (member, deadline, target) = (&leading.member, leading.deadline, rule.target.clone());
+        wire::check_new_key_rule(&target, &member.reader().keys())?;
         until(deadline, keys::require_master(self.admission.node(), member)).await?;
         let changed = self.change(&leading, KeyCommand::SetRule(rule)).await?;
         let now = Instant::now();

@@ -4,6 +4,7 @@
 mod aggregates;
 mod archives;
 mod causation;
+mod left_out;
 mod links;
 mod scavenge;
 mod schemas;

@@ -8,7 +8,7 @@ use reckon_base::limits;
 use reckon_delivery::interests::Interests;
 use reckon_delivery::links::lag::Lag;
 use reckon_delivery::links::linker::Linker;
-use reckon_engine::engine::links::{LinkCommand, LinkOutcome, LinkRefusal, LinkState};
+use reckon_engine::engine::links::{LinkCommand, LinkOutcome, LinkRefusal, LinkState, link_stream};
 use reckon_engine::engine::{Command, FeatureLevel, Outcome};
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::forward::deadline_exceeded;
@@ -19,6 +19,8 @@ use reckon_requests::{leader_handlers, outcome_or_status, serve, wire};
 use tonic::Status;
 use tonic::transport::Channel;
 use v1::links_client::LinksClient;
+
+use crate::left_out::removed_sources;
 
 /// The links service of one node.
 #[derive(Debug, Clone)]
@@ -37,8 +39,10 @@ leader_handlers! {
     get(GetLinkRequest) -> GetLinkResponse => this.get_here(&leading, &request.name);
     list(ListLinksRequest) -> ListLinksResponse => this.list_here(&leading);
     start(StartLinkRequest) -> StartLinkResponse => {
+        let state = find_link(&leading, &request.name)?;
+        let removed = find_removed(&leading, &this.describe(&request.name, &state), state).await?;
         let link = this.set_running(leading, request.name, true).await?;
-        Ok(v1::StartLinkResponse { link: Some(link) })
+        Ok(v1::StartLinkResponse { link: Some(link), removed })
     };
     stop(StopLinkRequest) -> StopLinkResponse => {
         let link = this.set_running(leading, request.name, false).await?;
@@ -80,10 +84,17 @@ impl LinksService {
             command
         });
         let command = compiling.await?;
+        let stream_id = link_stream(&name);
+        let stream = read_state(&leading.member, leading.deadline, move |reader| {
+            Ok(reader.stream(&stream_id)?.summary().map_or(0, |stream| stream.events))
+        });
+        let earlier_events = if exists { 0 } else { stream.await? };
         let LinkOutcome::State { state, changed } = self.propose(&leading, command).await? else {
             return Err(wire::outcome_mismatch());
         };
-        Ok(v1::CreateLinkResponse { link: Some(self.describe(&name, &state)), created: changed })
+        let link = self.describe(&name, &state);
+        let removed = find_removed(&leading, &link, state).await?;
+        Ok(v1::CreateLinkResponse { link: Some(link), created: changed, removed, earlier_events })
     }
 
     fn get_here(&self, leading: &Leading, name: &str) -> Result<v1::GetLinkResponse, Status> {
@@ -134,6 +145,7 @@ impl LinksService {
     ) -> Result<v1::LinkInfoResponse, Status> {
         let state = find_link(&leading, &name)?;
         let link = self.describe(&name, &state);
+        let removed = find_removed(&leading, &link, Arc::clone(&state)).await?;
         let reading = read_state(&leading.member, leading.deadline, move |reader| {
             let stream = reader.stream(&link.link_stream)?;
             let version = stream.summary().and_then(|summary| summary.last_version);
@@ -143,6 +155,7 @@ impl LinksService {
                 lag_events: lag.events,
                 lag_estimated: lag.estimated,
                 link_stream_version: version.map_or(-1, u64::cast_signed),
+                removed,
             })
         });
         reading.await
@@ -173,6 +186,16 @@ fn find_link(leading: &Leading, name: &str) -> Result<Arc<LinkState>, Status> {
     wire::check_link_name("name", name)?;
     let found = leading.member.reader().link(name);
     found.ok_or_else(|| wire::link_refusal(&LinkRefusal::NotFound { name: name.to_owned() }))
+}
+
+async fn find_removed(
+    leading: &Leading,
+    link: &v1::Link,
+    state: Arc<LinkState>,
+) -> Result<Option<v1::RemovedEvents>, Status> {
+    let has_backfill = link.definition.as_ref().is_some_and(|definition| definition.backfill);
+    let reading = move |reader: &_| removed_sources(reader, &state, has_backfill);
+    read_state(&leading.member, leading.deadline, reading).await
 }
 
 /// Creates a client of this service on the leader.

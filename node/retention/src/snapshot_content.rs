@@ -1,9 +1,7 @@
 //! Whether a snapshot has the state of its stream, so that it can replace removed events.
 
+use reckon_api::text::{BLANK_BYTES_MAX, is_blank};
 use reckon_engine::engine::{ReadError, SnapshotAt, SnapshotEntry, StateReader};
-
-/// The most bytes of a `null` with white space. Larger snapshots are not loaded to look for it.
-const NULL_BYTES_MAX: u64 = 64;
 
 /// What a snapshot is worth, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,11 +30,6 @@ impl Content {
     }
 }
 
-/// Whether data are empty or the JSON `null`: the program that has computed them has probably failed.
-pub fn is_blank(data: &[u8]) -> bool {
-    data.is_empty() || (data.len() as u64 <= NULL_BYTES_MAX && data.trim_ascii() == b"null")
-}
-
 /// Whether a saved snapshot is known to be blank. May read files.
 pub fn is_saved_blank(
     reader: &StateReader,
@@ -45,10 +38,10 @@ pub fn is_saved_blank(
 ) -> Result<bool, ReadError> {
     match entry.data_bytes {
         0 => Ok(true),
-        1..=NULL_BYTES_MAX => {
+        bytes if bytes <= BLANK_BYTES_MAX as u64 => {
             let loaded =
                 reader.load_snapshot(stream_id, SnapshotAt::Version(entry.version), None)?;
-            Ok(loaded.is_some_and(|snapshot| is_blank(&snapshot.data)))
+            Ok(loaded.is_some_and(|it| is_blank(&it.data, &it.info.content_type)))
         }
         _ => Ok(false),
     }

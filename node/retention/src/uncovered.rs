@@ -35,6 +35,8 @@ pub struct Search<'a> {
     found: Vec<UncoveredData>,
     /// The streams that had wanted events, or may have had. Links may have copied these.
     sources: BTreeSet<String>,
+    /// The streams into which archives of examined streams were restored.
+    copies: BTreeSet<String>,
 }
 
 /// A field of the metadata of a link's event.
@@ -59,6 +61,7 @@ impl<'a> Search<'a> {
             events_left,
             found: Vec::new(),
             sources: BTreeSet::new(),
+            copies: BTreeSet::new(),
         }
     }
 
@@ -82,10 +85,15 @@ impl<'a> Search<'a> {
                     self.note(DataPlace::FurtherStreams, &stream_id, None);
                     break 'targets;
                 }
-                self.examine(&stream_id).await;
+                self.examine(&stream_id, DataPlace::Events).await;
             }
             if let Some(rest) = rest {
                 self.note(DataPlace::FurtherStreams, &rest, None);
+            }
+        }
+        while let Some(stream_id) = self.copies.pop_first() {
+            if seen.insert(stream_id.clone()) {
+                self.examine(&stream_id, DataPlace::Copies).await;
             }
         }
         if !self.sources.is_empty() {
@@ -94,9 +102,9 @@ impl<'a> Search<'a> {
         self.found
     }
 
-    async fn examine(&mut self, stream_id: &str) {
+    async fn examine(&mut self, stream_id: &str, place_of_events: DataPlace) {
         let events = self.has_events(stream_id, None).await;
-        self.note(DataPlace::Events, stream_id, events);
+        self.note(place_of_events, stream_id, events);
         let (name, wanted) = (stream_id.to_owned(), self.wanted);
         let snapshots = self.read(move |reader| {
             for entry in reader.snapshots(&name)?.entries() {
@@ -125,7 +133,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Whether an archive has a wanted event, and the number of archived events. Notes where such events were restored.
+    /// Whether an archive has a wanted event, and the number of archived events. Notes where they were restored.
     async fn examine_archives(&mut self, stream_id: &str) -> Option<(bool, u64)> {
         let (mut found, mut count, mut from) = (false, 0, 0);
         loop {
@@ -140,21 +148,18 @@ impl<'a> Search<'a> {
             while !rest.is_finished() {
                 let (page, wanted) = (rest.take_page(), self.wanted);
                 count += page.len() as u64;
-                let first = self.read(move |reader| {
-                    let Some(event) = first_wanted(reader, &page, wanted, |_| true)? else {
-                        return Ok(None);
-                    };
-                    let copy = Vec::from_iter(reader.event(event.event().event_id)?);
-                    Ok(Some(
-                        first_wanted(reader, &copy, wanted, |_| true)?
-                            .map(|it| it.stream_id().to_owned()),
-                    ))
+                let examined = self.read(move |reader| {
+                    let mut copies = BTreeSet::new();
+                    // A truncation leaves the last events of a copy, and an interrupted restore the first ones.
+                    for event in page.first().into_iter().chain(page.last()) {
+                        let copy = reader.event(event.event().event_id)?;
+                        copies.extend(copy.map(|copy| copy.stream_id().to_owned()));
+                    }
+                    Ok((first_wanted(reader, &page, wanted, |_| true)?.is_some(), copies))
                 });
-                let first = first.await?;
-                found |= first.is_some();
-                if let Some(restored) = first.flatten().filter(|restored| restored != stream_id) {
-                    self.note(DataPlace::Copies, &restored, Some(true));
-                }
+                let (is_wanted, copies) = examined.await?;
+                found |= is_wanted;
+                self.copies.extend(copies);
             }
             from = rest.next_version();
         }

@@ -205,6 +205,10 @@ impl TestConsumer {
         self.consumption.settle(v1::Settle { park, ..v1::Settle::default() });
     }
 
+    pub fn settle(&self, settle: v1::Settle) {
+        self.consumption.settle(settle);
+    }
+
     pub fn demand(&self, kind: demand::Kind) {
         self.consumption.demand(kind);
     }

@@ -6,6 +6,7 @@ mod aggregates;
 mod backup;
 mod causation;
 mod client_calls;
+mod command_table;
 mod consumers;
 mod data;
 mod discovery;

@@ -8,8 +8,8 @@ use tonic::{Response, Status, Streaming};
 
 use super::channel::NodeChannel;
 use super::error::Error;
-use super::filter_failures::Unreported;
 use super::reopen::{Reopen, Reopened};
+use super::unreported::Unreported;
 use super::{Client, subscriptions};
 use crate::v1::{self, follow_response::Message, read_from, selector};
 
@@ -24,10 +24,10 @@ impl Client {
         {
             *kind = selector::Kind::All(true);
         }
-        let filter_failures = Unreported::default();
-        let follow = Follow { request, caught_up: false, filter_failures: filter_failures.clone() };
+        let unreported = Unreported::default();
+        let follow = Follow { request, caught_up: false, unreported: unreported.clone() };
         let mut following = Reopened::new(self.clone(), follow);
-        following.filter_failures = filter_failures;
+        following.unreported = unreported;
         following
     }
 }
@@ -53,7 +53,13 @@ impl Following {
     /// Returns the events for which the filter could not be evaluated, as far as they were reported since the last call.
     /// After a broken connection, some may count twice.
     pub fn take_filter_failures(&self) -> Option<v1::FilterFailures> {
-        self.filter_failures.take()
+        self.unreported.lock().filter_failures.take()
+    }
+
+    /// Returns what the stream does not deliver, if that was reported since the last call. The store reports it before the
+    /// first item, and after a broken connection.
+    pub fn take_left_out(&self) -> Option<v1::LeftOut> {
+        self.unreported.lock().left_out.take()
     }
 }
 
@@ -62,22 +68,34 @@ struct Follow {
     request: v1::FollowRequest,
     /// `CaughtUp` was sent, and no event has arrived since.
     caught_up: bool,
-    filter_failures: Unreported,
+    unreported: Unreported,
 }
 
 impl Reopen for Follow {
     type Message = v1::FollowResponse;
     type Item = Followed;
 
-    /// Replaces `end` by the next version of the stream before the first call. The answers do not contain this version,
-    /// and the end moves with each event, so that a reopened call could otherwise miss events.
+    /// Replaces `end` by the next version of the stream before the first call. The end moves with each event, so that a
+    /// reopened call could otherwise miss events.
     async fn prepare(mut self, client: Client) -> Result<Self, Error> {
         let from = self.request.from.as_ref().and_then(|from| from.kind.as_ref());
-        if let (Some(stream), Some(read_from::Kind::End(_))) = (self.stream(), from) {
+        let (Some(stream), Some(read_from::Kind::End(_))) = (self.stream(), from) else {
+            return Ok(self);
+        };
+        let first = client.call(self.request.clone(), |channel, request| async move {
+            let mut messages = subscriptions(channel).follow(request).await?.into_inner();
+            messages.message().await.map(Response::new)
+        });
+        let next = if let Some(Message::Header(header)) = first.await?.and_then(|it| it.message)
+            && let Some(version) = header.from_version
+        {
+            version
+        } else {
+            // Nodes before version 0.2.3 report the version only to callers that may read the stream.
             let request = v1::GetStreamRequest { stream_id: stream.to_owned(), consistency: None };
-            let last_version = client.get_stream(request).await?.last_version;
-            self.resume_at(u64::try_from(last_version).map_or(0, |last| last + 1));
-        }
+            u64::try_from(client.get_stream(request).await?.last_version).map_or(0, |last| last + 1)
+        };
+        self.resume_at(next);
         Ok(self)
     }
 
@@ -89,10 +107,13 @@ impl Reopen for Follow {
         match message.message? {
             Message::Header(header) => {
                 self.resume_at_position(header.from_position);
+                if header.left_out.is_some() {
+                    self.unreported.lock().left_out = header.left_out;
+                }
                 None
             }
             Message::Events(v1::EventBatch { events, filter_failures }) => {
-                self.filter_failures.add(filter_failures);
+                self.unreported.add_failures(filter_failures);
                 let last = events.last()?;
                 let next = if self.stream().is_some() { last.version } else { last.position } + 1;
                 self.resume_at(next);
@@ -100,7 +121,7 @@ impl Reopen for Follow {
                 Some(Followed::Events(events))
             }
             Message::CaughtUp(v1::CaughtUp { next_position, filter_failures }) => {
-                self.filter_failures.add(filter_failures);
+                self.unreported.add_failures(filter_failures);
                 self.resume_at_position(next_position);
                 let said = std::mem::replace(&mut self.caught_up, true);
                 (!said).then_some(Followed::CaughtUp { next_position })

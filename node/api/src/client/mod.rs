@@ -24,7 +24,6 @@ mod consumer;
 mod credentials;
 mod endpoints;
 mod error;
-mod filter_failures;
 mod follow;
 mod health;
 mod keys;
@@ -45,6 +44,7 @@ mod subscriptions;
 mod telling;
 mod token;
 mod transfer;
+mod unreported;
 mod watch;
 
 pub use append::Expect;
@@ -59,6 +59,7 @@ pub use error::{Error, Outcome};
 pub use follow::{Followed, Following};
 pub use options::{Options, OptionsError};
 pub use read::{ReadAllEvents, ReadEvents};
+pub use scavenge::ScavengePage;
 pub use token::{Token, TokenError};
 pub use watch::{Watched, Watching};
 

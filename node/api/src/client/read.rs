@@ -15,7 +15,7 @@ use super::call::within;
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
-use super::filter_failures::Unreported;
+use super::unreported::Unreported;
 use super::{Client, streams};
 use crate::v1::{self, consistency, read_all_response, read_from, read_response};
 
@@ -32,7 +32,7 @@ impl Client {
 
     async fn open<R: Readable>(&self, request: R) -> Result<Reading<R::Header>, Error> {
         let (header, source) = self.first_message(&request).await?;
-        let filter_failures = Unreported::default();
+        let unreported = Unreported::default();
         let state = State {
             client: self.clone(),
             bound: R::bound(&header),
@@ -41,7 +41,7 @@ impl Client {
             source: Some(source),
             delivered: 0,
             last: None,
-            filter_failures: filter_failures.clone(),
+            unreported: unreported.clone(),
         };
         let batches = futures::stream::unfold(Some(state), |state| async move {
             let mut state = state?;
@@ -52,7 +52,7 @@ impl Client {
             }
         })
         .boxed();
-        Ok(Reading { header, ready: Vec::new().into_iter(), batches, filter_failures })
+        Ok(Reading { header, ready: Vec::new().into_iter(), batches, unreported })
     }
 
     /// Opens a read and waits for its header. Retries within the client's deadline.
@@ -96,7 +96,7 @@ pub struct Reading<H> {
     /// Events that are received but not returned yet.
     ready: std::vec::IntoIter<v1::Event>,
     batches: BoxStream<'static, Result<Vec<v1::Event>, Error>>,
-    filter_failures: Unreported,
+    unreported: Unreported,
 }
 
 impl<H> Reading<H> {
@@ -108,7 +108,7 @@ impl<H> Reading<H> {
     /// Returns the events for which the filter could not be evaluated, as far as they were reported since the last call.
     /// After a broken connection, some may count twice.
     pub fn take_filter_failures(&self) -> Option<v1::FilterFailures> {
-        self.filter_failures.take()
+        self.unreported.lock().filter_failures.take()
     }
 }
 
@@ -154,7 +154,7 @@ struct State<R: Readable> {
     delivered: u64,
     /// The version or position of the last event delivered.
     last: Option<u64>,
-    filter_failures: Unreported,
+    unreported: Unreported,
 }
 
 /// The end of the state that a read reflects, as a version or a position.
@@ -185,7 +185,7 @@ impl<R: Readable> State<R> {
                             message: "a read has a second header".to_owned(),
                         });
                     };
-                    self.filter_failures.add(batch.filter_failures);
+                    self.unreported.add_failures(batch.filter_failures);
                     let events: Vec<_> = batch
                         .events
                         .into_iter()

@@ -13,7 +13,7 @@ use super::call::within;
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
-use super::filter_failures::Unreported;
+use super::unreported::Unreported;
 
 /// The request of a streaming call without an end.
 pub(super) trait Reopen: Clone + Send + Sync + 'static {
@@ -39,7 +39,7 @@ pub(super) trait Reopen: Clone + Send + Sync + 'static {
 /// point when it is polled again.
 pub struct Reopened<T> {
     items: BoxStream<'static, Result<T, Error>>,
-    pub(super) filter_failures: Unreported,
+    pub(super) unreported: Unreported,
 }
 
 impl<T: Send + 'static> Reopened<T> {
@@ -54,7 +54,7 @@ impl<T: Send + 'static> Reopened<T> {
             state.over = item.as_ref().is_err_and(|error| !error.retryable());
             Some((item, state))
         });
-        Self { items: items.boxed(), filter_failures: Unreported::default() }
+        Self { items: items.boxed(), unreported: Unreported::default() }
     }
 }
 

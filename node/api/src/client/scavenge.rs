@@ -2,12 +2,16 @@
 //!
 //! All of them are safe to send twice: a repeated scavenge finds the events removed.
 
-use futures::stream::BoxStream;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use tonic::Status;
 
 use super::call::{calls, rpc};
 use super::error::Error;
 use super::{Client, pages, scavenge};
-use crate::v1;
+use crate::{Reason, v1};
 
 calls! { scavenge;
     /// Returns the retention rules of the store, and what they have removed.
@@ -34,6 +38,15 @@ impl Client {
         &self,
         request: v1::ScavengeRequest,
     ) -> BoxStream<'static, Result<v1::ScavengedStream, Error>> {
+        let pages = self.scavenge_pages(request);
+        pages.map_ok(|page| stream::iter(page.answer.streams).map(Ok)).try_flatten().boxed()
+    }
+
+    /// Like [`Client::scavenge`], page by page.
+    pub fn scavenge_pages(
+        &self,
+        request: v1::ScavengeRequest,
+    ) -> BoxStream<'static, Result<ScavengePage, Error>> {
         let client = self.clone();
         pages::items("scavenged streams", request.page_token.clone(), move |page_token| {
             let (client, request) = (client.clone(), request.clone());
@@ -41,10 +54,40 @@ impl Client {
                 if request.archive && page_token == request.page_token {
                     client.check_archive_support().await?;
                 }
-                let request = v1::ScavengeRequest { page_token, ..request };
-                let page = client.call_long(request, rpc!(scavenge.run)).await?;
-                Ok((page.streams, page.next_page_token))
+                let (request, attempts) =
+                    (v1::ScavengeRequest { page_token, ..request }, AtomicU32::new(0));
+                let (send, undecided) = (rpc!(scavenge.run), &attempts);
+                let answer = client.call_long(request, |channel, request| async move {
+                    undecided.fetch_add(1, Ordering::Relaxed);
+                    let answer = send(channel, request).await;
+                    if !answer.as_ref().is_err_and(may_have_run) {
+                        undecided.fetch_sub(1, Ordering::Relaxed);
+                    }
+                    answer
+                });
+                let answer = answer.await?;
+                let (next, may_lack_streams) =
+                    (answer.next_page_token.clone(), attempts.into_inner() > 0);
+                Ok((vec![ScavengePage { answer, may_lack_streams }], next))
             }
         })
     }
+}
+
+/// A page of a scavenge.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct ScavengePage {
+    /// The answer to the last attempt.
+    pub answer: v1::ScavengeResponse,
+    /// An earlier attempt had no answer. It may have removed events that `answer` does not list.
+    pub may_lack_streams: bool,
+}
+
+/// Whether a failed call may have had its effect.
+fn may_have_run(status: &Status) -> bool {
+    !matches!(
+        Reason::of(status),
+        Some(Reason::NotLeader | Reason::NotReady | Reason::NotInitialised)
+    )
 }

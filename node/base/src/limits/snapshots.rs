@@ -5,6 +5,8 @@ use super::{
     SNAPSHOT_METADATA_BYTES_MAX, SNAPSHOT_SOURCE_BYTES_MAX, STREAM_ID_BYTES_MAX,
 };
 
+/// Deletions of snapshots are checked one at a time for each of this many groups of streams.
+pub const SNAPSHOT_DELETION_LOCKS: usize = 32;
 /// Most snapshots on a page of a list; also the default.
 pub const SNAPSHOTS_PAGE_MAX: usize = 100;
 /// Bytes of metadata after which such a page ends. By default, clients accept messages of up to 4 MiB.

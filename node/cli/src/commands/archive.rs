@@ -100,6 +100,9 @@ impl Archive {
             }
             ArchiveCommand::Read { selection: Selection { stream, archive }, from } => {
                 let first = archive.is_empty().then_some(from);
+                if first.is_some() {
+                    report_history(client, &stream, from, output).await?;
+                }
                 let request =
                     v1::ReadArchiveRequest { stream_id: stream, key: archive, from_version: from };
                 print_versions(client.read_archive(request), first, output).await.map(drop)
@@ -149,21 +152,30 @@ async fn restore(
     request: v1::RestoreArchiveRequest,
     output: &mut Output,
 ) -> Result<(), Failure> {
-    let v1::RestoreArchiveResponse { restored, skipped, renamed, .. } =
+    let v1::RestoreArchiveResponse { restored, skipped, renamed, out_of_order, .. } =
         match client.restore_archive(request.clone()).await {
             Ok(total) => total,
             Err(error) => return Err(name_stream_of_id(client, error).await.into()),
         };
+    let mut report = json!({ "restored": restored, "skipped": skipped });
     if request.key.is_empty() {
+        let mut has_gap = report_history(client, &request.stream_id, 0, output).await?;
         let list =
             v1::ListArchivesRequest { stream_id: request.stream_id, page_token: String::new() };
         let (mut archives, mut next) = (client.list_archives(list), 0);
         while let Some(archive) = archives.try_next().await? {
+            has_gap |= archive.first_version > next;
             report_gap(next, archive.first_version, output)?;
             next = archive.last_version + 1;
         }
+        if has_gap {
+            report["events_removed"] = true.into();
+        }
     }
-    let mut report = json!({ "restored": restored, "skipped": skipped });
+    if out_of_order {
+        report["out_of_order"] = true.into();
+        output.notice("events were appended behind later ones: delete the target and restore again for their order")?;
+    }
     if renamed > 0 {
         report["renamed"] = renamed.into();
         let events = count(renamed, "event");
@@ -175,6 +187,28 @@ async fn restore(
         return output.json(&report);
     }
     output.line(&format!("{} restored, {skipped} already there", count(restored, "event")))
+}
+
+/// Reports a deletion between the archived events from a version on, and a gap after them. Returns whether there is a gap.
+async fn report_history(
+    client: &Client,
+    stream_id: &str,
+    from: u64,
+    output: &mut Output,
+) -> Result<bool, Failure> {
+    let request = v1::GetStreamRequest { stream_id: stream_id.to_owned(), consistency: None };
+    let v1::GetStreamResponse { stream, archived, deleted_below } =
+        client.get_stream_with_archives(request).await?;
+    let Some((first, last)) = archived.first().zip(archived.last()) else { return Ok(false) };
+    if (first.first_version.max(from) + 1..=last.last_version).contains(&deleted_below) {
+        output.notice(&format!(
+            "the stream was deleted before version {deleted_below}: the earlier events belong to its former use"
+        ))?;
+    }
+    let readable_from = stream.map_or(0, |stream| stream.first_version.cast_unsigned());
+    let archived_to = from.max(last.last_version + 1);
+    report_gap(archived_to, readable_from, output)?;
+    Ok(archived_to < readable_from)
 }
 
 fn print_total(archives: &[v1::Archive], done: &str, output: &mut Output) -> Result<(), Failure> {

@@ -173,7 +173,7 @@ impl Export {
             let verb = if example.is_some() { "was" } else { "may have been" };
             report.notices.push(format!(
                 "the beginning of streams {verb} removed{}. An export has neither these events nor the snapshots and \
-                 archives that replace them; `reckon backup create` copies a complete store",
+                 archives that replace them; a backup has the snapshots, and refers to the archives",
                 example.unwrap_or_default()
             ));
         }

@@ -8,8 +8,7 @@ use crate::arguments::filter::FilterArgs;
 use crate::arguments::read_from::From;
 use crate::failure::Failure;
 use crate::output::Output;
-use crate::output::events::{Shown, Until, print_until};
-use crate::output::removed::{ask_and_report_removed, report_removed};
+use crate::output::events::{Until, print_until};
 
 /// Print events from a given position on, and new events as they are appended.
 #[derive(Debug, clap::Args)]
@@ -49,13 +48,11 @@ pub struct Follow {
 impl Follow {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         output.notices(self.filter.doubts(self.include_system))?;
-        self.report_removed(client, output).await?;
-        let shown = if self.stream.is_some() { Shown::Version } else { Shown::Position };
         let fields = |fields| {
             let kind = Some(event_pattern::Kind::Fields(fields));
             selector::Kind::EventPattern(v1::EventPattern { kind })
         };
-        let kind = self.stream.map(selector::Kind::Stream).or(self.fields.map(fields));
+        let kind = self.stream.clone().map(selector::Kind::Stream).or(self.fields.map(fields));
         let following = client.follow(v1::FollowRequest {
             selector: kind.map(|kind| v1::Selector { kind: Some(kind) }),
             filter: self.filter.to_message(),
@@ -65,30 +62,6 @@ impl Follow {
             upcast: self.upcast,
         });
         let until = Until { events: self.limit, caught_up: self.until_caught_up, since_us: 0 };
-        print_until(following, until, shown, output).await
-    }
-
-    /// Asks a read with the same beginning. The follower stream reports the errors.
-    async fn report_removed(&self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        if matches!(self.from, Some(From::End)) {
-            return Ok(());
-        }
-        let (from, consistency) = (self.from.map(From::to_message), self.consistency.to_message());
-        let Some(stream) = self.stream.as_deref().filter(|stream| *stream != "$all") else {
-            let (filter, include_system) = (self.filter.to_message(), self.include_system);
-            let request = v1::ReadAllRequest {
-                from,
-                consistency,
-                filter,
-                include_system,
-                ..Default::default()
-            };
-            return ask_and_report_removed(client, request, output).await;
-        };
-        let stream_id = stream.to_owned();
-        let request =
-            v1::ReadRequest { stream_id, from, consistency, limit: 1, ..Default::default() };
-        let removed = client.read(request).await.ok().and_then(|reading| reading.header().removed);
-        report_removed(removed, Some(stream), output)
+        print_until(following, until, self.stream.as_deref(), output).await
     }
 }

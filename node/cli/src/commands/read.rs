@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::events::{Shown, Until, print_all, print_until};
 use crate::output::failures::Failures;
-use crate::output::removed::{ask_and_report_removed, print_versions, report_gap, report_removed};
+use crate::output::removed::{print_versions, report_gap, report_removed};
 
 /// Read the events of one stream.
 #[derive(Debug, clap::Args)]
@@ -169,7 +169,6 @@ impl ReadAll {
     }
 
     async fn follow(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        ask_and_report_removed(client, self.request(), output).await?;
         let since = self.options.times.since;
         let from = match (self.from, since) {
             // Start at the time: `print_until` would drop older events anyway.
@@ -186,7 +185,7 @@ impl ReadAll {
         });
         let since_us = since.map_or(0, |moment| moment.0);
         let until = Until { events: self.options.limit, caught_up: false, since_us };
-        print_until(following, until, Shown::Position, output).await
+        print_until(following, until, None, output).await
     }
 }
 

@@ -87,18 +87,23 @@ impl Scavenge {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let (dry_run, is_one_stream) = (self.dry_run, self.stream.is_some());
         let pattern = self.pattern.clone();
-        let mut scavenged = client.scavenge(self.into_request());
+        let mut scavenged = client.scavenge_pages(self.into_request());
         let (mut streams, mut events) = (0_u64, 0_u64);
         // A stream with several archives has consecutive entries.
         let mut previous = String::new();
         let (mut incomplete, mut last_kept) = (0_u64, None);
-        while let Some(stream) = scavenged.try_next().await? {
-            streams += u64::from(stream.events > 0 && stream.stream_id != previous);
-            events += stream.events;
-            print(&stream, dry_run, output)?;
-            previous = stream.stream_id;
-            incomplete += u64::from(stream.kept.is_some());
-            last_kept = stream.kept.or(last_kept);
+        let (mut matches_nothing, mut may_lack_streams) = (true, false);
+        while let Some(page) = scavenged.try_next().await? {
+            matches_nothing &= page.answer.matches_nothing;
+            may_lack_streams |= page.may_lack_streams && !dry_run;
+            for stream in page.answer.streams {
+                streams += u64::from(stream.events > 0 && stream.stream_id != previous);
+                events += stream.events;
+                print(&stream, dry_run, output)?;
+                previous = stream.stream_id;
+                incomplete += u64::from(stream.kept.is_some());
+                last_kept = stream.kept.or(last_kept);
+            }
         }
         if !output.is_json() {
             let done = if dry_run { "would be removed" } else { "removed" };
@@ -108,8 +113,11 @@ impl Scavenge {
                 count(streams, "stream")
             ))?;
         }
-        if let Some(pattern) = pattern.filter(|_| previous.is_empty()) {
-            report_unmatched(client, pattern, output).await?;
+        output.notices(pattern.filter(|_| matches_nothing).map(|pattern| {
+            format!("the pattern `{pattern}` matches no stream; system streams do not count")
+        }))?;
+        if may_lack_streams {
+            output.notice("an attempt had no answer, and may have removed further events")?;
         }
         let Some(kept) = last_kept else { return Ok(()) };
         if dry_run || !is_one_stream {
@@ -148,18 +156,6 @@ impl Scavenge {
             archive: self.archive,
         }
     }
-}
-
-/// Says if a pattern matches no stream. Says nothing if the caller may not list the streams.
-async fn report_unmatched(
-    client: &Client,
-    pattern: String,
-    output: &mut Output,
-) -> Result<(), Failure> {
-    let text = format!("the pattern `{pattern}` matches no stream; system streams do not count");
-    let mut streams =
-        client.list_streams(v1::ListStreamsRequest { pattern, page_size: 1, ..Default::default() });
-    if matches!(streams.try_next().await, Ok(None)) { output.notice(&text) } else { Ok(()) }
 }
 
 fn print(stream: &v1::ScavengedStream, dry_run: bool, output: &mut Output) -> Result<(), Failure> {

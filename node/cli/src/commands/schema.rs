@@ -1,13 +1,12 @@
 //! `reckon schema`: registers, shows and tries the schemas of event types.
 
-mod steps;
-
 use clap::{Subcommand, ValueEnum};
 use reckon_api::{Client, Reason, text, v1};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use crate::arguments::names::literal_wildcard;
 use crate::event_json::on_one_line;
 use crate::failure::Failure;
 use crate::input::{STDIN, content, json};
@@ -129,6 +128,8 @@ struct Converted {
     #[serde(skip_serializing_if = "Option::is_none")]
     metadata: Option<Box<RawValue>>,
     schema_version: u32,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    incomplete: String,
 }
 
 impl Schema {
@@ -199,7 +200,7 @@ impl Register {
             definition: Some(definition),
             enforcement: self.enforcement.map_or(0, |given| given.to_message().into()),
         };
-        let v1::RegisterSchemaResponse { schema, created, ignored } =
+        let v1::RegisterSchemaResponse { schema, created, ignored, shortened_steps } =
             client.register_schema(request).await?;
         if !ignored.is_empty() {
             let ignored = ignored.join(", ");
@@ -207,9 +208,8 @@ impl Register {
                 .notice(&format!("validation ignores these parts of the JSON Schema: {ignored}"))?;
         }
         let schema = schema.unwrap_or_default();
-        if created {
-            output.notices(steps::describe_shortened(client, &schema).await)?;
-        }
+        output.notices(literal_wildcard("the event type", &schema.event_type))?;
+        output.notices(shortened_steps)?;
         let enforcement = enforcement_name(schema.enforcement());
         let v1::Schema { event_type, version, registered_at_us, .. } = schema;
         let done = if created { "registered" } else { "unchanged" };
@@ -271,6 +271,7 @@ impl Example {
             data: on_one_line(&data),
             metadata: on_one_line(&metadata),
             schema_version,
+            incomplete,
         };
         if output.is_json() {
             return output.json(&converted);

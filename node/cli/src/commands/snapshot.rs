@@ -181,7 +181,7 @@ impl Save {
         if is_json(&self.content_type) {
             data = json("data", &data)?;
         }
-        if data.is_empty() || data.trim_ascii() == b"null" {
+        if reckon_api::text::is_blank(&data, &self.content_type) {
             output.notice(
                 "the data is empty or null: this snapshot permits no scavenge, and folds ignore it",
             )?;
@@ -211,7 +211,7 @@ impl Save {
         let stream = output::escape_control(&self.stream);
         let deleted = match deleted {
             0 => String::new(),
-            deleted => format!(", {deleted} older deleted"),
+            deleted => format!(", {deleted} with the lowest versions deleted"),
         };
         output.line(&format!(
             "the snapshot of {stream} at version {} is {done}{deleted}",
@@ -252,12 +252,7 @@ impl List {
         };
         let snapshots: Vec<_> = client.list_snapshots(request).try_collect().await?;
         if snapshots.is_empty() {
-            let (stream_id, consistency) = (self.stream, self.consistency.to_message());
-            // The caller may lack the right for this question.
-            let stream = client.get_stream(v1::GetStreamRequest { stream_id, consistency }).await;
-            if let Some(stream) = stream.ok().filter(|stream| stream.last_version < 0) {
-                output.notice(&format!("stream `{}` has never had an event", stream.stream_id))?;
-            }
+            output.notice(&format!("stream `{}` has no snapshot", self.stream))?;
         }
         if output.is_json() {
             return snapshots.iter().try_for_each(|snapshot| output.json(&Printed::from(snapshot)));
@@ -265,7 +260,7 @@ impl List {
         let rows = snapshots.iter().map(|snapshot| {
             vec![
                 snapshot.version.to_string(),
-                snapshot.data_bytes.to_string(),
+                if snapshot.erased { "erased".to_owned() } else { snapshot.data_bytes.to_string() },
                 snapshot.schema_version.to_string(),
                 output::time(snapshot.saved_at_us),
                 snapshot.source.clone(),
@@ -317,6 +312,8 @@ struct Printed<'a> {
     data_bytes: u64,
     saved_at_us: u64,
     version_at_us: u64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    erased: bool,
 }
 
 impl<'a> From<&'a v1::Snapshot> for Printed<'a> {
@@ -336,6 +333,7 @@ impl<'a> From<&'a v1::Snapshot> for Printed<'a> {
             data_bytes: snapshot.data_bytes,
             saved_at_us: snapshot.saved_at_us,
             version_at_us: snapshot.version_at_us,
+            erased: snapshot.erased,
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::event_json::Printed;
 use crate::failure::Failure;
 use crate::format::{FAINT, STRONG};
 use crate::output::failures::Failures;
+use crate::output::removed::report_left_out;
 use crate::output::{self, Output, print_status_line};
 
 /// The maximum number of characters of an event's data in the text format.
@@ -81,16 +82,18 @@ pub struct Until {
     pub since_us: u64,
 }
 
-/// Prints the events of a follower stream. Waits while the store is unavailable.
+/// Prints the events of a follower stream, which may select one `stream`. Waits while the store is unavailable.
 pub async fn print_until(
     mut following: Following,
     until: Until,
-    shown: Shown,
+    stream: Option<&str>,
     output: &mut Output,
 ) -> Result<(), Failure> {
+    let shown = if stream.is_some() { Shown::Version } else { Shown::Position };
     let mut left = until.events.unwrap_or(u64::MAX);
     let mut failures = Failures::default();
     while let Some(followed) = following.next().await {
+        report_left_out(following.take_left_out(), stream, output)?;
         match followed {
             Ok(Followed::Events(events)) => {
                 for event in events.iter().filter(|event| event.epoch_us >= until.since_us) {

@@ -1,12 +1,14 @@
 //! Says that an answer lacks events because they were removed.
 
 use futures::{Stream, TryStreamExt as _};
-use reckon_api::{Client, client, v1};
+use reckon_api::selector::ALL_STREAM;
+use reckon_api::{client, v1};
 
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::events::{self, Shown};
 use crate::output::failures::Failures;
+use crate::output::words::count;
 
 /// Reports the removed events of one stream, or with `None` those of an answer about all streams.
 pub fn report_removed(
@@ -32,15 +34,20 @@ pub fn describe_removed(removed: v1::RemovedEvents, stream: Option<&str>) -> Str
     )
 }
 
-/// Asks the store about removed events, for a command whose own answer does not report them. That command reports the
-/// errors, and may need other rights than this read.
-pub async fn ask_and_report_removed(
-    client: &Client,
-    request: v1::ReadAllRequest,
+/// Reports what a follower stream or a subscription does not deliver.
+pub fn report_left_out(
+    left_out: Option<v1::LeftOut>,
+    stream: Option<&str>,
     output: &mut Output,
 ) -> Result<(), Failure> {
-    let reading = client.read_all(v1::ReadAllRequest { limit: 1, ..request }).await;
-    report_removed(reading.ok().and_then(|reading| reading.header().removed), None, output)
+    let v1::LeftOut { removed, future_positions } = left_out.unwrap_or_default();
+    report_removed(removed, stream.filter(|stream| *stream != ALL_STREAM), output)?;
+    output.notices((future_positions > 0).then(|| {
+        let positions = count(future_positions, "position");
+        format!(
+            "the start is {positions} after the end of the store: events that get these are skipped"
+        )
+    }))
 }
 
 /// Prints the events of one stream, and reports the versions that are missing between them. `first` is the version

@@ -210,6 +210,10 @@ mod tests {
             "list": {"prefixItems": []}, "self": {"$ref": "#", "minProperties": 1}}}"##;
         let expected = ["format: guid", "minProperties beside $ref", "prefixItems", "requierd"];
         assert_eq!(ignored_keywords(text), expected);
+        let text = r#"{"type": "array", "required": ["a"], "then": {}, "minItems": 1,
+            "items": {"type": "integer", "minimum": 1, "contentEncoding": "base64"}}"#;
+        let expected = ["contentEncoding", "required beside type: array", "then without if"];
+        assert_eq!(ignored_keywords(text), expected);
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod meter;
 mod metered_json;
 mod registry;
 mod shape;
+mod steps;
 #[cfg(test)]
 mod tests;
 pub mod upcast;
@@ -21,4 +22,5 @@ pub use compiled::{Upcasts, check_new_definition, normalise_definition, unstored
 pub use error::{DefinitionError, Violation};
 pub use json_schema::ignored_keywords;
 pub use registry::Registry;
+pub use steps::describe_shortened;
 pub use validation::{Rejected, Validation};

@@ -12,13 +12,15 @@ use reckon_base::metrics::UpcastMetrics;
 use reckon_engine::engine::links::{DATA_CHANGED_FIELD, LINK_STREAM_PREFIX};
 use reckon_engine::engine::schemas::Schemas;
 use reckon_engine::engine::{Page, RecordedEvent};
-use reckon_engine::event::{DEFAULT_CONTENT_TYPE, EventDraft, is_json, with_metadata_version};
+use reckon_engine::event::{
+    DEFAULT_CONTENT_TYPE, EventDraft, hinted_version, is_json, with_metadata_version,
+};
 use reckon_engine::filter::{Input, Transform, TransformError};
 use serde_json::value::RawValue;
 
 use super::{Registry, Upcasts};
 
-const CHANGED_BY_LINK: &str = "the transform of the link has changed the data, and has not set schema_version in the metadata";
+const CHANGED_BY_LINK: &str = "the transform of the link has changed the data or the type, and has not set schema_version in the metadata";
 
 /// Upcasts events by one state of the schemas. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -164,7 +166,16 @@ fn upcast_metered<'t>(
     }
     let mut converted: Option<RecordedEvent> = None;
     let (cost_before, steps_max) = (*cost, limits::UPCAST_EVENT_STEPS_MAX);
-    let mut from_version = stored.event().schema_version;
+    let view = stored.event();
+    let mut from_version = view.schema_version;
+    // Without a valid version in its metadata, the event has got the default.
+    if from_version == 1
+        && let Some(hinted) = hinted_version(view.metadata, view.metadata_content_type)
+        && (2..=current).contains(&hinted)
+    {
+        let why = format!("the version in the metadata is no whole number, and may mean {hinted}");
+        return Err(UpcastError { from_version, error: TransformError::Failed(why) });
+    }
     while from_version < current {
         let Some((to_version, transform)) = step(from_version) else { break };
         if *cost - cost_before >= steps_max {

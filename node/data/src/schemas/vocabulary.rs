@@ -38,6 +38,17 @@ const ANNOTATIONS: [&str; 12] = [
     "writeOnly",
 ];
 
+/// The keywords that check only values of one type.
+const KEYWORDS_OF_TYPES: [(&str, &[&str]); 4] = [
+    ("array", &["contains", "items", "maxItems", "minItems", "prefixItems", "uniqueItems"]),
+    ("number", &["exclusiveMaximum", "exclusiveMinimum", "maximum", "minimum", "multipleOf"]),
+    (
+        "object",
+        &["additionalProperties", "maxProperties", "minProperties", "properties", "required"],
+    ),
+    ("string", &["maxLength", "minLength", "pattern"]),
+];
+
 /// A validator of the newest draft for each of [`LATER_FORMATS`].
 static LATER_VALIDATORS: LazyLock<[Validator; 8]> = LazyLock::new(|| {
     LATER_FORMATS.map(|format| {
@@ -77,6 +88,26 @@ pub(super) fn find_ignored(
             && !LATER_FORMATS.contains(&name)
         {
             found.insert(format!("format: {name:.64}"));
+        } else if let Some(why) = without_effect(draft, keyword, schema) {
+            found.insert(format!("{keyword}{why}"));
         }
     }
+}
+
+/// Why a known keyword checks nothing in a subschema, as the end of a phrase that begins with the keyword.
+fn without_effect(draft: Draft, keyword: &str, schema: &Map<String, Value>) -> Option<String> {
+    let why = match keyword {
+        "then" | "else" if !schema.contains_key("if") => " without if",
+        "additionalItems" if !schema.get("items").is_some_and(Value::is_array) => {
+            " without a list in items"
+        }
+        "contentEncoding" | "contentMediaType" | "contentSchema" if draft > Draft::Draft7 => "",
+        _ => {
+            let own = schema.get("type")?.as_str()?;
+            let (checked, _) = KEYWORDS_OF_TYPES.iter().find(|(_, all)| all.contains(&keyword))?;
+            let fits = own == *checked || (own, *checked) == ("integer", "number");
+            return (!fits).then(|| format!(" beside type: {own:.16}"));
+        }
+    };
+    Some(why.to_owned())
 }

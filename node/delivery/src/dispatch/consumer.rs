@@ -44,6 +44,8 @@ pub(super) struct Consumer {
     pub in_flight: BTreeMap<u64, u64>,
     /// The next events of the keys that are bound to the consumer, as far as `key_window` allows.
     pub ready: BTreeSet<u64>,
+    /// It has declared that none of its pending events reaches a handler.
+    pub handles_no_more: bool,
     last_id: u64,
 }
 
@@ -55,6 +57,7 @@ impl Consumer {
             served: false,
             in_flight: BTreeMap::new(),
             ready: BTreeSet::new(),
+            handles_no_more: false,
             last_id: 0,
         }
     }

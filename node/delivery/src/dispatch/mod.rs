@@ -193,7 +193,7 @@ impl<E: Clone> Dispatch<E> {
             entry.flight = None;
             self.in_flight -= 1;
             // Ids ascend in the order of a key, so only its first pending event has reached a handler.
-            if !keys.insert(Arc::clone(&entry.key)) {
+            if !keys.insert(Arc::clone(&entry.key)) || consumer.handles_no_more {
                 entry.attempts -= 1;
             }
         }

@@ -61,6 +61,13 @@ impl<E: Clone> Dispatch<E> {
         }
     }
 
+    /// Notes that a consumer leaves without having given its pending events to a handler.
+    pub fn leave_unhandled(&mut self, consumer: ConsumerId) {
+        if let Some(consumer) = self.consumers.get_mut(&consumer) {
+            consumer.handles_no_more = true;
+        }
+    }
+
     /// Finishes all events up to and including a position, also those that are pending at other consumers.
     pub fn ack_everything_upto(&mut self, position: u64, now_ms: u64) {
         let done: Vec<u64> = self.entries.range(..=position).map(|(&at, _)| at).collect();

@@ -72,7 +72,7 @@ impl Emitter {
 
     fn settle(&mut self, id: ConsumerId, settle: v1::Settle) {
         let now_ms = self.now_ms();
-        let v1::Settle { ack, ack_upto, retry, park, skip } = settle;
+        let v1::Settle { ack, ack_upto, retry, park, skip, rest_is_unhandled } = settle;
         for delivery in ack {
             self.dispatch.settle(id, delivery, Settlement::Ack, now_ms);
         }
@@ -88,6 +88,9 @@ impl Emitter {
         }
         if ack_upto > 0 {
             self.dispatch.ack_upto(id, ack_upto, now_ms);
+        }
+        if rest_is_unhandled {
+            self.dispatch.leave_unhandled(id);
         }
     }
 
@@ -180,6 +183,7 @@ impl Emitter {
             settled_ms_ago: counters.settled_at_ms.map(|at| now_ms.saturating_sub(at)),
             running_ms: now_ms,
             counters,
+            filter_failures: self.source.selector().failures(),
             progress: self.dispatch.progress(),
         }
     }

@@ -98,6 +98,7 @@ pub struct Running {
     pub wanted: Option<u64>,
     pub in_flight: u64,
     pub counters: reckon_base::metrics::Counters,
+    pub filter_failures: Option<v1::FilterFailures>,
     /// Time since a consumer last settled an event, in milliseconds.
     pub settled_ms_ago: Option<u64>,
     /// Time since the start of the emitter, in milliseconds.

@@ -41,10 +41,15 @@ impl Definition {
     }
 }
 
-/// Refuses a constant that cannot be evaluated. Links that earlier releases have stored may have one.
-pub fn check_new(definition: &v1::LinkDefinition) -> Result<(), FilterError> {
+/// Refuses a constant that fails for every event. Links that earlier releases have stored may have one.
+pub fn check_new(
+    definition: &v1::LinkDefinition,
+    compiled: &Definition,
+) -> Result<(), FilterError> {
     check_constants("definition.filter", &definition.filter)?;
-    check_constants("definition.transform", &definition.transform)
+    check_constants("definition.transform", &definition.transform)?;
+    let parts = compiled.transform.as_ref().map_or(Ok(()), Transform::check_constant_parts);
+    parts.map_err(|error| error.in_field("definition.transform".to_owned()))
 }
 
 /// Decodes the stored definition of a link.

@@ -11,7 +11,7 @@ use reckon_engine::event::{
     DEFAULT_CONTENT_TYPE, EventDraft, RecordView, encode_record, is_json, metadata_version,
     plain_json,
 };
-use reckon_engine::filter::{Input, Transformed};
+use reckon_engine::filter::{Input, Transform, Transformed};
 use uuid::Uuid;
 
 use super::definition::Definition;
@@ -113,7 +113,9 @@ impl Deriver {
         let input = Input::new(event, &view);
         let changes = self.evaluate(event, &input);
         self.steps += input.steps();
-        let derived = Derived::new(self.run.creation, event, changes?);
+        let transform = self.definition.transform.as_ref();
+        let may_copy_version = transform.is_some_and(Transform::reads_metadata);
+        let derived = Derived::new(self.run.creation, event, changes?, may_copy_version);
         let (bytes, maximum) = (derived.draft().encoded_len(), limits::LINK_EVENT_BYTES_MAX);
         if bytes > maximum {
             let why = format_args!("the derived event has {bytes} bytes, the maximum is {maximum}");
@@ -161,17 +163,26 @@ impl Deriver {
 }
 
 impl<'a> Derived<'a> {
-    fn new(creation: Uuid, source: &'a RecordedEvent, mut changes: Transformed) -> Self {
+    fn new(
+        creation: Uuid,
+        source: &'a RecordedEvent,
+        mut changes: Transformed,
+        may_copy_version: bool,
+    ) -> Self {
         let view = source.event();
         // A version that the transform has only copied from the source says nothing about the new data.
         let stated =
             changes.metadata.as_ref().and_then(|it| metadata_version(it, DEFAULT_CONTENT_TYPE));
         let stated = stated.filter(|&version| {
-            Some(version) != metadata_version(view.metadata, view.metadata_content_type)
+            !may_copy_version
+                || Some(version) != metadata_version(view.metadata, view.metadata_content_type)
         });
         let is_changed = |data: &Vec<u8>| !is_same_json(data, &plain_json(view.data));
+        // Versions belong to a type.
+        let is_retyped = changes.event_type.as_ref().is_some_and(|new| new != view.event_type);
         let origin = SourceEvent {
-            is_data_changed: stated.is_none() && changes.data.as_ref().is_some_and(is_changed),
+            is_data_changed: stated.is_none()
+                && (is_retyped || changes.data.as_ref().is_some_and(is_changed)),
             event_id: view.event_id,
             stream_id: source.stream_id(),
             version: source.version,

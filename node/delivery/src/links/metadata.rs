@@ -17,7 +17,7 @@ pub(super) struct SourceEvent<'a> {
     pub stream_id: &'a str,
     pub version: u64,
     pub position: u64,
-    /// The derived data differs from the event's, and its schema version is unknown.
+    /// The derived data or type differs from the event's, and the schema version is unknown.
     pub is_data_changed: bool,
 }
 

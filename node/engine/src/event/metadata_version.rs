@@ -33,6 +33,19 @@ pub fn metadata_version(metadata: &[u8], content_type: &str) -> Option<u32> {
     KEYS.iter().find_map(|key| version_of(fields.get(*key)?))
 }
 
+/// The first number in a value that is no schema version but looks like one, such as `v2` or `2.0.1`.
+pub fn hinted_version(metadata: &[u8], content_type: &str) -> Option<u32> {
+    let fields = fields(metadata, content_type)?;
+    let values = || KEYS.iter().filter_map(|key| fields.get(*key));
+    if values().any(|value| version_of(value).is_some()) {
+        return None;
+    }
+    values().find_map(|value| {
+        let text = value.get().trim_matches('"').trim_start_matches(['v', 'V']);
+        text.split('.').next()?.parse().ok()
+    })
+}
+
 /// Replaces each schema version in the metadata. All other values keep their text. `None`: it states no other version.
 pub fn with_metadata_version(metadata: &[u8], content_type: &str, version: u32) -> Option<Vec<u8>> {
     let mut fields = fields(metadata, content_type)?;

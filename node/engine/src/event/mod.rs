@@ -22,7 +22,9 @@ pub use codec::Malformed;
 pub use encode::{EventDraft, encode_record};
 pub use encoding::plain_json;
 pub use key_id::KeyId;
-pub use metadata_version::{as_schema_version, metadata_version, with_metadata_version};
+pub use metadata_version::{
+    as_schema_version, hinted_version, metadata_version, with_metadata_version,
+};
 pub use record::{CorruptRecord, EventSpan, RecordView, has_control};
 pub use repaired_json::repaired_json;
 pub(crate) use rewriter::Rewriter;

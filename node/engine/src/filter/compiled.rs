@@ -67,6 +67,11 @@ impl Filter {
         self.failures.take()
     }
 
+    /// Like [`Self::take_failures`], but the count continues.
+    pub(crate) fn failures(&self) -> Option<v1::FilterFailures> {
+        self.failures.peek()
+    }
+
     /// Whether the filter has no terms, so that it selects every event.
     pub(crate) fn is_empty(&self) -> bool {
         self.terms.is_empty()

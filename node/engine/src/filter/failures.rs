@@ -35,6 +35,10 @@ impl Failures {
         unreported.missing_fields += u64::from(failure == Failure::MissingField);
     }
 
+    pub fn peek(&self) -> Option<v1::FilterFailures> {
+        self.0.lock().unreported
+    }
+
     pub fn take(&self) -> Option<v1::FilterFailures> {
         self.0.lock().unreported.take()
     }

@@ -88,6 +88,11 @@ impl Selector {
         self.filter.take_failures()
     }
 
+    /// Like [`Self::take_failures`], but the count continues.
+    pub fn failures(&self) -> Option<v1::FilterFailures> {
+        self.filter.failures()
+    }
+
     /// This selector with or without the events of the server's own streams.
     #[must_use]
     pub fn including_system(self, includes_system: bool) -> Self {

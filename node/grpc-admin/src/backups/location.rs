@@ -63,6 +63,7 @@ impl BackupsService {
         level::require(&member, FeatureLevel::SEALED_KEYS)?;
         let own = incarnation::settle(&self.node, &member, Declared::Nothing).await.or_status()?;
         let own = own.expect("the feature level never falls");
+        self.archiver.check_take_over(&member).await.or_status()?;
         if !url.is_empty() {
             let cluster_id = member.identity().cluster_id.clone();
             let taking = self.run_job(

@@ -402,9 +402,9 @@ impl BackupsService {
         let (cluster_id, volume_id) = (member.identity().cluster_id.clone(), self.node.volume_id());
         let now_us = (self.node.environment().clock)();
         let pruning =
-            self.run_job(url, watch::Sender::default(), move |repository, job| async move {
+            self.run_job(url, watch::Sender::default(), move |repository, mut job| async move {
                 let folder = repository.folder(&cluster_id);
-                backup::prune(&folder, &volume_id, keep, now_us, dry_run, &job).await
+                backup::prune(&folder, &volume_id, keep, now_us, dry_run, &mut job).await
             });
         let Removed { ids, kept, files, bytes } = pruning.await?;
         Ok(v1::PruneBackupsResponse {
@@ -512,6 +512,7 @@ fn describe_backup(id: String, manifest: &Manifest) -> v1::Backup {
         digest: manifest.digest.clone(),
         bytes: manifest.bytes(),
         files: manifest.objects().count() as u64,
+        uses_archives: manifest.uses_archives,
     }
 }
 

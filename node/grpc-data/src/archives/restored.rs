@@ -15,6 +15,8 @@ pub(super) struct Restored {
     pub events: Vec<RecordedEvent>,
     /// The number of events with a new id.
     pub renamed: u64,
+    /// For each event, whether the target has it already.
+    pub is_in_target: Vec<bool>,
 }
 
 /// Which event has the id of an archived event.
@@ -48,6 +50,7 @@ impl Restored {
             if id_use == IdUse::CopyElsewhere {
                 return Err(restored_elsewhere(&event));
             }
+            restored.is_in_target.push(id_use == IdUse::CopyInTarget);
             restored.events.push(event);
         }
         Ok(restored)

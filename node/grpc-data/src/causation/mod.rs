@@ -9,6 +9,7 @@ use reckon_api::v1;
 use reckon_base::metrics::ReadKind;
 use reckon_data::causation::{Explorer, Start};
 use reckon_engine::engine::{AllRead, Page, ReadError, RecordedEvent, Referrers, StateReader};
+use reckon_engine::event::is_system_stream;
 use reckon_member::raft::Member;
 use reckon_requests::admission::Admission;
 use reckon_requests::pipeline::Pipeline;
@@ -85,7 +86,8 @@ impl CausationService {
             }
             let (events, next_page_token) = converted(&page);
             let count = events.len();
-            Ok((v1::EffectsResponse { events, next_page_token }, count))
+            let removed = removed_from(&member, from, include_system, deadline).await?;
+            Ok((v1::EffectsResponse { events, next_page_token, removed }, count))
         })
         .await
     }
@@ -109,7 +111,10 @@ impl CausationService {
         let v1::ChainRequest { event_id, include_system, consistency } = request.into_inner();
         wire::check_reference_id("event_id", &event_id)?;
         self.answer(ReadKind::Chain, consistency, deadline, move |member| async move {
-            let chain = chain::find(&member, &event_id, include_system, deadline).await?;
+            let mut chain = chain::find(&member, &event_id, include_system, deadline).await?;
+            if chain.external_cause_id.is_some() {
+                chain.removed = removed_from(&member, 0, include_system, deadline).await?;
+            }
             let count = chain.events.len();
             Ok((chain, count))
         })
@@ -136,7 +141,8 @@ impl CausationService {
             let page = asked.page(&member, deadline).await?;
             let (events, next_page_token) = converted(&page);
             let count = events.len();
-            Ok((v1::CorrelatedResponse { events, next_page_token }, count))
+            let removed = removed_from(&member, from, include_system, deadline).await?;
+            Ok((v1::CorrelatedResponse { events, next_page_token, removed }, count))
         })
         .await
     }
@@ -174,7 +180,8 @@ impl CausationService {
             if let Some(id) = event_id.filter(|_| graph.nodes().is_empty()) {
                 return Err(wire::unknown_event(&id));
             }
-            Ok((wire::graph_response(&graph, format), graph.nodes().len()))
+            let removed = removed_from(&member, 0, include_system, deadline).await?;
+            Ok((wire::graph_response(&graph, format, removed), graph.nodes().len()))
         })
         .await
     }
@@ -205,6 +212,20 @@ impl Asked {
 
 /// The part of the deadline that is reserved for sending the answer.
 const ANSWER_TIME: Duration = Duration::from_millis(200);
+
+/// Reports removed events from a position on. Related events may have been in any stream.
+async fn removed_from(
+    member: &Member,
+    position: u64,
+    include_system: bool,
+    deadline: Instant,
+) -> Result<Option<v1::RemovedEvents>, Status> {
+    let may_lack = admission::read_state(member, deadline, move |reader| {
+        let is_selected = |stream_id: &str| include_system || !is_system_stream(stream_id);
+        reader.may_lack_events_from(position, 0, &is_selected)
+    });
+    Ok(may_lack.await?.then(v1::RemovedEvents::default))
+}
 
 /// Converts a page to its events and the token of the next page.
 fn converted(page: &Page) -> (Vec<v1::Event>, String) {

@@ -3,7 +3,7 @@
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_data::schemas::{
-    Registry, check_new_definition, ignored_keywords, normalise_definition,
+    Registry, check_new_definition, describe_shortened, ignored_keywords, normalise_definition,
 };
 use reckon_engine::engine::schemas::{SchemaCommand, SchemaOutcome, Schemas};
 use reckon_engine::engine::{Command, Outcome};
@@ -25,12 +25,16 @@ impl SchemasService {
         let schemas = schemas_of(&leading.member)?;
         let (event_type, version) = (request.event_type.clone(), request.version);
         let checking = self.preparer.registry().run(leading.member.offload(), move |registry| {
+            let before =
+                schemas.get(&request.event_type).filter(|it| it.current() < version).cloned();
             let (command, definition) = check_registration(registry, schemas, request)?;
-            Ok::<_, Status>((command, ignored_keywords(&definition.json_schema), definition))
+            let steps = describe_shortened(&before.unwrap_or_default(), &definition);
+            Ok::<_, Status>((command, ignored_keywords(&definition.json_schema), steps, definition))
         });
-        let (command, ignored, definition) = timeout_at(leading.deadline, checking)
-            .await
-            .map_err(|_elapsed| deadline_exceeded())??;
+        let (command, ignored, shortened_steps, definition) =
+            timeout_at(leading.deadline, checking)
+                .await
+                .map_err(|_elapsed| deadline_exceeded())??;
         let SchemaOutcome::Registered { created, registered_at_us, enforcement } =
             self.change(&leading, command).await?
         else {
@@ -43,7 +47,7 @@ impl SchemasService {
             registered_at_us,
             enforcement: wire::enforcement_number(enforcement),
         };
-        Ok(v1::RegisterSchemaResponse { schema: Some(schema), created, ignored })
+        Ok(v1::RegisterSchemaResponse { schema: Some(schema), created, ignored, shortened_steps })
     }
 
     pub(super) async fn unregister_here(

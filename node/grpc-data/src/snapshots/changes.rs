@@ -1,11 +1,11 @@
 //! `Save` and `Delete`. The leader proposes them; other nodes forward them.
 
+use reckon_api::text::is_blank;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, Outcome};
 use reckon_requests::decide::{Arrival, Decision, Effect};
 use reckon_requests::{admission, wire};
-use reckon_retention::snapshot_content::is_blank;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -21,8 +21,8 @@ impl SnapshotsService {
         let command = wire::save_snapshot_command(&request)?;
         let data_bytes = request.data.len();
         let stream_id = request.stream_id.clone();
-        if is_blank(&request.data) {
-            let value = if data_bytes == 0 { "" } else { "null" };
+        if is_blank(&request.data, &request.content_type) {
+            let value = if request.data.contains(&b'n') { "null" } else { "" };
             self.check_blank_snapshot(stream_id.clone(), value, arrival.deadline).await?;
         } else {
             self.check_last_state(&stream_id, Change::of_save(&request), arrival.deadline).await?;
@@ -90,6 +90,8 @@ impl SnapshotsService {
     ) -> Result<v1::DeleteSnapshotsResponse, Status> {
         let command = wire::delete_snapshots_command(&request)?;
         let change = Change::of_deletion(&request);
+        let lock = request.stream_id.bytes().map(usize::from).sum::<usize>() % self.deletions.len();
+        let _turn = self.deletions[lock].lock().await;
         self.check_last_state(&request.stream_id, change, arrival.deadline).await?;
         let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },

@@ -15,6 +15,7 @@ use reckon_requests::decide::Executor;
 use reckon_requests::leading::Router;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::serve;
+use tokio::sync::Mutex;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 use v1::snapshots_client::SnapshotsClient;
@@ -25,6 +26,8 @@ pub struct SnapshotsService {
     admission: Arc<Admission>,
     router: Arc<Router>,
     executor: Arc<Executor>,
+    /// Two deletions of one stream must not each rely on the snapshot that the other deletes.
+    deletions: Arc<[Mutex<()>; limits::SNAPSHOT_DELETION_LOCKS]>,
 }
 
 serve!(Snapshots for SnapshotsService, data);
@@ -35,6 +38,7 @@ impl SnapshotsService {
             admission: pipeline.admission.clone(),
             router: pipeline.router.clone(),
             executor: pipeline.executor.clone(),
+            deletions: Arc::default(),
         }
     }
 }

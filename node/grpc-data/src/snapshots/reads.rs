@@ -22,14 +22,15 @@ impl SnapshotsService {
         let schema_version = wire::snapshot_schema_version(schema_version)?;
         let wanted = stream_id.clone();
         let found = self.read(consistency, deadline, move |reader| {
-            Ok(match reader.load_snapshot(&wanted, at, schema_version)? {
-                Some(snapshot) => Ok(snapshot),
-                None => Err(removed_below(reader, &wanted)?),
-            })
+            if let Some(snapshot) = reader.load_snapshot(&wanted, at, schema_version)? {
+                return Ok(Ok(snapshot));
+            }
+            let erased = reader.snapshots(&wanted)?.find(at, schema_version).map(|it| it.version);
+            Ok(Err((removed_below(reader, &wanted)?, erased)))
         });
-        let snapshot = found
-            .await?
-            .map_err(|removed| wire::no_snapshot(&stream_id, at, schema_version, removed))?;
+        let snapshot = found.await?.map_err(|(removed, erased)| {
+            wire::no_snapshot(&stream_id, at, schema_version, removed, erased)
+        })?;
         self.admission.metrics().snapshots().count_loaded(snapshot.data.len());
         Ok(v1::LoadSnapshotResponse { snapshot: Some(wire::snapshot(stream_id, snapshot)) })
     }
@@ -43,19 +44,19 @@ impl SnapshotsService {
         wire::check_stream_id(&stream_id)?;
         let below = wire::snapshot_page_token(&page_token)?;
         let snapshots_max = wire::snapshot_page_size(page_size)?;
-        let wanted = stream_id.clone();
-        let page = self.read(consistency, deadline, move |reader| {
-            reader.list_snapshots(&wanted, below, snapshots_max, limits::SNAPSHOTS_PAGE_BYTES)
-        });
-        let page = page.await?;
-        Ok(v1::ListSnapshotsResponse {
-            snapshots: page
-                .snapshots
-                .into_iter()
-                .map(|info| wire::snapshot_info(stream_id.clone(), info))
-                .collect(),
-            next_page_token: page.next_below.map_or_else(String::new, |below| below.to_string()),
+        self.read(consistency, deadline, move |reader| {
+            let bytes_max = limits::SNAPSHOTS_PAGE_BYTES;
+            let page = reader.list_snapshots(&stream_id, below, snapshots_max, bytes_max)?;
+            let snapshots = page.snapshots.into_iter().map(|info| {
+                let erased = reader.snapshot_key(&info.entry)?.is_none();
+                Ok(v1::Snapshot { erased, ..wire::snapshot_info(stream_id.clone(), info) })
+            });
+            Ok(v1::ListSnapshotsResponse {
+                snapshots: snapshots.collect::<Result<_, ReadError>>()?,
+                next_page_token: page.next_below.map_or_else(String::new, |it| it.to_string()),
+            })
         })
+        .await
     }
 
     pub(super) async fn snapshot_exists(

@@ -45,7 +45,8 @@ async fn erase_here(
     let halfway = || Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
     let backup_locations = wait_for_locations(node, &member, halfway()).await?;
     let search = Search::new(&member, &service.archiver, Wanted::Readable, halfway());
-    let has_key = |stream_id: &str| rules.key_name_of(stream_id).unwrap_or(stream_id) == name;
+    let has_key =
+        |stream_id: &str| stream_id == name || rules.key_name_of(stream_id) == Some(&name);
     let streams = streams_of(&name, &rules);
     let uncovered = if is_stream || streams.len() > 1 {
         search.run(streams, has_key).await

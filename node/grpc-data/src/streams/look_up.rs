@@ -32,7 +32,12 @@ impl StreamsService {
             let state = reader.stream(&stream_id).map_err(wire::read_failed)?;
             let stream = Some(wire::stream_info(&stream_id, &state));
             let archived = archived_ranges(reader, &stream_id)?;
-            Ok(v1::GetStreamResponse { stream, archived })
+            let deleted_below = if archived.is_empty() {
+                0
+            } else {
+                reader.snapshots(&stream_id).map_err(wire::read_failed)?.first_version()
+            };
+            Ok(v1::GetStreamResponse { stream, archived, deleted_below })
         })
         .await
     }

@@ -139,7 +139,7 @@ impl StreamPart {
 }
 
 /// Describes the removed events of a stream that begins above version 0.
-pub(super) fn removed_below(
+pub(crate) fn removed_below(
     reader: &StateReader,
     stream_id: &str,
     first_version: u64,

@@ -16,6 +16,7 @@ use tonic::Status;
 
 use super::SubscriptionsService;
 use super::on_leader::{Leading, decide};
+use crate::left_out::left_out;
 
 /// A subscription and its state.
 #[derive(Debug, Clone)]
@@ -79,10 +80,12 @@ impl SubscriptionsService {
         check_level(&leading, &definition)?;
         let name = definition.name.clone();
         let encoded = definition.encode_to_vec().into();
+        let start = start_of(&definition.start_from.unwrap_or_default());
+        let left_out = if is_new { locate(&leading, definition, start).await?.1 } else { None };
         let command = SubscriptionCommand::Create { name: name.clone(), definition: encoded };
         let (state, created) = changed_state(decide(&leading, command).await?)?;
         let subscription = Some(self.describe(&name, &state).await?);
-        Ok(v1::CreateSubscriptionResponse { subscription, created })
+        Ok(v1::CreateSubscriptionResponse { subscription, created, left_out })
     }
 
     pub(super) async fn update_here(
@@ -212,21 +215,11 @@ impl SubscriptionsService {
         let message = found.definition()?;
         let to = wire::start_from(request.to, message.selector.as_ref(), "to")?;
         let target = found.target();
-        let next_position =
-            admission::read_state(&leading.member, leading.deadline, move |reader| {
-                Ok(Definition::compile(message)
-                    .map_err(|error| Reason::Internal.plain(error.to_string()))
-                    .and_then(|definition| {
-                        let mut source = Source::new(definition.selector, start_of(&to));
-                        source.begin(reader).map_err(wire::read_failed)
-                    }))
-            })
-            .await
-            .flatten()?;
+        let (next_position, left_out) = locate(&leading, message, start_of(&to)).await?;
         let command = SubscriptionCommand::Reset { target, next_position };
         let (state, _) = changed_state(self.change(&leading, &found.name, command).await?)?;
         let subscription = Some(self.describe(&found.name, &state).await?);
-        Ok(v1::ResetSubscriptionResponse { subscription })
+        Ok(v1::ResetSubscriptionResponse { subscription, left_out })
     }
 
     /// Validates a definition and fills in all defaults.
@@ -269,6 +262,23 @@ impl SubscriptionsService {
         };
         wire::subscription(state, consumers)
     }
+}
+
+/// The position of a start, and what a subscription leaves out from there on.
+async fn locate(
+    leading: &Leading,
+    definition: v1::SubscriptionDefinition,
+    start: Start,
+) -> Result<(u64, Option<v1::LeftOut>), Status> {
+    let located = admission::read_state(&leading.member, leading.deadline, move |reader| {
+        let selector = match Definition::compile(definition) {
+            Ok(definition) => definition.selector,
+            Err(error) => return Ok(Err(Reason::Internal.plain(error.to_string()))),
+        };
+        let left_out = left_out(reader, &selector, start)?;
+        Ok(Ok((Source::new(selector, start).begin(reader)?, left_out)))
+    });
+    located.await.flatten()
 }
 
 /// Returns the new state of a subscription, and whether the command changed it.

@@ -26,6 +26,7 @@ use tonic::{Request, Status};
 use v1::follow_response::Message;
 
 use super::SubscriptionsService;
+use crate::left_out::left_out;
 
 impl SubscriptionsService {
     pub(super) async fn follow(
@@ -56,11 +57,13 @@ impl SubscriptionsService {
         let start = begin(from, &selector);
         let selecting = Arc::clone(&selector);
         let opened = admission::read_state(&member, deadline, move |reader| {
+            let left_out = left_out(reader, &selecting, start)?;
             let mut source = Source::new(selecting, start);
             let from_position = source.begin(reader)?;
-            Ok(Ok((source, from_position)))
+            let from_version = source.next_version();
+            Ok((source, v1::FollowHeader { from_position, left_out, from_version }))
         });
-        let (source, from_position) = opened.await.flatten()?;
+        let (source, header) = opened.await?;
         let follower = Follower {
             node: self.admission.node().clone(),
             member,
@@ -70,7 +73,7 @@ impl SubscriptionsService {
             upcasts,
             to_upcast: Vec::new(),
             is_caught_up: false,
-            next: Step::Header { from_position },
+            next: Step::Header(header),
             _slot: slot,
             _observed: self.admission.metrics().subscriptions().count_follower(),
         };
@@ -119,7 +122,7 @@ enum SourceState {
 /// The next step of a follower stream when it is polled.
 #[derive(Debug, Clone, Copy)]
 enum Step {
-    Header { from_position: u64 },
+    Header(v1::FollowHeader),
     Read,
     TellCaughtUp { next_position: u64 },
     Wait,
@@ -161,9 +164,9 @@ impl Follower {
                 return Ok(Some(self.batch(events)));
             }
             match self.next {
-                Step::Header { from_position } => {
+                Step::Header(header) => {
                     self.next = Step::Read;
-                    return Ok(Some(Message::Header(v1::FollowHeader { from_position })));
+                    return Ok(Some(Message::Header(header)));
                 }
                 Step::Wait => {
                     tokio::select! {

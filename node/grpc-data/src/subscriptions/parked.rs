@@ -48,8 +48,8 @@ impl SubscriptionsService {
     ) -> Result<v1::ReplayParkedResponse, Status> {
         let positions = (!request.positions.is_empty()).then_some(request.positions);
         let found = find(&leading.member.reader(), request.subscription.as_ref())?;
-        let replayed = self.unpark(&leading, &found, positions, true).await?;
-        Ok(v1::ReplayParkedResponse { replayed })
+        let (unparked, removed) = self.unpark(&leading, &found, positions, true).await?;
+        Ok(v1::ReplayParkedResponse { replayed: unparked - removed, removed })
     }
 
     pub(super) async fn discard_parked_here(
@@ -65,21 +65,21 @@ impl SubscriptionsService {
         }
         let positions = (!request.all).then_some(request.positions);
         let found = find(&leading.member.reader(), request.subscription.as_ref())?;
-        let discarded = self.unpark(&leading, &found, positions, false).await?;
+        let (discarded, _) = self.unpark(&leading, &found, positions, false).await?;
         Ok(v1::DiscardParkedResponse { discarded })
     }
 
     /// Replays or discards parked events in pages. `None`: all events that are parked when this begins. Returns their
-    /// number.
+    /// number, and for a replay how many of them were removed from their streams.
     async fn unpark(
         &self,
         leading: &Leading,
         found: &FoundSubscription,
         positions: Option<Vec<u64>>,
         replay: bool,
-    ) -> Result<u64, Status> {
+    ) -> Result<(u64, u64), Status> {
         let wanted: Option<BTreeSet<u64>> = positions.map(|all| all.into_iter().collect());
-        let mut unparked = 0;
+        let (mut unparked, mut removed) = (0, 0);
         let mut from = Some(0);
         while let Some(at) = from {
             let page = entries(leading, found, at, limits::SUBSCRIPTIONS_PAGE_MAX as usize).await?;
@@ -97,11 +97,15 @@ impl SubscriptionsService {
             if entries.is_empty() {
                 continue;
             }
+            let positions: Vec<_> = entries.iter().map(|entry| entry.position).collect();
             let asked = entries.len() as u64;
             let unpark = Unpark { target: found.target(), replay, entries };
             match self.change(leading, &found.name, SubscriptionCommand::Unpark(unpark)).await? {
                 Outcome::Unparked { events } => {
                     unparked += events;
+                    if replay {
+                        removed += count_removed(leading, positions, events).await?;
+                    }
                     // The maximum number of concurrent replays is reached.
                     if replay && events < asked {
                         break;
@@ -110,8 +114,18 @@ impl SubscriptionsService {
                 _ => return Err(wire::outcome_mismatch()),
             }
         }
-        Ok(unparked)
+        Ok((unparked, removed))
     }
+}
+
+/// Counts the removed events among the first ones at these positions.
+async fn count_removed(leading: &Leading, positions: Vec<u64>, first: u64) -> Result<u64, Status> {
+    admission::read_state(&leading.member, leading.deadline, move |reader| {
+        let reader = reader.without_decryption();
+        let events = positions.iter().take(first as usize).map(|at| reader.event_at(*at));
+        events.map(|event| Ok(u64::from(event?.is_none()))).sum()
+    })
+    .await
 }
 
 /// Returns the parked events from a version of the subscription's journal on.

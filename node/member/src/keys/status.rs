@@ -91,7 +91,9 @@ fn describe_master(id: String, keys: &Keys, reports: &[Report]) -> v1::MasterKey
             Some(found) => file.clone_from(found),
             None => missing_on.push(name.clone()),
         }
-        if answer.newest_master_key == id {
+        // With a file that it cannot load, a member does not know its newest key.
+        let may_be_newest = !answer.problems.is_empty() && answer.master_keys.contains_key(&id);
+        if answer.newest_master_key == id || may_be_newest {
             needed_by.insert("future keys".to_owned());
         }
     }
@@ -128,6 +130,15 @@ mod tests {
             let reports = [Report { name: "n".to_owned(), is_leader: true, answer }];
             assert_eq!(may_need("s3://b", &reports, "second", Some(&"third".to_owned())), needed);
         }
+    }
+
+    #[test]
+    fn unreadable_file_releases_no_master_key() {
+        let (master_keys, problems) =
+            ([("new".into(), "key-2".into())].into(), vec!["README".into()]);
+        let answer = Some(v1::ReportKeysResponse { master_keys, problems, ..Default::default() });
+        let reports = [Report { name: "n".to_owned(), is_leader: true, answer }];
+        assert_eq!(describe(&Keys::default(), &reports).master_keys[0].needed_by, ["future keys"]);
     }
 
     #[test]

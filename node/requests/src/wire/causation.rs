@@ -91,7 +91,11 @@ pub fn detached_event(recorded: &RecordedEvent) -> v1::Event {
 }
 
 /// Converts a graph.
-pub fn graph_response(graph: &Graph, format: GraphFormat) -> v1::GraphResponse {
+pub fn graph_response(
+    graph: &Graph,
+    format: GraphFormat,
+    removed: Option<v1::RemovedEvents>,
+) -> v1::GraphResponse {
     let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
     v1::GraphResponse {
         graph: (format == GraphFormat::Message).then(|| graph_message(graph)),
@@ -103,6 +107,7 @@ pub fn graph_response(graph: &Graph, format: GraphFormat) -> v1::GraphResponse {
         node_count: count(graph.nodes().len()),
         edge_count: count(graph.edges().count()),
         truncated: graph.is_truncated(),
+        removed,
     }
 }
 

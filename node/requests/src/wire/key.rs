@@ -40,6 +40,15 @@ pub fn key_rule(rule: Option<v1::EncryptionRule>) -> Result<KeyRule, Status> {
     Ok(KeyRule { target, key: (!key.is_empty()).then_some(key) })
 }
 
+/// Refuses a new rule that was meant as a pattern: its streams would stay plain.
+pub fn check_new_key_rule(target: &RuleTarget, keys: &Keys) -> Result<(), Status> {
+    if !target.text().ends_with('*') || keys.rules().any(|rule| rule.target == *target) {
+        return Ok(());
+    }
+    let field = if target.is_prefix() { "rule.prefix" } else { "rule.stream_id" };
+    Err(invalid_field(field, target.text(), "is not a pattern; give a prefix without `*`"))
+}
+
 /// The name of the key that a request erases.
 pub fn key_to_erase(request: &v1::EraseRequest, keys: &Keys) -> Result<String, Status> {
     use v1::erase_request::Target;

@@ -41,7 +41,7 @@ pub fn create_link_command(
         return Err(invalid_field(source_field(source), text, what));
     }
     check_time("definition.age_ms_max", definition.age_ms_max)?;
-    Definition::compile(&definition).map_err(|error| match error {
+    let compiled = Definition::compile(&definition).map_err(|error| match error {
         DefinitionError::Field(error) => filter_status(error),
         DefinitionError::NoSource => {
             empty_field("definition.source", "set stream_id, pattern or all")
@@ -49,7 +49,7 @@ pub fn create_link_command(
         DefinitionError::Decode(error) => Reason::Internal.plain(error.to_string()),
     })?;
     if !exists {
-        check_new(&definition).map_err(filter_status)?;
+        check_new(&definition, &compiled).map_err(filter_status)?;
     }
     Ok(LinkCommand::Create {
         definition: definition.encode_to_vec().into(),

@@ -40,8 +40,8 @@ pub use causation::{
 pub use filter::{checked_expression, filter, stream_names};
 pub use import::{import_events, not_encrypted, restored_event};
 pub use key::{
-    check_key_location, check_key_name, check_keys_page, encryption_key, key_erased, key_not_found,
-    key_refusal, key_rule, key_rules_page, key_to_erase, requested_key,
+    check_key_location, check_key_name, check_keys_page, check_new_key_rule, encryption_key,
+    key_erased, key_not_found, key_refusal, key_rule, key_rules_page, key_to_erase, requested_key,
 };
 pub use life::{delete_command, tombstone_command, truncate_command};
 pub use link::{check_link_name, create_link_command, link, link_refusal};

@@ -68,6 +68,7 @@ pub(super) fn stream_pattern(pattern: &str) -> Result<StreamNameFilter, Status> 
 pub fn scavenge_response(page: Page, position: u64) -> v1::ScavengeResponse {
     let name = page.next_after.unwrap_or_default();
     v1::ScavengeResponse {
+        matches_nothing: page.matches_nothing,
         streams: page.streams.into_iter().map(scavenged_stream).collect(),
         next_page_token: if page.is_partial { format!("{name}{NAME_END}{position}") } else { name },
     }

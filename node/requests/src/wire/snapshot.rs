@@ -138,6 +138,7 @@ pub fn snapshot_info(stream_id: String, info: SnapshotInfo) -> v1::Snapshot {
         data_bytes: entry.data_bytes,
         saved_at_us: entry.saved_at_us,
         version_at_us: entry.version_at_us,
+        erased: false,
     }
 }
 
@@ -155,7 +156,7 @@ pub(super) fn snapshot_refusal(refusal: &SnapshotRefusal) -> Status {
             &format!("is too low: the stream was deleted and begins again at {first_version}"),
         ),
         SnapshotRefusal::NotFound { stream_id, version } => {
-            no_snapshot(stream_id, SnapshotAt::Version(*version), None, None)
+            no_snapshot(stream_id, SnapshotAt::Version(*version), None, None, None)
         }
         SnapshotRefusal::Required { stream_id, first_version } => Reason::SnapshotRequired.status(
             format!(
@@ -186,6 +187,7 @@ pub fn no_snapshot(
     at: SnapshotAt,
     schema_version: Option<u32>,
     removed_below: Option<u64>,
+    erased_version: Option<u64>,
 ) -> Status {
     let mut values = vec![("stream", stream_id.to_owned())];
     let at = match at {
@@ -214,7 +216,10 @@ pub fn no_snapshot(
         }
         None => "read the stream from its beginning".to_owned(),
     };
-    let message =
-        format!("stream {:?} has no readable snapshot{at}{schema}; {advice}", shortened(stream_id));
+    let what = erased_version.map_or_else(
+        || format!("no readable snapshot{at}{schema}"),
+        |version| format!("an erased snapshot at version {version}"),
+    );
+    let message = format!("stream {:?} has {what}; {advice}", shortened(stream_id));
     Reason::SnapshotNotFound.status(message, values)
 }

@@ -70,11 +70,30 @@ impl Archiver {
         deadline: Instant,
     ) -> Result<(u64, Vec<Archive>), ArchiveError> {
         self.within(deadline, async {
-            self.check_configured()?;
+            self.check_mounted(member, &packed).await?;
             let upload = journal(member, JournalEntry::Upload(packed.object.clone())).await?;
             Ok((upload, self.write_verified(packed).await?))
         })
         .await
+    }
+
+    /// Fails if the archive URL is a folder without archives, although one of the streams has an archive there.
+    async fn check_mounted(&self, member: &Member, packed: &Packed) -> Result<(), ArchiveError> {
+        let (repository, cluster_id) = (self.repository()?, packed.object.cluster_id.clone());
+        if !repository.is_local() || repository.folder(&cluster_id).has_archives().await? {
+            return Ok(());
+        }
+        let (reader, archives) = (member.reader(), packed.archives.clone());
+        let checking = member.offload().run(move || {
+            for archive in archives {
+                let earlier = reader.last_archive(&archive.stream_id)?;
+                if earlier.is_some_and(|earlier| earlier.object.cluster_id == cluster_id) {
+                    return Err(ArchiveError::NoLocation);
+                }
+            }
+            Ok(())
+        });
+        checking.await
     }
 
     /// Downloads and checks an archive. Returns its events from a version on.

@@ -24,7 +24,8 @@ pub enum ArchiveError {
     )]
     Copy,
     #[error(
-        "another store has replaced this one with `reckon backup take-over`, and may need the archives"
+        "another store with this cluster id owns the archives, and may need them; \
+         use `reckon backup take-over` if this store has replaced it"
     )]
     Replaced,
     #[error(

@@ -17,6 +17,13 @@ use super::format::decode_directory;
 use super::{ArchiveError, Archiver, Damage};
 
 impl Archiver {
+    /// Fails if the store has archives, but no URL at which it could take them over.
+    pub async fn check_take_over(&self, member: &Member) -> Result<(), ArchiveError> {
+        let reader = member.reader();
+        let uses_archives = member.offload().run(move || reader.uses_archives()).await?;
+        if uses_archives { self.check_configured() } else { Ok(()) }
+    }
+
     /// Makes this incarnation the only one that deletes objects. Does nothing without an archive URL.
     pub async fn take_over(&self, member: &Member, own: Incarnation) -> Result<(), ArchiveError> {
         let Ok(repository) = self.repository() else { return Ok(()) };

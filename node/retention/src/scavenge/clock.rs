@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use reckon_api::v1;
 use reckon_base::limits;
+use reckon_engine::engine::{AllRead, Direction, StateReader};
 use reckon_member::raft::Member;
 use tokio::time::{Instant, timeout};
 
@@ -100,6 +101,20 @@ impl CheckedTime {
         );
         Some(Self { now_us, problem: Some(problem) })
     }
+}
+
+/// When the store was last written; 0: never. Recent writes after a long pause do not count, because a clock that has
+/// jumped may have made them before a restart. May read files.
+pub(super) fn last_trusted_write_us(reader: &StateReader, now_us: u64) -> u64 {
+    let recent_us = now_us.saturating_sub(microseconds(limits::RETENTION_CLOCK_JUMP_WAIT));
+    let earlier = reader.last_position_at(recent_us).ok().flatten().and_then(|from| {
+        let (direction, all) = (Direction::Backward, AllRead::default());
+        let read = AllRead { from, direction, include_system: true, events_max: 1, ..all };
+        Some(reader.without_decryption().read_all(&read).ok()?.events.pop()?.epoch_us)
+    });
+    let pause_us = microseconds(limits::RETENTION_DOWNTIME_MAX);
+    let before_pause = earlier.filter(|earlier_us| earlier_us + pause_us < recent_us);
+    before_pause.unwrap_or_else(|| reader.epoch_us()).max(reader.restored_us())
 }
 
 /// Asks the other voters for their clocks.

@@ -18,7 +18,9 @@ use reckon_member::raft::Member;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use super::clock::{CheckedTime, ClockWatch, clocks_of_other_voters, microseconds};
+use super::clock::{
+    CheckedTime, ClockWatch, clocks_of_other_voters, last_trusted_write_us, microseconds,
+};
 use super::cut::Kept;
 use super::job::{Holding, Job, Recent};
 use super::page::{Page, ScavengeError, Scavenger};
@@ -129,7 +131,7 @@ impl Keeper {
     pub async fn run(self) {
         let mut progress = PassProgress::default();
         let mut wait = self.interval;
-        let mut watch = self.clock_watch();
+        let mut watch = self.clock_watch().await;
         loop {
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
@@ -166,12 +168,13 @@ impl Keeper {
         }
     }
 
-    fn clock_watch(&self) -> ClockWatch {
+    async fn clock_watch(&self) -> ClockWatch {
         if self.member.membership().members.len() > 1 {
             return ClockWatch::default();
         }
-        let reader = self.member.reader();
-        ClockWatch::since_last_write(reader.epoch_us().max(reader.restored_us()), Instant::now())
+        let (reader, now_us) = (self.member.reader(), (self.clock)());
+        let written_us = self.member.offload().run(move || last_trusted_write_us(&reader, now_us));
+        ClockWatch::since_last_write(written_us.await, Instant::now())
     }
 
     /// How long the rules keep every event.

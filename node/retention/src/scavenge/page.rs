@@ -31,6 +31,8 @@ pub struct Page {
     pub next_after: Option<String>,
     /// Whether the next page begins with the rest of the last stream, because its archive was full.
     pub is_partial: bool,
+    /// Whether the job applies to none of the streams that the page has covered.
+    pub matches_nothing: bool,
 }
 
 /// A stream of a page.
@@ -129,7 +131,12 @@ impl Scavenger {
             if job.is_outdated(&self.member.reader()) {
                 return Err(ScavengeError::RulesChanged);
             }
-            let (choices, next_after) = self.choose(job, needs.as_ref(), after, give_up).await?;
+            let (reader, listed, from) =
+                (self.member.reader(), Arc::clone(job), after.map(str::to_owned));
+            let listed =
+                self.member.offload().run(move || list(&reader, &listed, from.as_deref())).await?;
+            let matches_nothing = listed.streams.is_empty();
+            let (choices, next_after) = self.choose(job, needs.as_ref(), listed, give_up).await?;
             let chosen = Chosen { choices, next_after, is_partial: false };
             let page = if job.dry_run {
                 Some(page_of(chosen, Vec::new()))
@@ -139,7 +146,7 @@ impl Scavenger {
                 self.remove(chosen, needs, Command::Scavenge).await?
             };
             if let Some(page) = page {
-                return Ok(page);
+                return Ok(Page { matches_nothing, ..page });
             }
         }
         Err(ScavengeError::SubscriptionsChanged)
@@ -159,18 +166,14 @@ impl Scavenger {
         Ok(self.needs.clone())
     }
 
-    /// Chooses the cuts of the next streams. Also returns the name after which the next page begins.
+    /// Chooses the cuts of listed streams. Also returns the name after which the next page begins.
     async fn choose(
         &self,
         job: &Arc<Job>,
         needs: Option<&Arc<Needs>>,
-        after: Option<&str>,
+        StreamPage { streams, next_after }: StreamPage,
         give_up: Instant,
     ) -> Result<(Vec<Choice>, Option<String>), ScavengeError> {
-        let (reader, listed, after) =
-            (self.member.reader(), Arc::clone(job), after.map(str::to_owned));
-        let listing = move || list(&reader, &listed, after.as_deref());
-        let StreamPage { streams, next_after } = self.member.offload().run(listing).await?;
         let mut choices: Vec<Choice> = Vec::new();
         let mut names_bytes = 0;
         let mut streams = streams.into_iter().peekable();
@@ -301,5 +304,5 @@ fn page_of(chosen: Chosen, outcomes: Vec<CutOutcome>) -> Page {
         }
         Scavenged { stream_id, versions, cut, remains_since_us, archive: None }
     });
-    Page { streams: streams.collect(), next_after, is_partial }
+    Page { streams: streams.collect(), next_after, is_partial, matches_nothing: false }
 }

@@ -12,6 +12,7 @@ use reckon_engine::event::{EventDraft, encode_record};
 use reckon_engine::filter::StreamNameFilter;
 use uuid::Uuid;
 
+use super::clock::last_trusted_write_us;
 use super::cut::Removal;
 use super::holders::Holders;
 use super::job::{Holding, Job, Recent, Rule, Streams};
@@ -158,4 +159,16 @@ fn stream_is_compared_only_with_related_subscriptions() {
     }
     let needed = Needs::read(&reader).unwrap().first_in(&reader, "a", 0..1).unwrap();
     assert_eq!(needed, Some(Needed { version: 0, subscription: "short".into() }));
+}
+
+#[test]
+fn writes_after_a_pause_are_trusted_later() {
+    const HOUR_US: u64 = 3_600_000_000;
+    let mut tested = Tested::default();
+    for hour in [100, 1_000, 1_001] {
+        tested.append(hour * HOUR_US);
+    }
+    let reader = StateReader::new(Arc::clone(&tested.engine));
+    let trusted = |hour: u64| last_trusted_write_us(&reader, hour * HOUR_US) / HOUR_US;
+    assert_eq!([1_002, 1_005, 1_007, 2_000].map(trusted), [100, 100, 1_001, 1_001]);
 }

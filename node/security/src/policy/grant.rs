@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::{PolicyError, empty, invalid, is_namespaced_name};
 use crate::capability::is_did;
-use crate::right::{Actions, Scope};
+use crate::right::{Actions, Rights, Scope};
 
 /// Allows a subject each action of `can` on each scope of `on` that the action fits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +68,11 @@ impl Grant {
             scope.to_string().parse::<Scope>().map_err(|error| invalid("on", error.to_string()))?;
         }
         Ok(())
+    }
+
+    /// The actions that fit none of the scopes, so that the grant does not give them.
+    pub fn unfit_actions(&self) -> impl Iterator<Item = Actions> {
+        self.can.iter().copied().filter(|actions| Rights::new(&[*actions], &self.on).is_empty())
     }
 }
 

@@ -75,9 +75,13 @@ async fn restored_store_only_reads_archives_of_origin() {
     let url = S3Server::url();
     let setting = format!("archive.url={url}");
     let (store, origin) = start(&server).await;
+    let uses_archives = async || {
+        back_up(&store.nodes[0], &url).await.expect("a backup").backup.expect("one").uses_archives
+    };
+    assert!(!uses_archives().await);
     archive(&origin, 2).await;
     store.nodes[0].write_checkpoint().await;
-    back_up(&store.nodes[0], &url).await.expect("a backup");
+    assert!(uses_archives().await);
 
     let mut restored = empty_nodes(&[&setting]);
     server.configure(&mut restored.nodes[0]);

@@ -8,7 +8,7 @@ use reckon_api::v1::{self, restore_request};
 use reckon_node::backup::{Manifest, digest};
 use reckon_node::engine::FeatureLevel;
 use reckon_node::storage::Checkpoint;
-use reckon_testkit::{NodeProcess, Store, sorted_entries};
+use reckon_testkit::{NodeProcess, Store, reckon, reckon_fails, sorted_entries};
 use tonic_types::StatusExt as _;
 
 use super::support::{
@@ -85,6 +85,27 @@ async fn damaged_backup_is_refused_and_not_installed() {
         (read_everything(&new.nodes[0]).await.ok()? == expected).then_some(())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_repairs_what_a_verification_found() {
+    let (target, store) = (BackupFolder::new(), store_with_event().await);
+    let (node, url) = (&store.nodes[0], target.url());
+    let first = back_up(node, &url).await.expect("a backup").backup.expect("one").id;
+    back_up(node, &url).await.expect("a backup");
+    for path in target.files() {
+        let mut damaged = fs::read(&path).expect("a file");
+        damaged[0] ^= 1;
+        fs::write(&path, damaged).expect("damage");
+    }
+    verify(node, &url, "").await.expect_err("damaged");
+    let prune = ["backup", "prune", "--to", &url, "--keep-last", "1"];
+    for command in [prune.to_vec(), [&prune[..], &["--dry-run"]].concat()] {
+        assert!(reckon_fails(node, &command).contains("missing or damaged"));
+    }
+    back_up(node, &url).await.expect("a backup");
+    verify(node, &url, "").await.expect("the files are written again");
+    assert!(reckon(node, &prune).contains(&first));
 }
 
 /// Replaces the only backup by one with this feature level.

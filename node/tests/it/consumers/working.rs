@@ -2,7 +2,7 @@
 
 use reckon_api::Reason;
 use reckon_api::v1::{self, demand, selector};
-use reckon_testkit::{Store, eventually, one_node};
+use reckon_testkit::{Store, eventually, one_node, reckon, reckon_notices};
 use v1::BufferStrategy::{DropNewest, DropOldest, Error};
 use v1::start_from::Kind;
 
@@ -347,4 +347,32 @@ async fn caught_up_includes_events_appended_between_consumers() {
         consumer.ack(&delivery);
         consumer.close().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn delivery_without_a_handler_is_no_attempt() {
+    let (_store, client) = one_node(&[]).await;
+    append(&client, &["a"]).await;
+    create(&client, all_events("mail")).await.unwrap();
+    for (rest_is_unhandled, attempt) in [(true, 1), (false, 1), (true, 2), (false, 2)] {
+        let mut consumer = TestConsumer::connect(&client, "mail").await;
+        assert_eq!(consumer.next().await.attempt, attempt);
+        consumer.settle(v1::Settle { rest_is_unhandled, ..v1::Settle::default() });
+        consumer.close().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn health_counts_failures_of_the_selector() {
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    for data in ["{}", r#"{"total": "1"}"#, r#"{"total": 2}"#] {
+        reckon(node, &["append", "a", "--type", "T", "--data", data]);
+    }
+    reckon(node, &["subscription", "create", "mail", "--expression", "event.data.total > 1"]);
+    let mut consumer = TestConsumer::connect(&client, "mail").await;
+    assert_eq!(stream_version(&consumer.next().await), ("a".into(), 2));
+    let expected = v1::FilterFailures { events: 2, missing_fields: 1, first_position: 0 };
+    assert_eq!(health(&client).await[0].filter_failures, Some(expected));
+    assert!(reckon_notices(node, &["subscription", "health"]).contains("mail: the expression"));
 }

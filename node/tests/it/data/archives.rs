@@ -13,6 +13,7 @@ use tempfile::TempDir;
 
 use super::append;
 use crate::client_calls::{self, event, read_stream};
+use crate::command_table::check_commands;
 
 fn setting(folder: &Path) -> String {
     format!("archive.url=file://{}", folder.display())
@@ -243,4 +244,47 @@ async fn restore_renames_events_whose_id_is_taken() {
     client.erase_stream("a").await.unwrap();
     assert_eq!(restore(&client, "other").await.unwrap(), (2, 0));
     assert!(read_stream(&client, "other").await.iter().all(|it| it.erased));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_report_gaps_order_and_deletions() {
+    let folder = TempDir::new().unwrap();
+    let (store, client) = one_node(&[&setting(folder.path())]).await;
+    let node = &store.nodes[0];
+    for version in [1, 2] {
+        client_calls::append(&client, &["a"]).await;
+        archive(&client, version).await.unwrap();
+    }
+    let newest = format!("archive restore a {} --into old", list(&client, "a").await[1].key);
+    check_commands(
+        node,
+        &[
+            ("archive read a", ""),
+            (&newest, ""),
+            ("archive restore a --into old", "behind later ones"),
+            ("stream delete a", ""),
+            ("archive read a", ""),
+            ("append a --type T", ""),
+            ("scavenge a --before 3 --without-snapshot --archive", ""),
+            ("archive read a", "deleted before version 2"),
+            ("archive read a --from 2", ""),
+            ("append a --type T", ""),
+            ("stream truncate a --before 4", ""),
+            ("archive read a --from 2", "version 3 was removed"),
+            ("archive delete b --all", "no archive matches"),
+        ],
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn absent_folder_is_not_created_again() {
+    let (root, away) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let folder = root.path().join("volume");
+    let (_store, client) = one_node(&[&setting(&folder)]).await;
+    client_calls::append(&client, &["a", "a"]).await;
+    archive(&client, 1).await.unwrap();
+    fs::rename(&folder, away.path()).unwrap();
+    assert_eq!(reason(archive(&client, 2).await), Some(Reason::ArchiveFailed));
+    fs::rename(away.path(), &folder).unwrap();
+    assert_eq!(archive(&client, 2).await.unwrap()[0].events, 1);
 }

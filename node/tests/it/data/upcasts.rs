@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::append;
 use super::links::wait_for_metric;
 use crate::client_calls::{self, TestConsumer, event};
+use crate::command_table::check_commands;
 
 const TO_AMOUNT: &str = "{'data': {'amount': event.data.total}}";
 const WITH_CURRENCY: &str = "{'data': merge(event.data, {'currency': 'EUR'})}";
@@ -216,4 +217,43 @@ async fn erased_events_are_neither_upcast_nor_aggregated() {
     let sum: Value = serde_json::from_str(&run("aggregate --sum total --output json")).unwrap();
     assert_eq!((sum["sum"].as_u64(), sum["events"].as_u64()), (Some(5), Some(1)));
     assert_eq!(run("aggregate user-1 --from-snapshot").trim(), "{}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn doubtful_versions_are_not_upcast_silently() {
+    let (store, _client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    check_commands(
+        node,
+        &[
+            (r#"schema register T --version 3 --upcast 1={"data":{"n":event.data.n*100}}"#, ""),
+            (r#"append a --type T --data {"n":1} --metadata {"schema_version":"v2"}"#, ""),
+            ("read a --upcast", "may mean 2"),
+            (r#"append b --type T --data {"n":1} --metadata {"schema_version":1}"#, ""),
+            (r#"append c --type T --data {"n":1} --metadata {"schema_version":"1.0.2"}"#, ""),
+            ("read c --upcast", ""),
+            (
+                r#"link create stated --stream b --backfill --start --transform {"data":{"n":2},"metadata":{"schema_version":1}}"#,
+                "",
+            ),
+            ("link wait stated", ""),
+            ("read $link:stated --upcast", ""),
+            (r#"append d --type Other --data {"n":1}"#, ""),
+            (
+                r#"link create retyped --stream d --backfill --start --transform {"event_type":"T"}"#,
+                "",
+            ),
+            ("link wait retyped", ""),
+            ("read $link:retyped --upcast", "changed the data or the type"),
+            (
+                r#"link create bad --all --transform {"data":event.data,"tags":"one"}"#,
+                "error: must be a list",
+            ),
+            (r#"link create bad --all --transform {"event_type":"$"+"T"}"#, "error: reserved"),
+            (r#"schema register Empty --version 2 --upcast 1={"data":event.data}"#, ""),
+            ("append e --type Empty", ""),
+            ("aggregate e --upcast", ""),
+            (r#"schema register T --version 4 --upcast 2={"data":event.data}"#, "now ends at 2"),
+        ],
+    );
 }

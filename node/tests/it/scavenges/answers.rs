@@ -1,9 +1,10 @@
 //! Answers say that they lack removed events, and only then.
 
-use reckon_testkit::{one_node, reckon, reckon_fails, reckon_notices};
+use reckon_testkit::{one_node, reckon, reckon_fails};
 
 use super::{below, scavenge};
 use crate::client_calls::append;
+use crate::command_table::check_commands;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_report_a_removed_beginning() {
@@ -19,44 +20,54 @@ async fn answers_report_a_removed_beginning() {
     append(&client, &["reused"]).await;
     let (cut, any) =
         ("`cut` begins at version 2", "the beginning of streams may have been removed");
-    for (command, expected) in [
-        ("read cut", cut),
-        ("read cut --from 1", cut),
-        ("read cut --from 2", ""),
-        ("read cut --since -1h", cut),
-        ("read cut --since now", ""),
-        ("read cut --until -1h", cut),
-        ("read cut --backward --limit 2", ""),
-        ("read cut --backward --limit 3", cut),
-        ("read reused", "deleted with the stream"),
-        ("read whole", ""),
-        ("follow --stream cut --until-caught-up", cut),
-        ("version-at cut -1h", cut),
-        ("version-at cut now", ""),
-        ("version-at whole -1h", ""),
-        ("aggregate cut", "--from-snapshot"),
-        ("aggregate cut --sum n", cut),
-        ("aggregate cut --statistics --to 0", cut),
-        ("aggregate cut --from 2", ""),
-        ("aggregate cut --from-snapshot", ""),
-        ("aggregate --prefix cu --sum n", any),
-        ("read-all", any),
-        ("read-all --prefix cu --from 1", any),
-        ("read-all --prefix cu --from 2", ""),
-        ("read-all --backward --limit 1 --prefix cu", ""),
-        ("read-all --since now", ""),
-        ("count", any),
-        ("count --prefix whole", ""),
-        ("count --prefix gone", ""),
-        ("any --type Other", any),
-        ("cause correlated process", any),
-        ("export -", cut),
-        ("export - --prefix whole", ""),
-    ] {
-        let notices = reckon_notices(node, &command.split(' ').collect::<Vec<_>>());
-        let is_expected = notices.contains(expected) && notices.is_empty() == expected.is_empty();
-        assert!(is_expected, "{command}: {notices}");
-    }
+    check_commands(
+        node,
+        &[
+            ("read cut", cut),
+            ("read cut --from 1", cut),
+            ("read cut --from 2", ""),
+            ("read cut --since -1h", cut),
+            ("read cut --since now", ""),
+            ("read cut --until -1h", cut),
+            ("read cut --backward --limit 2", ""),
+            ("read cut --backward --limit 3", cut),
+            ("read reused", "deleted with the stream"),
+            ("read whole", ""),
+            ("follow --stream cut --until-caught-up", cut),
+            ("follow --stream cut --from 2 --until-caught-up", ""),
+            ("follow --until-caught-up", any),
+            ("follow --prefix whole --until-caught-up", ""),
+            ("follow --from 1000 --until-caught-up", "after the end of the store"),
+            ("subscription create one --stream cut", cut),
+            ("subscription reset one --to-version 2", ""),
+            ("subscription reset one --to beginning", cut),
+            ("subscription create all --all --from end", ""),
+            ("subscription reset all --to beginning", any),
+            ("subscription reset all --to 1000", "after the end of the store"),
+            ("version-at cut -1h", cut),
+            ("version-at cut now", ""),
+            ("version-at whole -1h", ""),
+            ("aggregate cut", "--from-snapshot"),
+            ("aggregate cut --sum n", cut),
+            ("aggregate cut --statistics --to 0", cut),
+            ("aggregate cut --from 2", ""),
+            ("aggregate cut --from-snapshot", ""),
+            ("aggregate --prefix cu --sum n", any),
+            ("read-all", any),
+            ("read-all --prefix cu --from 1", any),
+            ("read-all --prefix cu --from 2", ""),
+            ("read-all --backward --limit 1 --prefix cu", ""),
+            ("read-all --since now", ""),
+            ("count", any),
+            ("count --prefix whole", ""),
+            ("count --prefix gone", ""),
+            ("any --type Other", any),
+            ("cause correlated process", any),
+            ("cause graph --correlation process", any),
+            ("export -", cut),
+            ("export - --prefix whole", ""),
+        ],
+    );
     assert_eq!(reckon(node, &["version-at", "cut", "-1h"]), "unknown\n");
     let error = reckon_fails(node, &["snapshot", "load", "cut", "--version", "0"]);
     assert!(error.contains("below version 2 are removed"), "{error}");
@@ -67,30 +78,47 @@ async fn answers_report_a_removed_beginning() {
 async fn commands_report_what_they_did_not_find() {
     let (store, _client) = one_node(&[]).await;
     let node = &store.nodes[0];
-    for (command, expected) in [
-        (r#"append o --type T --data {"n":1}"#, ""),
-        (r#"append o --type T --data {"n":2}"#, ""),
-        ("aggregate o --sum n", ""),
-        ("aggregate o --sum m", "has the field `m`"),
-        ("export - --prefix $link:", "only system streams"),
-        ("scavenge --pattern x* --keep 5", "matches no stream"),
-        ("scavenge --pattern o* --keep 5", ""),
-        ("snapshot list x", "has never had an event"),
-        ("snapshot list o", ""),
-        ("schema unregister X", "has no schema"),
-        ("schema upcast X --data {}", "has no schema"),
-        (r#"schema register T --version 2 --upcast 1={"data":{"m":event.data.m}}"#, ""),
-        ("read o --upcast", "2 events did not reach"),
-        ("stream truncate o --before 1", ""),
-        (
-            "link create l --stream o --backfill --start --filter event.data.m>0",
-            "begins at version 1",
-        ),
-        ("link wait l", "begins at version 1"),
-        ("link wait l", "1 failure"),
-    ] {
-        let notices = reckon_notices(node, &command.split(' ').collect::<Vec<_>>());
-        let is_expected = notices.contains(expected) && notices.is_empty() == expected.is_empty();
-        assert!(is_expected, "{command}: {notices}");
-    }
+    let park = format!("consume s -e {} --until-caught-up --park-on 1 --exec false", node.client);
+    check_commands(
+        node,
+        &[
+            (r#"append o --type T --data {"n":1}"#, ""),
+            (r#"append o --type T --data {"n":2}"#, ""),
+            ("aggregate o --sum n", ""),
+            ("aggregate o --sum m", "has the field `m`"),
+            ("export - --prefix $link:", "only system streams"),
+            ("scavenge --pattern x* --keep 5", "matches no stream"),
+            ("scavenge --pattern o* --keep 5", ""),
+            ("snapshot list x", "has no snapshot"),
+            ("schema unregister X", "has no schema"),
+            ("schema upcast X --data {}", "has no schema"),
+            (r#"schema register T --version 2 --upcast 1={"data":{"m":event.data.m}}"#, ""),
+            ("read o --upcast", "2 events did not reach"),
+            ("stream truncate o --before 1", ""),
+            (
+                "link create l --stream o --backfill --start --filter event.data.m>0",
+                "begins at version 1",
+            ),
+            ("link wait l", "begins at version 1"),
+            ("link wait l", "1 failure"),
+            ("link delete l", ""),
+            ("link create l --pattern o* --start", ""),
+            (r#"append o --type U --data {"n":3}"#, ""),
+            ("link wait l", ""),
+            ("link stop l", ""),
+            (r#"append o --type U --data {"n":4}"#, ""),
+            ("stream truncate o --before 4", ""),
+            ("link info l", "the link may lack events"),
+            ("link start l", "the link may lack events"),
+            ("link delete l", ""),
+            ("link create l --stream o", "1 event of an earlier link"),
+            ("link create m --stream o*", "is not a pattern"),
+            ("append p --type U", ""),
+            ("append p --type U", ""),
+            ("subscription create s --stream p", ""),
+            (&park, "is parked"),
+            ("stream truncate p --before 1", ""),
+            ("subscription replay s --all", "1 parked events were removed"),
+        ],
+    );
 }

@@ -48,6 +48,7 @@ async fn saved_snapshot_is_loaded_unchanged() {
     let loaded = client.load_snapshot(latest("orders-1")).await.expect("a snapshot");
     let expected = v1::Snapshot {
         stream_id: "orders-1".to_owned(),
+        erased: false,
         version: 4,
         data: request.data,
         content_type: request.content_type,

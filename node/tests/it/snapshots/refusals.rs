@@ -159,3 +159,20 @@ async fn blank_snapshot_replaces_no_removed_events() {
         assert_eq!(client.save_snapshot(keeping(2)).await.expect("a snapshot").deleted, 1);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_deletions_keep_one_usable_snapshot() {
+    let (_store, client) = one_node(&[]).await;
+    for stream in ["a", "b", "c", "d", "e"] {
+        append_events(&client, stream, 4).await;
+        for (version, data) in [(1, "{}"), (2, "{}"), (3, "")] {
+            client.save_snapshot(save(stream, version, data)).await.expect("a snapshot");
+        }
+        let stream_id = stream.to_owned();
+        let request = v1::TruncateRequest { stream_id, before_version: 2, expectation: None };
+        client.truncate(request).await.expect("a truncation");
+        let deleting = |version| client.delete_snapshots(delete(stream, Which::Version(version)));
+        let (one, other) = tokio::join!(deleting(1), deleting(2));
+        assert_ne!(one.is_ok(), other.is_ok(), "{one:?}, {other:?}");
+    }
+}

@@ -97,7 +97,7 @@ impl Follower {
         let ledger = self.followed.ledger.clone();
         let of_stream = matches!(self.followed.planned.choice, Choice::Stream(_));
         match response {
-            Some(ResponseMessage::Header(v1::FollowHeader { from_position })) => {
+            Some(ResponseMessage::Header(v1::FollowHeader { from_position, .. })) => {
                 ledger.note(Note::Opened { from_position });
             }
             Some(ResponseMessage::Events(batch)) => {

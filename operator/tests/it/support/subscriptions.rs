@@ -128,10 +128,17 @@ impl Subscriptions for FakeSubscriptions {
                 return Err(Reason::SubscriptionExists.plain("Another subscription has this name."));
             }
             let subscription = Some(existing.clone());
-            return Ok(Response::new(CreateSubscriptionResponse { subscription, created: false }));
+            return Ok(Response::new(CreateSubscriptionResponse {
+                subscription,
+                ..Default::default()
+            }));
         }
         let subscription = Some(state.put(definition));
-        Ok(Response::new(CreateSubscriptionResponse { subscription, created: true }))
+        Ok(Response::new(CreateSubscriptionResponse {
+            subscription,
+            created: true,
+            left_out: None,
+        }))
     }
 
     async fn update(

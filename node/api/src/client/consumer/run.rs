@@ -345,6 +345,9 @@ where
         }
         let Some(mut call) = call else { return };
         self.send_results(&call);
+        if self.running.is_empty() && !self.stopped {
+            call.settle(v1::Settle { rest_is_unhandled: true, ..v1::Settle::default() });
+        }
         call.finish();
         let ended = async { while let Ok(Some(_)) = call.next().await {} };
         // Even if the server does not end the call in time, it has received the results.

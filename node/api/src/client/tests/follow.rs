@@ -63,7 +63,7 @@ async fn follower_from_stream_end_resumes_without_loss() {
     let (first, second) = replicas(vec![], vec![]).await;
     let client = client(&[&first, &second]);
     fill(&client, &["a", "b"], 3).await;
-    first.script([Act::BreakOffAfter(0)]);
+    first.script([Act::BreakOffAfter(0), Act::BreakOffAfter(0)]);
     let request = v1::FollowRequest {
         selector: Some(stream("b")),
         from: Some(from(read_from::Kind::End(true))),

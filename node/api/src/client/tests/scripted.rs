@@ -329,7 +329,7 @@ impl Streams for Scripted {
         let count = store.events.iter().filter(|event| event.stream_id == stream_id).count();
         let last_version = i64::try_from(count).unwrap() - 1;
         let stream = v1::StreamInfo { stream_id, last_version, ..Default::default() };
-        Ok(Response::new(v1::GetStreamResponse { stream: Some(stream), archived: Vec::new() }))
+        Ok(Response::new(v1::GetStreamResponse { stream: Some(stream), ..Default::default() }))
     }
 
     /// Returns pages of two streams. The token is the last name of the previous page.

@@ -93,6 +93,7 @@ impl Subscriptions for Scripted {
             Ok(v1::CreateSubscriptionResponse {
                 subscription: Some(subscription),
                 created: before.is_none(),
+                left_out: None,
             })
         })
         .await
@@ -183,16 +184,21 @@ impl Subscriptions for Scripted {
             Some(Act::Refuse(reason, values)) => return Err(reason.status("refused", values)),
             Some(act) => panic!("following cannot {act:?}"),
         };
-        let (_, end) = self.chosen(&request, 0);
+        let (all, end) = self.chosen(&request, 0);
         let from = match asked {
             None => 0,
             Some(read_from::Kind::At(at)) => at,
             Some(read_from::Kind::End(_)) if stream_of(&request).is_none() => end,
+            Some(read_from::Kind::End(_)) => all.len() as u64,
             Some(other) => panic!("no test begins at {other:?}"),
         };
         let wrap = |message| Ok(v1::FollowResponse { message: Some(message) });
         let by_version = stream_of(&request).is_some();
-        let header = v1::FollowHeader { from_position: if by_version { 0 } else { from } };
+        let header = v1::FollowHeader {
+            from_position: if by_version { 0 } else { from },
+            from_version: by_version.then_some(from),
+            left_out: None,
+        };
         let header = futures::stream::iter([wrap(Message::Header(header))]);
         if let Some(count) = broken_after {
             let events = self.chosen(&request, from).0.into_iter().take(count);

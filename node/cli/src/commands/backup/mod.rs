@@ -210,6 +210,7 @@ impl Backup {
                     verification: verification(verify_sizes),
                 };
                 let verified = wait_for_result(client.verify_backup(request)).await?;
+                show::report_archives(&verified, output)?;
                 if output.is_json() {
                     return output.json(&Printed::from(&verified));
                 }

@@ -25,6 +25,7 @@ pub struct Printed<'a> {
     digest: &'a str,
     bytes: u64,
     files: u64,
+    uses_archives: bool,
 }
 
 impl<'a> From<&'a v1::Backup> for Printed<'a> {
@@ -47,6 +48,7 @@ impl<'a> From<&'a v1::Backup> for Printed<'a> {
             digest: &backup.digest,
             bytes: backup.bytes,
             files: backup.files,
+            uses_archives: backup.uses_archives,
         }
     }
 }
@@ -59,9 +61,16 @@ struct PrintedCreated<'a> {
     uploaded_files: u64,
 }
 
+/// Says that a backup lacks the archived events of its store.
+pub fn report_archives(backup: &v1::Backup, output: &mut Output) -> Result<(), Failure> {
+    let notice = "archived events are not in this backup; `reckon archive verify` checks them";
+    output.notices(backup.uses_archives.then(|| notice.to_owned()))
+}
+
 pub fn print_created(created: &v1::CreatedBackup, output: &mut Output) -> Result<(), Failure> {
     let backup = created.backup.clone().unwrap_or_default();
     let v1::CreatedBackup { uploaded_bytes, uploaded_files, .. } = *created;
+    report_archives(&backup, output)?;
     if output.is_json() {
         let backup = Printed::from(&backup);
         return output.json(&PrintedCreated { backup, uploaded_bytes, uploaded_files });

@@ -12,7 +12,7 @@ use crate::arguments::consistency::ConsistencyArgs;
 use crate::event_json::Printed;
 use crate::failure::Failure;
 use crate::output::events::{self, Shown};
-use crate::output::removed::ask_and_report_removed;
+use crate::output::removed::report_removed;
 use crate::output::{self, Output};
 
 /// Show the causes and effects of events.
@@ -127,14 +127,15 @@ struct Limit {
 }
 
 impl Options {
-    /// Related events may have been in any stream.
+    /// For commands that print a stream of events, which has no header. Related events may have been in any stream.
     async fn report_removed(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let request = v1::ReadAllRequest {
             include_system: self.include_system,
             consistency: self.consistency.to_message(),
+            limit: 1,
             ..v1::ReadAllRequest::default()
         };
-        ask_and_report_removed(client, request, output).await
+        report_removed(client.read_all(request).await?.header().removed, None, output)
     }
 }
 
@@ -229,9 +230,7 @@ impl Chain {
             consistency: self.options.consistency.to_message(),
         };
         let chain = client.cause_chain(request).await?;
-        if chain.external_cause_id.is_some() {
-            self.options.report_removed(client, output).await?;
-        }
+        report_removed(chain.removed, None, output)?;
         print_chain(&chain, output)
     }
 }

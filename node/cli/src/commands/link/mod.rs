@@ -10,6 +10,7 @@ use reckon_api::v1::link_definition::Source;
 use reckon_api::{Client, v1};
 use serde_json::json;
 
+use crate::arguments::names::literal_wildcard;
 use crate::arguments::time::milliseconds;
 use crate::failure::Failure;
 use crate::output::{Output, escape_control};
@@ -109,12 +110,14 @@ impl Link {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         match self.command {
             LinkCommand::Create(create) => {
+                output.notices(
+                    create.stream.iter().filter_map(|it| literal_wildcard("--stream", it)),
+                )?;
                 let answer = client.create_link(create.into_request()?).await?;
                 let verb = if answer.created { "is created and" } else { "exists and is" };
                 let link = answer.link.unwrap_or_default();
-                if answer.created {
-                    lacks::report_at_creation(client, &link, output).await?;
-                }
+                lacks::report_removed(&link, answer.removed, output)?;
+                lacks::report_earlier(answer.earlier_events, output)?;
                 show::status(&link, verb, output)
             }
             LinkCommand::List => {
@@ -125,11 +128,19 @@ impl Link {
                 show::link(&answer.link.unwrap_or_default(), output)
             }
             LinkCommand::Info(Named { name }) => {
-                show::info(client.link_info(v1::LinkInfoRequest { name }).await?, output)
+                let info = client.link_info(v1::LinkInfoRequest { name }).await?;
+                lacks::report_removed(
+                    &info.link.clone().unwrap_or_default(),
+                    info.removed,
+                    output,
+                )?;
+                show::info(info, output)
             }
             LinkCommand::Start(Named { name }) => {
                 let answer = client.start_link(v1::StartLinkRequest { name }).await?;
-                show::status(&answer.link.unwrap_or_default(), "is", output)
+                let link = answer.link.unwrap_or_default();
+                lacks::report_removed(&link, answer.removed, output)?;
+                show::status(&link, "is", output)
             }
             LinkCommand::Stop(Named { name }) => {
                 let answer = client.stop_link(v1::StopLinkRequest { name }).await?;
@@ -137,9 +148,9 @@ impl Link {
             }
             LinkCommand::Wait(Named { name }) => {
                 let info = client.link_info(v1::LinkInfoRequest { name: name.clone() }).await?;
-                let source = lacks::shortened_source(client, &info.link.unwrap_or_default()).await;
                 let link = wait(client, &name).await?;
-                lacks::report_after_wait(&link, source, output)?;
+                lacks::report_removed(&link, info.removed, output)?;
+                lacks::report_failures(&link, output)?;
                 show::status(&link, "has caught up and is", output)
             }
             LinkCommand::Delete { name, with_stream } => {

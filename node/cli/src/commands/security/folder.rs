@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use reckon_security::authority::{Authority, Usage, Validity};
 use reckon_security::certificate;
 use reckon_security::files::{ACCESS, AUTHORITIES, NODE, OPERATOR_NAME};
-use reckon_security::policy::Policy;
+use reckon_security::policy::{Policy, Subject};
 use serde_json::json;
 
 use crate::failure::Failure;
@@ -163,6 +163,34 @@ impl Folder {
         Ok(self)
     }
 
+    /// Describes each part of a grant that can have no effect.
+    pub fn doubts(&self) -> Vec<String> {
+        let Ok(policy) = Policy::parse(&self.access) else { return Vec::new() };
+        let files = fs::read_dir(self.path.join(CLIENTS)).into_iter().flatten().flatten();
+        let clients: Vec<_> = files
+            .filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".pem")?.to_owned()))
+            .collect();
+        let mut doubts = Vec::new();
+        for (index, grant) in policy.grants.iter().enumerate() {
+            let subject = match &grant.to {
+                Subject::Oidc { issuer, .. }
+                    if policy.oidc.iter().all(|it| it.issuer != *issuer) =>
+                {
+                    Some(format!("its issuer `{issuer}` is not listed under `oidc`"))
+                }
+                Subject::Certificate(name) if !clients.contains(name) => clients
+                    .iter()
+                    .find(|client| client.eq_ignore_ascii_case(name))
+                    .map(|client| format!("`{name}` does not match the client `{client}`")),
+                _ => None,
+            };
+            let actions = grant.unfit_actions().map(|it| format!("`{it}` fits none of its scopes"));
+            let all = subject.into_iter().chain(actions);
+            doubts.extend(all.map(|why| format!("{ACCESS}: grants[{index}]: {why}")));
+        }
+        doubts
+    }
+
     /// Writes the new files, and returns their paths.
     pub fn write(&self) -> Result<Vec<String>, Failure> {
         for (path, content) in &self.pending {
@@ -252,6 +280,24 @@ mod tests {
             assert_eq!(mode & 0o777, 0o600, "{name}");
         }
         assert!(create(root.path()).unwrap_err().to_string().ends_with("is not empty"));
+    }
+
+    #[test]
+    fn grants_without_effect_are_named() {
+        let root = TempDir::new().unwrap();
+        create(root.path()).unwrap();
+        let grants = "- {to: {certificate: Admin}, can: [stream/read, key/erase], on: [stream/a]}\n\
+                      - {to: {oidc: {issuer: 'https://id.example', group: g}}, can: [stream/read]}\n";
+        let access = fs::read_to_string(root.path().join(ACCESS)).unwrap() + grants;
+        fs::write(root.path().join(ACCESS), access).unwrap();
+        let doubts = Folder::open(root.path().to_owned(), VALIDITY).unwrap().doubts();
+        let expected =
+            ["[1]: `Admin` does not match", "[1]: `key/erase` fits none", "[2]: its issuer"];
+        assert_eq!(doubts.len(), expected.len(), "{doubts:?}");
+        assert!(
+            doubts.iter().zip(expected).all(|(doubt, part)| doubt.contains(part)),
+            "{doubts:?}"
+        );
     }
 
     #[test]

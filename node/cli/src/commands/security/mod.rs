@@ -100,6 +100,7 @@ impl Security {
             }
         };
         let files = folder.write()?;
+        output.notices(folder.doubts())?;
         let end = |validity: Validity| output::time(validity.not_after.saturating_mul(1_000_000));
         let expiry = end(folder.validity());
         let kept: BTreeMap<_, _> = folder.kept.iter().map(|(name, it)| (name, end(*it))).collect();

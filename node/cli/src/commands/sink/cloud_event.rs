@@ -96,6 +96,10 @@ struct Attributes<'a> {
     causationid: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reckonerased: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reckonschemaversion: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reckonupcasterror: Option<&'a str>,
 }
 
 impl<'a> CloudEvent<'a> {
@@ -124,6 +128,9 @@ impl<'a> CloudEvent<'a> {
             correlationid: event.correlation_id.as_deref(),
             causationid: event.causation_id.as_deref(),
             reckonerased: event.erased.then_some("true"),
+            reckonschemaversion: (event.schema_version > 1)
+                .then(|| event.schema_version.to_string()),
+            reckonupcasterror: Some(event.upcast_error.as_str()).filter(|error| !error.is_empty()),
         };
         let data = is_json(&event.data_content_type)
             .then(|| serde_json::from_slice(without_mark(&event.data)).ok())
@@ -150,6 +157,8 @@ impl<'a> CloudEvent<'a> {
             correlationid,
             causationid,
             reckonerased,
+            reckonschemaversion,
+            reckonupcasterror,
         } = &self.attributes;
         let mut headers = HeaderMap::new();
         for (name, value) in [
@@ -166,6 +175,8 @@ impl<'a> CloudEvent<'a> {
             ("ce-correlationid", *correlationid),
             ("ce-causationid", *causationid),
             ("ce-reckonerased", *reckonerased),
+            ("ce-reckonschemaversion", reckonschemaversion.as_deref()),
+            ("ce-reckonupcasterror", *reckonupcasterror),
         ] {
             if let Some(value) = value {
                 let value = utf8_percent_encode(value, HEADER).to_string();
@@ -230,6 +241,16 @@ mod tests {
         }
         assert_eq!(headers.len(), expected.len());
         assert_eq!(body, "{\"a\": 1}");
+    }
+
+    #[test]
+    fn attributes_report_version_and_failed_upcast() {
+        let mut delivery = delivery("{}", "application/json");
+        let event = delivery.event.as_mut().unwrap();
+        (event.schema_version, event.upcast_error) = (2, "no step".to_owned());
+        let (headers, _) = written(Mode::Binary, &delivery);
+        assert_eq!(headers["ce-reckonschemaversion"], "2");
+        assert_eq!(headers["ce-reckonupcasterror"], "no%20step");
     }
 
     #[test]

@@ -46,7 +46,8 @@ breaks, the request is sent once more at once: the sink may have closed an idle 
 Events of one key are sent one after the other. The attributes of a CloudEvent are id, source
 (reckon/STORE/STREAM), type, subject (the stream), time, datacontenttype, reckonposition,
 reckonversion, reckonattempt, partitionkey, correlationid and causationid. An erased event has no
-data, and the attribute reckonerased.
+data, and the attribute reckonerased. A schema version above 1 is in reckonschemaversion, and the
+cause of a failed upcast in reckonupcasterror.
 
 For https the system's certificates are trusted, or those in SSL_CERT_FILE. Changes of the sink in
 the subscription's definition take effect after a restart.

@@ -4,16 +4,26 @@ use reckon_api::v1;
 
 use crate::arguments::time::check_microseconds;
 
+/// A whole subscription, with its state.
+#[derive(serde::Deserialize)]
+struct Printed {
+    definition: v1::SubscriptionDefinition,
+}
+
 /// Parses YAML or JSON. Missing fields get the store's defaults. The error is a message for the user.
 pub fn parse(text: &str) -> Result<v1::SubscriptionDefinition, String> {
     // The values of conditions have no declared type. `NO`, `01234` and `12_34` are texts there, as in `--where`.
-    let options = serde_saphyr::options! {
-        strict_booleans: true,
-        leading_zero_numbers_as_strings: true,
-        underscored_numbers_as_strings: true,
+    let options = || {
+        serde_saphyr::options! {
+            strict_booleans: true,
+            leading_zero_numbers_as_strings: true,
+            underscored_numbers_as_strings: true,
+        }
     };
-    let definition: v1::SubscriptionDefinition =
-        serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
+    let definition = serde_saphyr::from_str_with_options(text, options()).or_else(|error| {
+        let printed = serde_saphyr::from_str_with_options::<Printed>(text, options());
+        printed.map(|printed| printed.definition).map_err(|_no_subscription| error.to_string())
+    })?;
     if definition.selector.is_none() {
         return Err("missing field `selector`".to_owned());
     }
@@ -35,6 +45,13 @@ mod tests {
     use reckon_api::v1::selector;
 
     use super::*;
+
+    #[test]
+    fn printed_subscription_gives_its_definition() {
+        let definition = parse("{name: a, selector: {all: true}}").unwrap();
+        let whole = v1::Subscription { definition: Some(definition.clone()), ..Default::default() };
+        assert_eq!(parse(&serde_json::to_string(&whole).unwrap()), Ok(definition));
+    }
 
     #[test]
     fn printed_definition_parses_to_the_same() {

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::output::Output;
+use crate::output::failures::Failures;
 
 /// Show the health of one subscription or of all.
 #[derive(Debug, clap::Args)]
@@ -48,6 +49,8 @@ struct Printed<'a> {
     checkpoint_position: u64,
     checkpoint_at_us: u64,
     last_settled_at_us: u64,
+    #[serde(flatten)]
+    failures: Failures,
 }
 
 impl Health {
@@ -59,6 +62,10 @@ impl Health {
 }
 
 fn print(subscriptions: &[v1::SubscriptionHealth], output: &mut Output) -> Result<(), Failure> {
+    for health in subscriptions {
+        let failures = Failures::of_filter(health.filter_failures);
+        output.notices(failures.notices().map(|notice| format!("{}: {notice}", health.name)))?;
+    }
     if output.is_json() {
         return subscriptions.iter().try_for_each(|health| output.json(&Printed::from(health)));
     }
@@ -143,6 +150,7 @@ impl<'a> From<&'a v1::SubscriptionHealth> for Printed<'a> {
             checkpoint_position: health.checkpoint_position,
             checkpoint_at_us: health.checkpoint_at_us,
             last_settled_at_us: health.last_settled_at_us,
+            failures: Failures::of_filter(health.filter_failures),
         }
     }
 }

@@ -253,7 +253,7 @@ impl Create {
         let request = v1::CreateSubscriptionRequest { definition: Some(definition) };
         let answer = client.create_subscription(request).await?;
         let done = if answer.created { "created" } else { "unchanged" };
-        show::print_change(&answer.subscription.unwrap_or_default(), done, output)
+        show::print_start(&answer.subscription.unwrap_or_default(), done, answer.left_out, output)
     }
 }
 
@@ -346,7 +346,12 @@ impl Reset {
             to: to.map(|Start(to)| to),
         };
         let answer = client.reset_subscription(request).await?;
-        show::print_change(&answer.subscription.unwrap_or_default(), "reset", output)
+        show::print_start(
+            &answer.subscription.unwrap_or_default(),
+            "reset",
+            answer.left_out,
+            output,
+        )
     }
 }
 

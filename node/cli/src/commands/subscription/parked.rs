@@ -108,14 +108,20 @@ impl Replay {
         let subscription = Some(self.target.reference());
         let positions = self.events.positions.clone();
         let request = v1::ReplayParkedRequest { subscription, positions };
-        let replayed = client.replay_parked(request).await?.replayed;
+        let v1::ReplayParkedResponse { replayed, removed } = client.replay_parked(request).await?;
+        let mut report = serde_json::json!({ "replayed": replayed });
+        if removed > 0 {
+            report["removed"] = removed.into();
+            output
+                .notice(&format!("{removed} parked events were removed, and are not delivered"))?;
+        }
         if output.is_json() {
-            output.json(&serde_json::json!({ "replayed": replayed }))?;
+            output.json(&report)?;
         } else {
             output.line(&format!("{replayed} parked events will be delivered again"))?;
         }
         output.flush()?;
-        self.events.check_found(replayed)
+        self.events.check_found(replayed + removed)
     }
 }
 

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::settings;
 use crate::failure::Failure;
+use crate::output::removed::report_left_out;
 use crate::output::{self, Output};
 
 /// The JSON format of a change.
@@ -92,6 +93,22 @@ pub fn print_change(
         output::escape_control(name),
         describe_position(&checkpoint)
     ))
+}
+
+/// Prints a change that sets where a subscription begins.
+pub fn print_start(
+    subscription: &v1::Subscription,
+    change: &'static str,
+    left_out: Option<v1::LeftOut>,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let selector = subscription.definition.as_ref().and_then(|it| it.selector.as_ref());
+    let stream = match selector.and_then(|it| it.kind.as_ref()) {
+        Some(selector::Kind::Stream(stream)) => Some(stream.as_str()),
+        _ => None,
+    };
+    report_left_out(left_out, stream, output)?;
+    print_change(subscription, change, output)
 }
 
 /// Prints that a subscription was deleted.

@@ -158,6 +158,9 @@ impl Unrevoke {
         let (target, _) = self.tokens.read()?;
         let request = v1::UndoRevocationRequest { target: Some(target) };
         let undone = client.undo_revocation(request).await?.undone;
+        if !undone {
+            output.notice("no revocation was undone: see `reckon token revocations`")?;
+        }
         if output.is_json() {
             return output.json(&json!({"undone": undone}));
         }

@@ -8,6 +8,11 @@ use super::{Archive, Indexed, JOURNAL_STREAM, JournalEntry, index_stream};
 use crate::engine::{ReadError, StateReader, StreamRead};
 
 impl StateReader {
+    /// Whether the store has ever begun to write an archive.
+    pub fn uses_archives(&self) -> Result<bool, ReadError> {
+        Ok(self.stream(JOURNAL_STREAM)?.summary().is_some())
+    }
+
     /// Number of archives of a stream.
     pub fn archive_count(&self, stream_id: &str) -> Result<u64, ReadError> {
         let entries = self.archive_entry_versions(&index_stream(stream_id))?;

@@ -78,7 +78,7 @@ impl StateReader {
     }
 
     /// Whether a stream exists, and its removed events may reach a position and a time.
-    fn lacks_events_from(
+    pub fn lacks_events_from(
         &self,
         stream_id: &str,
         position: u64,

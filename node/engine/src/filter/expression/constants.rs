@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cel::common::ast::{Expr, IdedExpr};
-use cel::common::value::CowVal;
+use cel::common::value::{CowVal, Val};
 use cel::context::VariableResolver;
 use cel::{Context, ExecutionError, Value};
 
@@ -27,9 +27,8 @@ impl Constants {
         if !is_constant(expr) {
             return None;
         }
-        let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
-        context.set_variable_resolver(self);
-        let error = Value::resolve_val(expr, &context).err().filter(|_| !self.0.exhausted())?;
+        let error =
+            Value::resolve_val(expr, &self.context()).err().filter(|_| !self.0.exhausted())?;
         Some(match &error {
             // The message contains no value of an event.
             ExecutionError::FunctionError { message, .. } => {
@@ -37,6 +36,18 @@ impl Constants {
             }
             _ => describe(&error, text),
         })
+    }
+
+    /// Examines the value of an instrumented expression. `None`: it fails, or depends on a variable.
+    pub fn evaluate<T>(&self, expr: &IdedExpr, examine: impl FnOnce(&dyn Val) -> T) -> Option<T> {
+        let context = is_constant(expr).then(|| self.context())?;
+        Value::resolve_val(expr, &context).ok().map(|value| examine(value.as_ref()))
+    }
+
+    fn context(&self) -> Context<'_, '_> {
+        let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
+        context.set_variable_resolver(self);
+        context
     }
 }
 

@@ -4,6 +4,7 @@ use cel::common::ast::{EntryExpr, Expr, IdedExpr, LiteralValue, operators};
 use cel::common::types::{CelList, CelMap, CelMapKey, CelNull, CelString};
 use cel::common::value::Val;
 
+use super::constants::Constants;
 use super::environment::CHARGE;
 use super::extended::rearranges;
 use super::output::to_json;
@@ -54,7 +55,7 @@ impl Transform {
 
     /// Like [`Self::apply`], for an event that several expressions share.
     pub fn apply_input(&self, input: &Input<'_>) -> Result<Transformed, TransformError> {
-        let parts = self.program.evaluate(input, |value| self.shape.convert(value))?;
+        let mut parts = self.program.evaluate(input, |value| self.shape.convert(value))?;
         // Expressions see content that is not JSON as null. A value that is derived from this null must not replace it.
         let (values, used) = (&input.values, &self.program.compiled.variables);
         if parts.data.is_some() && used.contains("data") {
@@ -63,7 +64,20 @@ impl Transform {
         if parts.metadata.is_some() && used.contains("metadata") {
             require_json("metadata", values.view().metadata, values.metadata())?;
         }
+        // Empty content is null too, and stays empty.
+        parts.data.take_if(|data| values.view().data.is_empty() && data == b"null");
+        parts.metadata.take_if(|metadata| values.view().metadata.is_empty() && metadata == b"null");
         Ok(parts)
+    }
+
+    /// Whether the result may depend on the metadata of the event.
+    pub fn reads_metadata(&self) -> bool {
+        self.program.compiled.variables.contains("metadata")
+    }
+
+    /// Refuses a constant type or constant tags that are invalid. Links that earlier releases have stored may have them.
+    pub fn check_constant_parts(&self) -> Result<(), ExpressionError> {
+        self.shape.check_literals(&self.program.compiled.root, Some(&Constants::new()))
     }
 
     /// The estimated size of the compiled transform.
@@ -73,7 +87,7 @@ impl Transform {
 
     fn with_shape(text: &str, shape: Shape) -> Result<Self, ExpressionError> {
         let program = Program::compile(text, StaticType::Map)?;
-        shape.check_literals(&program.compiled.root)?;
+        shape.check_literals(&program.compiled.root, None)?;
         Ok(Self { program, shape })
     }
 }
@@ -97,16 +111,22 @@ impl Shape {
         }
     }
 
-    /// Refuses results whose keys are known without an event, and are wrong.
-    fn check_literals(self, result: &IdedExpr) -> Result<(), ExpressionError> {
+    /// Refuses results whose keys are known without an event, and are wrong. With `constants`, also such values.
+    fn check_literals(
+        self,
+        result: &IdedExpr,
+        constants: Option<&Constants>,
+    ) -> Result<(), ExpressionError> {
         let refuse = |what: &str| {
             let reason = format!("returns {what}; it must return {}", self.expected());
             Err(ExpressionError::invalid(0, reason))
         };
         match &result.expr {
-            Expr::Call(call) if call.func_name == operators::CONDITIONAL => {
-                call.args.iter().skip(1).try_for_each(|branch| self.check_literals(branch))
-            }
+            Expr::Call(call) if call.func_name == operators::CONDITIONAL => call
+                .args
+                .iter()
+                .skip(1)
+                .try_for_each(|branch| self.check_literals(branch, constants)),
             Expr::Map(map) => {
                 let mut may_have_data = false;
                 for entry in &map.entries {
@@ -114,6 +134,15 @@ impl Shape {
                     match &entry.key.expr {
                         Expr::Literal(LiteralValue::String(key)) if self.allows(key.inner()) => {
                             may_have_data |= key.inner() == "data";
+                            let convert = |value: &dyn Val| match key.inner() {
+                                "event_type" => event_type(value).err(),
+                                "tags" => tags(value).err(),
+                                _ => None,
+                            };
+                            let error = constants.and_then(|it| it.evaluate(&entry.value, convert));
+                            if let Some(error) = error.flatten() {
+                                return Err(ExpressionError::invalid(0, error.to_string()));
+                            }
                         }
                         Expr::Literal(LiteralValue::String(key)) => {
                             return refuse(&format!("the key {:.64}", key.inner()));

@@ -1,6 +1,7 @@
 //! A copy of a store, or another store with its cluster id, does not harm its backups and archives.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use reckon_api::{Reason, v1};
@@ -115,7 +116,7 @@ async fn replaced_original_deletes_no_archives() {
     node.start();
     store.ready().await;
     let refused = reckon_fails(&store.nodes[0], &["archive", "delete", "user-1", "--all"]);
-    assert!(refused.contains("has replaced this one"), "{refused}");
+    assert!(refused.contains("owns the archives"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -144,4 +145,28 @@ async fn store_behind_its_backup_stays_refused() {
     assert!(reckon_fails(&store.nodes[0], &backup).contains("newer than the store"));
     (0..6).for_each(|_| seal(&store.nodes[0]));
     assert!(reckon_fails(&store.nodes[0], &backup).contains("take-over"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn take_over_needs_the_archive_url() {
+    let archive = TempDir::new().unwrap();
+    let setting = format!("archive.url=file://{}", archive.path().display());
+    let (mut store, _client) = start_with_users(1, &[&setting]).await;
+    let scavenge = ["scavenge", "user-1", "--before", "1", "--without-snapshot", "--archive"];
+    reckon(&store.nodes[0], &scavenge);
+    store.nodes[0].set("archive.url=");
+    restart_on_copy(&mut store.nodes[0]);
+    store.ready().await;
+    assert!(reckon_fails(&store.nodes[0], &["backup", "take-over"]).contains("archive.url"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn prune_needs_keys_of_the_newest_backup() {
+    let (store, _client) = start_with_users(1, &[]).await;
+    let (node, (folder, url)) = (&store.nodes[0], back_up(&store.nodes[0]));
+    reckon(node, &["backup", "create", "--to", &url]);
+    let is_page = |path: &PathBuf| path.to_string_lossy().contains("key-pages");
+    fs::remove_file(files_in(folder.path()).into_iter().find(is_page).unwrap()).unwrap();
+    let error = reckon_fails(node, &["backup", "prune", "--to", &url, "--keep-last", "1"]);
+    assert!(error.contains("key table"), "{error}");
 }

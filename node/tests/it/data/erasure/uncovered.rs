@@ -7,6 +7,7 @@ use reckon_testkit::{reckon, reckon_fails};
 use tempfile::TempDir;
 
 use super::{prefix_rule, start_with_users};
+use crate::command_table::check_commands;
 
 fn places(uncovered: &[UncoveredData]) -> Vec<(DataPlace, &str)> {
     assert!(uncovered.iter().all(|data| !data.unexamined), "{uncovered:?}");
@@ -31,9 +32,9 @@ async fn plain_data_is_named_in_every_place() {
     }
     let expected = [
         (Snapshots, "old-1"),
-        (Copies, "again"),
         (Archives, "old-1"),
         (Events, "old-2"),
+        (Copies, "again"),
         (Copies, "$link:all"),
     ];
     assert_eq!(
@@ -71,4 +72,28 @@ async fn key_without_a_rule_leaves_its_streams_unexamined() {
     reckon(&store.nodes[0], &["key", "remove-rule", "--stream", "order"]);
     let uncovered = client.erase_key("shared").await.unwrap().uncovered;
     assert!(matches!(uncovered[..], [UncoveredData { unexamined: true, .. }]), "{uncovered:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_and_other_keys_are_examined() {
+    let archive = TempDir::new().unwrap();
+    let (store, client) =
+        start_with_users(1, &[&format!("archive.url=file://{}", archive.path().display())]).await;
+    let node = &store.nodes[0];
+    check_commands(
+        node,
+        &[
+            ("key encrypt --prefix customer-*", "error: is not a pattern"),
+            ("snapshot save user-1 --version 0 --data 1", ""),
+            ("scavenge user-1 --before 1 --archive", ""),
+            ("archive restore user-1 --into old", ""),
+            ("snapshot save old --version 0 --data 1", ""),
+            ("key encrypt --stream user-2 --key tenant", ""),
+            ("append user-2 --type T --data 1", ""),
+        ],
+    );
+    assert_eq!(places(&client.erase_key("user-1").await.unwrap().uncovered), [(Snapshots, "old")]);
+    assert_eq!(places(&client.erase_key("user-2").await.unwrap().uncovered), [(Events, "user-2")]);
+    assert!(reckon(node, &["snapshot", "list", "user-1"]).contains("erased"));
+    check_commands(node, &[("snapshot load user-1", "error: an erased snapshot at version 0")]);
 }

@@ -3,31 +3,21 @@
 
 use std::collections::BTreeSet;
 
-use reckon_api::{Client, v1};
+use prost::Message as _;
+use reckon_api::v1;
+use reckon_engine::engine::schemas::SchemaType;
 
-/// A notice for each such step. None if the caller may not read the other versions.
-pub async fn describe_shortened(client: &Client, new: &v1::Schema) -> Vec<String> {
-    let new_steps = steps_of(new);
-    if new_steps.is_empty() {
-        return Vec::new();
-    }
-    let types = client.schemas().await.unwrap_or_default();
-    let own = types.into_iter().find(|info| info.event_type == new.event_type);
-    let mut versions = own.unwrap_or_default().versions;
-    versions.retain(|version| *version != new.version);
-    let mut steps = BTreeSet::new();
-    for version in &versions {
-        let Ok(older) = client.schema(&new.event_type, Some(*version)).await else {
-            return Vec::new();
-        };
-        steps.extend(steps_of(&older));
-    }
-    shortened(&versions, &steps, &new_steps)
+/// A sentence for each such step. `before`: the type without the new version.
+pub fn describe_shortened(before: &SchemaType, new: &v1::SchemaDefinition) -> Vec<String> {
+    let definitions = before.versions.values().map(|version| version.definition.clone());
+    let older = definitions.filter_map(|encoded| v1::SchemaDefinition::decode(encoded).ok());
+    let steps = older.flat_map(|definition| steps_of(&definition)).collect();
+    shortened(&before.versions.keys().copied().collect::<Vec<_>>(), &steps, &steps_of(new))
 }
 
 /// The versions from which the steps of a schema convert.
-fn steps_of(schema: &v1::Schema) -> BTreeSet<u32> {
-    schema.definition.iter().flat_map(|it| &it.upcasts).map(|step| step.from_version).collect()
+fn steps_of(definition: &v1::SchemaDefinition) -> BTreeSet<u32> {
+    definition.upcasts.iter().map(|step| step.from_version).collect()
 }
 
 fn shortened(versions: &[u32], steps: &BTreeSet<u32>, new_steps: &BTreeSet<u32>) -> Vec<String> {
