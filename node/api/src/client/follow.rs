@@ -56,8 +56,8 @@ impl Following {
         self.unreported.lock().filter_failures.take()
     }
 
-    /// Returns what the stream does not deliver, if that was reported since the last call. The store reports it before the
-    /// first item, and after a broken connection.
+    /// Returns what the stream does not deliver, if that was reported since the last call. The store reports it before
+    /// the first item, and after a broken connection.
     pub fn take_left_out(&self) -> Option<v1::LeftOut> {
         self.unreported.lock().left_out.take()
     }

@@ -189,7 +189,7 @@ async fn restore(
     output.line(&format!("{} restored, {skipped} already there", count(restored, "event")))
 }
 
-/// Reports a deletion between the archived events from a version on, and a gap after them. Returns whether there is a gap.
+/// Reports a deletion between the archived events from a version on, and a gap after them. True: there is a gap.
 async fn report_history(
     client: &Client,
     stream_id: &str,

@@ -39,5 +39,7 @@ pub fn print_uncovered(
         }
     }
     let verb = if places.iter().all(|data| data.unexamined) { "may be" } else { "is" };
-    output.notice(&format!("some data {verb} {state}; data without a key needs a deletion, and the removal of older backups"))
+    output.notice(&format!(
+        "some data {verb} {state}; data without a key needs a deletion, and the removal of older backups"
+    ))
 }

@@ -20,7 +20,8 @@ use serde_json::value::RawValue;
 
 use super::{Registry, Upcasts};
 
-const CHANGED_BY_LINK: &str = "the transform of the link has changed the data or the type, and has not set schema_version in the metadata";
+const CHANGED_BY_LINK: &str = "the transform of the link has changed the data or the type, and has not set \
+                               schema_version in the metadata";
 
 /// Upcasts events by one state of the schemas. Cheap to clone.
 #[derive(Debug, Clone)]
