@@ -5,18 +5,23 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
+use super::absent_keys::AbsentKeys;
 use super::error::ReadError;
 use super::head::Head;
 use super::layer::Layer;
 use super::overlay::Overlay;
 use super::page::Direction;
 use super::snapshots::SnapshotList;
-use crate::storage::{KeyEntries, Sealed};
+use crate::storage::{KeyEntries, Sealed, keys};
 
 /// Layers in the order of positions: the sealed layers, then the frozen overlays. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Layers {
     sealed: Arc<Sealed>,
+    /// Valid only for `sealed`.
+    absent: Arc<AbsentKeys>,
     frozen: Arc<[Arc<Overlay>]>,
     frozen_keys: Arc<[FrozenKeys]>,
 }
@@ -57,7 +62,7 @@ impl Layers {
         self.frozen = self.frozen.iter().filter(|frozen| frozen.end() > end).cloned().collect();
         self.frozen_keys =
             self.frozen_keys.iter().filter(|it| it.seal > sealed.seal).cloned().collect();
-        self.sealed = sealed;
+        (self.sealed, self.absent) = (sealed, Arc::default());
     }
 
     /// The sealed layers.
@@ -116,12 +121,31 @@ impl Layers {
 
     /// The newest head of a stream in these layers.
     pub fn head(&self, stream_id: &str) -> Result<Option<Head>, ReadError> {
-        for layer in self.newest_first() {
-            if let Some(head) = layer.head(stream_id)? {
+        for frozen in self.frozen.iter().rev() {
+            if let Some(head) = Layer::head(frozen.as_ref(), stream_id)? {
                 return Ok(Some(head));
             }
         }
-        Ok(None)
+        self.absent.find(&keys::head(stream_id), self.sealed.layers.len(), || {
+            self.sealed_newest_first()
+                .find_map(|layer| layer.head(stream_id).transpose())
+                .transpose()
+        })
+    }
+
+    /// The newest value of an entry in the key runs.
+    pub fn sealed_key_entry(&self, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        let runs = &self.sealed.key_runs;
+        self.absent.find(key, runs.len(), || {
+            for run in runs.iter().rev() {
+                if run.may_contain(key)?
+                    && let Some(value) = run.get(key)?
+                {
+                    return Ok(Some(value));
+                }
+            }
+            Ok(None)
+        })
     }
 
     /// The newest list of a stream's snapshots in these layers.

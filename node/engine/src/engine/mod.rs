@@ -10,6 +10,7 @@
 
 #![deny(clippy::disallowed_methods)]
 
+mod absent_keys;
 mod append;
 mod apply;
 pub mod archives;

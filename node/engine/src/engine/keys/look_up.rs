@@ -54,14 +54,7 @@ impl KeyLookUp for Layers {
         if let Some(value) = self.frozen_keys().rev().find_map(|entries| entries.get(key)) {
             return Ok(Some(Bytes::copy_from_slice(value)));
         }
-        for run in self.files().key_runs.iter().rev() {
-            if run.may_contain(key)?
-                && let Some(value) = run.get(key)?
-            {
-                return Ok(Some(value));
-            }
-        }
-        Ok(None)
+        self.sealed_key_entry(key)
     }
 }
 
