@@ -6,6 +6,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::keys::{KeyCommand, KeyLookUp as _, Keys};
+use reckon_member::keys::status::{LocationProblem, check_location};
 use reckon_member::keys::{self, reports};
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::leading::{Leading, Router, until};
@@ -45,11 +46,7 @@ leader_handlers! {
         let command = KeyCommand::Renew { name: request.key };
         Ok(v1::RenewKeyResponse { changed: this.change(&leading, command).await? })
     };
-    status(KeyStatusRequest) -> KeyStatusResponse => {
-        leading.require_level(FeatureLevel::DATA)?;
-        let reports = reports::collect(this.admission.node(), &leading.member).await;
-        Ok(keys::status::describe(&leading.member.reader().keys(), &reports))
-    };
+    status(KeyStatusRequest) -> KeyStatusResponse => this.describe(&leading).await;
     forget_location(ForgetLocationRequest) -> ForgetLocationResponse => {
         wire::check_key_location(&request.url)?;
         let command = KeyCommand::ForgetLocation(request.url);
@@ -63,6 +60,33 @@ impl KeysService {
         let admission = &pipeline.admission;
         keys::start(admission.node(), admission.metrics());
         Self { admission: pipeline.admission.clone(), router: pipeline.router.clone(), archiver }
+    }
+
+    /// Examines all backup locations again before it says that a master key is not needed.
+    async fn describe(&self, leading: &Leading) -> Result<v1::KeyStatusResponse, Status> {
+        leading.require_level(FeatureLevel::DATA)?;
+        let (node, member, now) = (self.admission.node(), &leading.member, Instant::now());
+        let give_up = now + leading.deadline.saturating_duration_since(now) / 2;
+        let ask = async |again| {
+            let reports = reports::collect(node, member, again).await;
+            let keys = member.reader().keys();
+            let is_pending = keys.locations().iter().any(|url| {
+                matches!(check_location(url, &reports, 0), Err(LocationProblem::Pending(_)))
+            });
+            (keys::status::describe(&keys, &reports), is_pending)
+        };
+        let (status, _) = ask(false).await;
+        if status.locations.is_empty()
+            || status.master_keys.iter().all(|it| !it.needed_by.is_empty())
+        {
+            return Ok(status);
+        }
+        let (mut status, mut is_pending) = ask(true).await;
+        while is_pending && Instant::now() < give_up {
+            tokio::time::sleep(limits::ERASURE_POLL_INTERVAL).await;
+            (status, is_pending) = ask(false).await;
+        }
+        Ok(status)
     }
 
     async fn set_rule(
@@ -83,7 +107,7 @@ impl KeysService {
             Wanted::Plain,
             now + deadline.saturating_duration_since(now) / 2,
         );
-        let uncovered = search.run(vec![target], |_| true).await;
+        let uncovered = search.run(vec![target]).await;
         let plain_events = uncovered.iter().any(|data| !data.unexamined);
         Ok(v1::EncryptResponse { changed, plain_events, uncovered })
     }

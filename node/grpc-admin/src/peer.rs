@@ -308,7 +308,8 @@ impl v1::peer_server::Peer for PeerService {
         request: Request<v1::ReportKeysRequest>,
     ) -> Result<Response<v1::ReportKeysResponse>, Status> {
         let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
-        Ok(Response::new(keys::reports::report_and_update_locations(&self.node, &member)))
+        let again = request.get_ref().examine_again;
+        Ok(Response::new(keys::reports::report_and_update_locations(&self.node, &member, again)))
     }
 
     async fn add_key_location(

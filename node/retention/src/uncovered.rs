@@ -65,20 +65,15 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Examines the streams of these targets that `accepts` accepts.
-    pub async fn run(
-        mut self,
-        targets: Vec<RuleTarget>,
-        accepts: impl Fn(&str) -> bool,
-    ) -> Vec<UncoveredData> {
+    /// Examines the streams of these targets.
+    pub async fn run(mut self, targets: Vec<RuleTarget>) -> Vec<UncoveredData> {
         let mut seen = BTreeSet::new();
         'targets: for target in targets {
             let (streams, rest) = match target {
                 RuleTarget::Stream(stream_id) => (vec![stream_id], None),
                 RuleTarget::Prefix(prefix) => self.list(prefix).await,
             };
-            for stream_id in streams.into_iter().filter(|it| accepts(it) && seen.insert(it.clone()))
-            {
+            for stream_id in streams.into_iter().filter(|it| seen.insert(it.clone())) {
                 if self.found.len() >= limits::UNCOVERED_PLACES_MAX
                     || Instant::now() >= self.give_up
                 {

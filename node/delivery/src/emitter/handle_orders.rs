@@ -112,7 +112,7 @@ impl Emitter {
         } else {
             self.restart(&state).await.map_err(End::Failed)?;
         }
-        self.dispatch.set_held(super::held_keys(&state));
+        self.reporting.set_held(&mut self.dispatch, super::held_keys(&state));
         Ok(())
     }
 

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Emitter, End};
-use crate::dispatch::{Dispatch, ParkedEvent, Reported};
+use crate::dispatch::{Dispatch, Key, ParkedEvent, Reported};
 
 /// The report that is being written, and the result of the one before.
 #[derive(Debug)]
@@ -56,6 +56,17 @@ impl Reporting {
             reported.replayed.contains(&position)
                 || reported.parked.iter().any(|parked| parked.position == position)
         })
+    }
+
+    /// Sets the held keys to those of the replicated state, and of the report that may not be part of it yet.
+    pub fn set_held(
+        &self,
+        dispatch: &mut Dispatch<RecordedEvent>,
+        written: impl Iterator<Item = (Key, u64)>,
+    ) {
+        let parked = self.in_progress.iter().flat_map(|it| &it.reported.parked);
+        let writing = parked.filter(|it| it.holds_key).map(|it| (Key::clone(&it.key), 1));
+        dispatch.set_held(writing.chain(written));
     }
 
     /// Checks whether the report in progress has ended. If it failed, its content is returned to the dispatch. Returns
@@ -160,7 +171,7 @@ impl Emitter {
             && state.generation == self.generation
         {
             self.load_replays(&state).await.map_err(End::Failed)?;
-            self.dispatch.set_held(super::held_keys(&state));
+            self.reporting.set_held(&mut self.dispatch, super::held_keys(&state));
         }
         if !self.needs_report() {
             self.release_waiting();
@@ -193,5 +204,28 @@ fn parked(parked: &ParkedEvent<RecordedEvent>) -> Parked {
         reason,
         attempts: parked.attempts,
         holds_key: parked.holds_key,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use reckon_api::v1;
+    use reckon_engine::event::{EventDraft, encode_record};
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn key_stays_held_during_its_report() {
+        let definition = v1::SubscriptionDefinition { hold_key: true, ..Default::default() };
+        let mut dispatch = Dispatch::new((&definition).into(), 0);
+        let record = encode_record("a", &[EventDraft::new(Uuid::nil(), "T", b"")]).unwrap();
+        let event = RecordedEvent::from_record(record, 0, 0, 0);
+        dispatch.park_unoffered(0, "a".into(), event, String::new());
+        let mut reporting = Reporting::new(dispatch.progress());
+        let (reported, written) = (dispatch.report(), oneshot::channel().1);
+        reporting.in_progress = Some(InProgress { reported, written });
+        reporting.set_held(&mut dispatch, std::iter::empty());
+        assert_eq!(dispatch.held_keys(), 1);
     }
 }

@@ -8,8 +8,8 @@ use reckon_base::limits;
 use reckon_engine::engine::links::{LinkAdvance, LinkRun, LinkTally, link_stream};
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader};
 use reckon_engine::event::{
-    DEFAULT_CONTENT_TYPE, EventDraft, RecordView, encode_record, is_json, metadata_version,
-    plain_json,
+    DEFAULT_CONTENT_TYPE, EventDraft, RecordView, encode_record, hinted_version, is_json,
+    metadata_version, plain_json,
 };
 use reckon_engine::filter::{Input, Transform, Transformed};
 use uuid::Uuid;
@@ -180,9 +180,12 @@ impl<'a> Derived<'a> {
         let is_changed = |data: &Vec<u8>| !is_same_json(data, &plain_json(view.data));
         // Versions belong to a type.
         let is_retyped = changes.event_type.as_ref().is_some_and(|new| new != view.event_type);
+        let drops_hint = changes.metadata.is_some()
+            && hinted_version(view.metadata, view.metadata_content_type)
+                > Some(view.schema_version);
         let origin = SourceEvent {
             is_data_changed: stated.is_none()
-                && (is_retyped || changes.data.as_ref().is_some_and(is_changed)),
+                && (is_retyped || drops_hint || changes.data.as_ref().is_some_and(is_changed)),
             event_id: view.event_id,
             stream_id: source.stream_id(),
             version: source.version,

@@ -33,7 +33,7 @@ pub fn metadata_version(metadata: &[u8], content_type: &str) -> Option<u32> {
     KEYS.iter().find_map(|key| version_of(fields.get(*key)?))
 }
 
-/// The first number in a value that is no schema version but looks like one, such as `v2` or `2.0.1`.
+/// The first number in a value that is no schema version but looks like one, such as `v2`, `Paid.v2` or `2.0.1`.
 pub fn hinted_version(metadata: &[u8], content_type: &str) -> Option<u32> {
     let fields = fields(metadata, content_type)?;
     let values = || KEYS.iter().filter_map(|key| fields.get(*key));
@@ -41,8 +41,8 @@ pub fn hinted_version(metadata: &[u8], content_type: &str) -> Option<u32> {
         return None;
     }
     values().find_map(|value| {
-        let text = value.get().trim_matches('"').trim_start_matches(['v', 'V']);
-        text.split('.').next()?.parse().ok()
+        let mut numbers = value.get().split(|letter: char| !letter.is_ascii_digit());
+        numbers.find(|digits| !digits.is_empty())?.parse().ok()
     })
 }
 

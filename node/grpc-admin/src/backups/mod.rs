@@ -261,7 +261,7 @@ impl BackupsService {
             Ok((id, manifest, checkpoint))
         });
         let (backup_id, manifest, checkpoint) = fetched.await?;
-        let Manifest { cluster_id, position, last_event_us, epoch, .. } = manifest;
+        let Manifest { cluster_id, position, last_event_us, epoch, uses_archives, .. } = manifest;
         let origin = Origin { cluster_id, backup_id, position, last_event_us };
         let restored = Restored { checkpoint, epoch, origin, activated: request.activate };
         let founding = self.node.found_restored(&request.cluster_id, &request.volume_id, restored);
@@ -273,7 +273,7 @@ impl BackupsService {
             cluster_id = restored.cluster_id,
             "the store was restored from a backup"
         );
-        Ok(restored)
+        Ok(v1::RestoredStore { uses_archives, ..restored })
     }
 
     /// Returns the answer of a node that has already restored this store from a backup. Refuses the request if the node
@@ -295,6 +295,7 @@ impl BackupsService {
             backup_id,
             position,
             last_event_us,
+            uses_archives: false,
         })
     }
 }

@@ -3,7 +3,7 @@
 
 use reckon_api::Reason;
 use reckon_engine::engine::import::{ImportEvent, ImportMode};
-use reckon_engine::engine::{ReadError, RecordedEvent, StateReader};
+use reckon_engine::engine::{Direction, ReadError, RecordedEvent, StateReader, StreamRead};
 use reckon_engine::event::{EventDraft, KeyId, encode_record};
 use reckon_requests::wire;
 use tonic::Status;
@@ -17,6 +17,8 @@ pub(super) struct Restored {
     pub renamed: u64,
     /// For each event, whether the target has it already.
     pub is_in_target: Vec<bool>,
+    /// The first new event has occurred before the last restored event of the target.
+    pub is_late: bool,
 }
 
 /// Which event has the id of an archived event.
@@ -50,6 +52,9 @@ impl Restored {
             if id_use == IdUse::CopyElsewhere {
                 return Err(restored_elsewhere(&event));
             }
+            if id_use == IdUse::Free && !restored.is_in_target.contains(&false) {
+                restored.is_late = is_late(reader, target, &event).map_err(wire::read_failed)?;
+            }
             restored.is_in_target.push(id_use == IdUse::CopyInTarget);
             restored.events.push(event);
         }
@@ -72,6 +77,19 @@ fn find_id_use(
         (true, false) => IdUse::CopyElsewhere,
         (false, _) => IdUse::DifferentEvent,
     })
+}
+
+/// Compares an event without a time of its own with the end of the target. A restore gives it its store time.
+fn is_late(
+    reader: &StateReader,
+    target: &str,
+    archived: &RecordedEvent,
+) -> Result<bool, ReadError> {
+    let (direction, all) = (Direction::Backward, StreamRead::of(target));
+    let read = StreamRead { from: u64::MAX, direction, events_max: 1, ..all };
+    let last = reader.without_decryption().read_stream(&read)?.events.pop();
+    let last_us = last.and_then(|last| last.event().occurred_at_us);
+    Ok(archived.event().occurred_at_us.is_none() && last_us > Some(archived.epoch_us.cast_signed()))
 }
 
 /// The same id in each run, so that a restore can be repeated.

@@ -43,13 +43,11 @@ async fn erase_here(
     let outcome = until(deadline, keys::erase(node, &member, name.clone())).await?;
     // The rest of the time is for the answer, which must say that the key is erased.
     let halfway = || Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
-    let backup_locations = wait_for_locations(node, &member, halfway()).await?;
+    let backup_locations = wait_for_locations(node, &member, !outcome.changed, halfway()).await?;
     let search = Search::new(&member, &service.archiver, Wanted::Readable, halfway());
-    let has_key =
-        |stream_id: &str| stream_id == name || rules.key_name_of(stream_id) == Some(&name);
     let streams = streams_of(&name, &rules);
     let uncovered = if is_stream || streams.len() > 1 {
-        search.run(streams, has_key).await
+        search.run(streams).await
     } else {
         // The rules of the key were removed, so any stream may have used it.
         let place = v1::DataPlace::FurtherStreams.into();
@@ -68,11 +66,18 @@ async fn erase_here(
     })
 }
 
-/// Waits until all backup locations have the erasures so far. Returns the number of locations.
-async fn wait_for_locations(node: &Node, member: &Member, give_up: Instant) -> Result<u32, Status> {
+/// Waits until all backup locations have the erasures so far. Returns the number of locations. With `again`, earlier
+/// updates do not count.
+async fn wait_for_locations(
+    node: &Node,
+    member: &Member,
+    mut again: bool,
+    give_up: Instant,
+) -> Result<u32, Status> {
     let keys = member.reader().keys();
     loop {
-        let reports = reports::collect_for_locations(node, member, &keys).await;
+        let reports =
+            reports::collect_for_locations(node, member, &keys, std::mem::take(&mut again)).await;
         let first = keys.locations().iter().find_map(|url| {
             Some((url, check_location(url, &reports, keys.erasure_revision()).err()?))
         });
@@ -88,7 +93,7 @@ async fn wait_for_locations(node: &Node, member: &Member, give_up: Instant) -> R
     }
 }
 
-/// The streams that may use a key.
+/// The streams that may use a key, or may have used it before another rule took precedence.
 fn streams_of(name: &str, rules: &Keys) -> Vec<RuleTarget> {
     let shared = rules
         .rules()

@@ -19,9 +19,16 @@ pub struct Report {
     pub answer: Option<v1::ReportKeysResponse>,
 }
 
-/// The report of this member. Also begins the updates of backup locations that are due.
-pub fn report_and_update_locations(node: &Node, member: &Member) -> v1::ReportKeysResponse {
+/// The report of this member. Also begins the updates of backup locations that are due, or of all.
+pub fn report_and_update_locations(
+    node: &Node,
+    member: &Member,
+    again: bool,
+) -> v1::ReportKeysResponse {
     let local = node.keys();
+    if again {
+        local.copies.lock().clear();
+    }
     local.copies_wanted.notify_one();
     let seal = *member.checkpoints().borrow();
     let copies =
@@ -42,39 +49,45 @@ pub fn report_and_update_locations(node: &Node, member: &Member) -> v1::ReportKe
     }
 }
 
-/// The reports of all members, including learners. The leader calls this.
-pub async fn collect(node: &Node, member: &Member) -> Vec<Report> {
+/// The reports of all members, including learners. The leader calls this. With `again`, they begin to
+/// examine all locations: another volume may be mounted there by now.
+pub async fn collect(node: &Node, member: &Member, again: bool) -> Vec<Report> {
     let membership = member.metrics().membership_config;
     let mut requests = Vec::new();
     for (node_id, peer) in membership.nodes() {
         if *node_id != member.identity().node_id {
-            requests.push(request_report(member, *node_id, peer));
+            requests.push(request_report(member, *node_id, peer, again));
         }
     }
     let mut reports = join_all(requests).await;
-    reports.insert(0, of_leader(node, member));
+    reports.insert(0, of_leader(node, member, again));
     reports
 }
 
 /// The reports of the members that update backup locations.
-pub async fn collect_for_locations(node: &Node, member: &Member, keys: &Keys) -> Vec<Report> {
+pub async fn collect_for_locations(
+    node: &Node,
+    member: &Member,
+    keys: &Keys,
+    again: bool,
+) -> Vec<Report> {
     if keys.locations().iter().any(|url| is_local(url)) {
-        return collect(node, member).await;
+        return collect(node, member, again).await;
     }
-    vec![of_leader(node, member)]
+    vec![of_leader(node, member, again)]
 }
 
-fn of_leader(node: &Node, member: &Member) -> Report {
+fn of_leader(node: &Node, member: &Member, again: bool) -> Report {
     Report {
         name: node.options().name.clone(),
         is_leader: true,
-        answer: Some(report_and_update_locations(node, member)),
+        answer: Some(report_and_update_locations(node, member, again)),
     }
 }
 
-async fn request_report(member: &Member, node_id: u64, peer: &PeerNode) -> Report {
-    let request =
-        v1::ReportKeysRequest { envelope: Some(wire::envelope(member.identity(), node_id)) };
+async fn request_report(member: &Member, node_id: u64, peer: &PeerNode, again: bool) -> Report {
+    let envelope = Some(wire::envelope(member.identity(), node_id));
+    let request = v1::ReportKeysRequest { envelope, examine_again: again };
     let calling = async {
         let mut client = member.connections().control(&peer.peer_address).ok()?;
         Some(client.report_keys(request).await.ok()?.into_inner())

@@ -68,7 +68,7 @@ async fn use_newest_master(node: &Node, member: &Member) -> Result<MasterKeyId, 
     let own = node.environment().keyring.master_keys();
     let newest = node.keys().current(member).newest_master(&own).map(|key| key.id());
     let text = newest.map(|id| id.to_string());
-    for Report { name, answer, .. } in reports::collect(node, member).await {
+    for Report { name, answer, .. } in reports::collect(node, member, false).await {
         let state = match answer {
             None => "does not answer".to_owned(),
             Some(it) if text.as_ref() == Some(&it.newest_master_key) => continue,

@@ -42,11 +42,12 @@ pub fn key_rule(rule: Option<v1::EncryptionRule>) -> Result<KeyRule, Status> {
 
 /// Refuses a new rule that was meant as a pattern: its streams would stay plain.
 pub fn check_new_key_rule(target: &RuleTarget, keys: &Keys) -> Result<(), Status> {
-    if !target.text().ends_with('*') || keys.rules().any(|rule| rule.target == *target) {
+    let is_pattern = target.text().contains('*') || target.text().ends_with('?');
+    if !is_pattern || keys.rules().any(|rule| rule.target == *target) {
         return Ok(());
     }
     let field = if target.is_prefix() { "rule.prefix" } else { "rule.stream_id" };
-    Err(invalid_field(field, target.text(), "is not a pattern; give a prefix without `*`"))
+    Err(invalid_field(field, target.text(), "is not a pattern; give a prefix without wildcards"))
 }
 
 /// The name of the key that a request erases.
@@ -61,7 +62,8 @@ pub fn key_to_erase(request: &v1::EraseRequest, keys: &Keys) -> Result<String, S
                 keys.key_name_of(stream_id).filter(|name| *name != stream_id.as_str())
             {
                 let what = format!(
-                    "has the key {:?}, which other streams may share; erase the key by its name",
+                    "has the key {:?}, which other streams may share; erase that key, or an earlier one of the \
+                     stream, by its name",
                     shortened(name)
                 );
                 return Err(invalid_field("stream_id", stream_id, &what));

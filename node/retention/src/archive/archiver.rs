@@ -8,6 +8,7 @@ use bytes::Bytes;
 use object_store::path::Path;
 use reckon_backup::{BackupError, Folder, Repository};
 use reckon_base::environment::Environment;
+use reckon_base::limits;
 use reckon_base::metrics::ArchiveMetrics;
 use reckon_engine::engine::archives::{
     Archive, ArchiveCommand, ArchiveObject, ArchiveOutcome, Frame, JournalEntry,
@@ -70,30 +71,29 @@ impl Archiver {
         deadline: Instant,
     ) -> Result<(u64, Vec<Archive>), ArchiveError> {
         self.within(deadline, async {
-            self.check_mounted(member, &packed).await?;
+            self.check_mounted(member).await?;
             let upload = journal(member, JournalEntry::Upload(packed.object.clone())).await?;
             Ok((upload, self.write_verified(packed).await?))
         })
         .await
     }
 
-    /// Fails if the archive URL is a folder without archives, although one of the streams has an archive there.
-    async fn check_mounted(&self, member: &Member, packed: &Packed) -> Result<(), ArchiveError> {
-        let (repository, cluster_id) = (self.repository()?, packed.object.cluster_id.clone());
-        if !repository.is_local() || repository.folder(&cluster_id).has_archives().await? {
+    /// Fails if the archive URL is a folder without archives, although the store has some.
+    pub async fn check_mounted(&self, member: &Member) -> Result<(), ArchiveError> {
+        let repository = self.repository()?;
+        let own = repository.folder(&member.identity().cluster_id);
+        if !repository.is_local() || own.has_archives().await? {
             return Ok(());
         }
-        let (reader, archives) = (member.reader(), packed.archives.clone());
-        let checking = member.offload().run(move || {
-            for archive in archives {
-                let earlier = reader.last_archive(&archive.stream_id)?;
-                if earlier.is_some_and(|earlier| earlier.object.cluster_id == cluster_id) {
-                    return Err(ArchiveError::NoLocation);
-                }
+        let reader = member.reader();
+        let finding = move || reader.archive_writers(limits::EXAMINED_STREAMS_MAX);
+        let writers = member.offload().run(finding).await?;
+        for cluster_id in &writers {
+            if repository.folder(cluster_id).has_archives().await? {
+                return Ok(());
             }
-            Ok(())
-        });
-        checking.await
+        }
+        if writers.is_empty() { Ok(()) } else { Err(ArchiveError::NoLocation) }
     }
 
     /// Downloads and checks an archive. Returns its events from a version on.

@@ -138,9 +138,13 @@ impl Scavenger {
             let matches_nothing = listed.streams.is_empty();
             let (choices, next_after) = self.choose(job, needs.as_ref(), listed, give_up).await?;
             let chosen = Chosen { choices, next_after, is_partial: false };
+            let archives = chosen.choices.iter().any(|choice| choice.events_to_archive() > 0);
             let page = if job.dry_run {
+                if archives {
+                    self.archiver.check_mounted(&self.member).await?;
+                }
                 Some(page_of(chosen, Vec::new()))
-            } else if chosen.choices.iter().any(|choice| choice.events_to_archive() > 0) {
+            } else if archives {
                 Box::pin(self.archive(chosen, needs, after, upload_end)).await?
             } else {
                 self.remove(chosen, needs, Command::Scavenge).await?

@@ -255,12 +255,18 @@ async fn commands_report_gaps_order_and_deletions() {
         client_calls::append(&client, &["a"]).await;
         archive(&client, version).await.unwrap();
     }
-    let newest = format!("archive restore a {} --into old", list(&client, "a").await[1].key);
+    let archives = list(&client, "a").await;
+    let [oldest, newest] =
+        [0, 1].map(|at| format!("archive restore a {} --into old", archives[at].key));
     check_commands(
         node,
         &[
             ("archive read a", ""),
             (&newest, ""),
+            (&oldest, "behind later ones"),
+            ("stream truncate old --before 1", ""),
+            ("archive restore a --into old", ""),
+            ("stream truncate old --before 2", ""),
             ("archive restore a --into old", "behind later ones"),
             ("stream delete a", ""),
             ("archive read a", ""),
@@ -284,7 +290,12 @@ async fn absent_folder_is_not_created_again() {
     client_calls::append(&client, &["a", "a"]).await;
     archive(&client, 1).await.unwrap();
     fs::rename(&folder, away.path()).unwrap();
-    assert_eq!(reason(archive(&client, 2).await), Some(Reason::ArchiveFailed));
+    client_calls::append(&client, &["other"]).await;
+    let streams = Some(v1::scavenge_request::Streams::StreamId("other".to_owned()));
+    for dry_run in [false, true] {
+        let request = v1::ScavengeRequest { streams: streams.clone(), dry_run, ..below(1) };
+        assert_eq!(reason(client.scavenge(request).try_next().await), Some(Reason::ArchiveFailed));
+    }
     fs::rename(away.path(), &folder).unwrap();
     assert_eq!(archive(&client, 2).await.unwrap()[0].events, 1);
 }

@@ -227,8 +227,12 @@ async fn doubtful_versions_are_not_upcast_silently() {
         node,
         &[
             (r#"schema register T --version 3 --upcast 1={"data":{"n":event.data.n*100}}"#, ""),
-            (r#"append a --type T --data {"n":1} --metadata {"schema_version":"v2"}"#, ""),
+            (r#"append a --type T --data {"n":1} --metadata {"schema_version":"T.v2"}"#, ""),
             ("read a --upcast", "may mean 2"),
+            (r#"link create bare --stream a --backfill --start --transform {"metadata":{}}"#, ""),
+            ("link wait bare", ""),
+            ("read $link:bare --upcast", "has not set schema_version"),
+            ("link create all --all --transform=", "--transform is empty"),
             (r#"append b --type T --data {"n":1} --metadata {"schema_version":1}"#, ""),
             (r#"append c --type T --data {"n":1} --metadata {"schema_version":"1.0.2"}"#, ""),
             ("read c --upcast", ""),

@@ -78,7 +78,10 @@ async fn answers_report_a_removed_beginning() {
 async fn commands_report_what_they_did_not_find() {
     let (store, _client) = one_node(&[]).await;
     let node = &store.nodes[0];
-    let park = format!("consume s -e {} --until-caught-up --park-on 1 --exec false", node.client);
+    let park = format!(
+        "consume s -e 127.0.0.1:{} --until-caught-up --park-on 1 --exec false",
+        node.client
+    );
     check_commands(
         node,
         &[

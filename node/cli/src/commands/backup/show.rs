@@ -175,6 +175,11 @@ struct PrintedRestored<'a> {
 }
 
 pub fn print_restored(restored: &v1::RestoredStore, output: &mut Output) -> Result<(), Failure> {
+    if restored.uses_archives {
+        output.notice(
+            "archived events are not in the backup: the store needs the archive.url of its origin",
+        )?;
+    }
     if output.is_json() {
         return output.json(&PrintedRestored {
             node_id: restored.node_id,

@@ -113,6 +113,13 @@ impl Link {
                 output.notices(
                     create.stream.iter().filter_map(|it| literal_wildcard("--stream", it)),
                 )?;
+                for (option, text) in
+                    [("--filter", &create.filter), ("--transform", &create.transform)]
+                {
+                    if text.as_deref() == Some("") {
+                        output.notice(&format!("{option} is empty, and has no effect"))?;
+                    }
+                }
                 let answer = client.create_link(create.into_request()?).await?;
                 let verb = if answer.created { "is created and" } else { "exists and is" };
                 let link = answer.link.unwrap_or_default();

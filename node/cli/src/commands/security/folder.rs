@@ -13,6 +13,7 @@ use reckon_security::files::{ACCESS, AUTHORITIES, NODE, OPERATOR_NAME};
 use reckon_security::policy::{Policy, Subject};
 use serde_json::json;
 
+use crate::arguments::names::literal_wildcard;
 use crate::failure::Failure;
 
 const AUTHORITY_KEY: &str = "ca.key";
@@ -177,6 +178,12 @@ impl Folder {
                     if policy.oidc.iter().all(|it| it.issuer != *issuer) =>
                 {
                     Some(format!("its issuer `{issuer}` is not listed under `oidc`"))
+                }
+                Subject::ServiceAccount(_) if policy.service_accounts.is_none() => {
+                    Some("the policy has no `serviceAccounts`".to_owned())
+                }
+                Subject::Certificate(name) if name.contains('*') => {
+                    literal_wildcard("the certificate", name)
                 }
                 Subject::Certificate(name) if !clients.contains(name) => clients
                     .iter()

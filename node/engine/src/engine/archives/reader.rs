@@ -1,16 +1,35 @@
 //! Reads the index and the journal. All calls may read files.
 
+use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 
 use serde::de::DeserializeOwned;
 
-use super::{Archive, Indexed, JOURNAL_STREAM, JournalEntry, index_stream};
-use crate::engine::{ReadError, StateReader, StreamRead};
+use super::{Archive, INDEX_PREFIX, Indexed, JOURNAL_STREAM, JournalEntry, index_stream};
+use crate::engine::{Listing, ReadError, StateReader, StreamRead};
 
 impl StateReader {
     /// Whether the store has ever begun to write an archive.
     pub fn uses_archives(&self) -> Result<bool, ReadError> {
         Ok(self.stream(JOURNAL_STREAM)?.summary().is_some())
+    }
+
+    /// The cluster ids of the stores that wrote the oldest and the newest archive of the first streams with an index.
+    pub fn archive_writers(&self, streams_max: usize) -> Result<BTreeSet<String>, ReadError> {
+        let listing = Listing {
+            prefix: INDEX_PREFIX,
+            include_system: true,
+            streams_max,
+            ..Listing::default()
+        };
+        let mut writers = BTreeSet::new();
+        for index in self.list_streams(&listing)?.streams {
+            for end in [index.first_version + 1, index.first_version + index.events] {
+                let archive = self.archive_before(&index.stream_id, end)?;
+                writers.extend(archive.map(|archive| archive.object.cluster_id));
+            }
+        }
+        Ok(writers)
     }
 
     /// Number of archives of a stream.

@@ -170,3 +170,17 @@ async fn prune_needs_keys_of_the_newest_backup() {
     let error = reckon_fails(node, &["backup", "prune", "--to", &url, "--keep-last", "1"]);
     assert!(error.contains("key table"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repeated_erasure_reaches_a_remounted_location() {
+    let (store, client) = start_with_users(1, &[]).await;
+    let (node, (folder, url)) = (&store.nodes[0], back_up(&store.nodes[0]));
+    let away = TempDir::new().unwrap();
+    fs::rename(folder.path(), away.path()).unwrap();
+    reckon(node, &["backup", "create", "--to", &url]);
+    client.erase_stream("user-1").await.unwrap();
+    fs::remove_dir_all(folder.path()).unwrap();
+    fs::rename(away.path(), folder.path()).unwrap();
+    client.erase_stream("user-1").await.unwrap();
+    assert_only_first_user_erased(&restore_new(&url).await.connect()).await;
+}

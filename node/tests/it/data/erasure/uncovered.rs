@@ -94,6 +94,16 @@ async fn copies_and_other_keys_are_examined() {
     );
     assert_eq!(places(&client.erase_key("user-1").await.unwrap().uncovered), [(Snapshots, "old")]);
     assert_eq!(places(&client.erase_key("user-2").await.unwrap().uncovered), [(Events, "user-2")]);
+    check_commands(
+        node,
+        &[
+            ("key encrypt --prefix acme- --key acme", ""),
+            ("append acme-1 --type T --data 1", ""),
+            ("key encrypt --stream acme-1", ""),
+            ("snapshot save acme-1 --version 0 --data 1", ""),
+        ],
+    );
+    assert_eq!(places(&client.erase_key("acme").await.unwrap().uncovered), [(Snapshots, "acme-1")]);
     assert!(reckon(node, &["snapshot", "list", "user-1"]).contains("erased"));
     check_commands(node, &[("snapshot load user-1", "error: an erased snapshot at version 0")]);
 }
