@@ -1,17 +1,20 @@
 //! Remembers index keys that no sealed file has. The leader, the prefetch and apply each look up a new stream or key,
 //! and only the first of them has to ask the filter of every run.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use twox_hash::XxHash3_64;
 
 use super::error::ReadError;
+use crate::storage::RunReader;
 
 /// More than the new names of all commands between their preparation and apply. They take 1 MiB.
 const SLOTS: usize = 8 << 10;
 /// Longer keys are not remembered.
 const KEY_BYTES_MAX: usize = 126;
+/// The filter of a single run is as cheap as a slot.
+const RUNS_MIN: usize = 2;
 
 /// Keys that were recently not found in one set of files. A key replaces the one in its slot.
 #[derive(Debug, Default)]
@@ -32,29 +35,56 @@ impl AbsentKeys {
         runs: usize,
         search: impl FnOnce() -> Result<Option<T>, ReadError>,
     ) -> Result<Option<T>, ReadError> {
-        // One filter is as cheap as a slot.
-        if runs < 2 || !(1..=KEY_BYTES_MAX).contains(&key.len()) {
+        let Some(slot) = (runs >= RUNS_MIN).then(|| self.slot(key)).flatten() else {
             return search();
-        }
-        let empty = |_| Mutex::new(Slot { bytes: 0, key: [0; KEY_BYTES_MAX] });
-        let slots = self.0.get_or_init(|| (0..SLOTS).map(empty).collect());
-        let slot = &slots[XxHash3_64::oneshot(key) as usize % SLOTS];
+        };
         if slot.lock().key() == key {
             return Ok(None);
         }
         let found = search()?;
         if found.is_none() {
-            let mut slot = slot.lock();
-            slot.key[..key.len()].copy_from_slice(key);
-            slot.bytes = key.len() as u8;
+            slot.lock().set(key);
         }
         Ok(found)
+    }
+
+    /// Asks the filters of all runs for many keys together, and remembers the keys that they exclude. These must be
+    /// their own filter keys. A filter that cannot be read excludes nothing.
+    pub fn rule_out<'a>(
+        &self,
+        keys: impl Iterator<Item = Vec<u8>>,
+        mut runs: impl ExactSizeIterator<Item = &'a Arc<RunReader>>,
+    ) {
+        if runs.len() < RUNS_MIN {
+            return;
+        }
+        let is_unknown =
+            |key: &Vec<u8>| self.slot(key).is_some_and(|slot| slot.lock().key() != key);
+        let unknown: Vec<_> = keys.filter(is_unknown).collect();
+        let mut absent: Vec<_> = unknown.iter().map(Vec::as_slice).collect();
+        if absent.len() > 1 && runs.all(|run| run.retain_absent(&mut absent).is_ok()) {
+            for (key, slot) in absent.into_iter().filter_map(|key| Some((key, self.slot(key)?))) {
+                slot.lock().set(key);
+            }
+        }
+    }
+
+    fn slot(&self, key: &[u8]) -> Option<&Mutex<Slot>> {
+        let empty = |_| Mutex::new(Slot { bytes: 0, key: [0; KEY_BYTES_MAX] });
+        let slots = || self.0.get_or_init(|| (0..SLOTS).map(empty).collect());
+        let index = XxHash3_64::oneshot(key) as usize % SLOTS;
+        (1..=KEY_BYTES_MAX).contains(&key.len()).then(|| &slots()[index])
     }
 }
 
 impl Slot {
     fn key(&self) -> &[u8] {
         &self.key[..usize::from(self.bytes)]
+    }
+
+    fn set(&mut self, key: &[u8]) {
+        self.key[..key.len()].copy_from_slice(key);
+        self.bytes = key.len() as u8;
     }
 }
 

@@ -28,6 +28,8 @@ impl Engine {
             return Err(ApplyError::Poisoned);
         }
         let (epoch_us, commands) = decode(group)?;
+        self.layers
+            .expect_commands(&commands, |stream_id| self.active.head_here(stream_id).is_some());
         let position_before = self.state.next_position;
         self.state.epoch_us = self.state.epoch_us.max(epoch_us);
         let mut outcomes = Vec::with_capacity(commands.len());

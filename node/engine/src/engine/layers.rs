@@ -8,8 +8,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::absent_keys::AbsentKeys;
+use super::command::Command;
 use super::error::ReadError;
 use super::head::Head;
+use super::keys::KeyCommand;
 use super::layer::Layer;
 use super::overlay::Overlay;
 use super::page::Direction;
@@ -131,6 +133,30 @@ impl Layers {
                 .find_map(|layer| layer.head(stream_id).transpose())
                 .transpose()
         })
+    }
+
+    /// Prepares the look-ups of the new streams and keys of a group, which costs less for all of them together.
+    /// `is_known`: whether a stream is in memory.
+    pub fn expect_commands(&self, commands: &[(Command, u64)], is_known: impl Fn(&str) -> bool) {
+        let appends = commands.iter().flat_map(|(command, _)| match command {
+            Command::Append { appends, .. } => appends.as_slice(),
+            _ => &[],
+        });
+        let streams = appends.map(|append| append.record.stream_id()).filter(|it| !is_known(it));
+        let runs = self.sealed.layers.iter().rev().map(|layer| &layer.run);
+        self.absent.rule_out(streams.map(keys::head), runs);
+        let created = commands.iter().flat_map(|(command, _)| match command {
+            Command::Key(KeyCommand::Create(created)) => created.as_slice(),
+            _ => &[],
+        });
+        self.expect_key_entries(created.flat_map(|key| {
+            [keys::encryption_key_name(&key.name), keys::encryption_key_id(key.id.0)]
+        }));
+    }
+
+    /// Prepares the look-ups of entries that the key runs probably lack.
+    pub fn expect_key_entries(&self, keys: impl Iterator<Item = Vec<u8>>) {
+        self.absent.rule_out(keys, self.sealed.key_runs.iter().rev());
     }
 
     /// The newest value of an entry in the key runs.

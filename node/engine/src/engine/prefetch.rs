@@ -26,6 +26,7 @@ pub fn prefetch(group: &Bytes, reader: &StateReader) {
     let Some(layers) = reader.layers_with_files() else { return };
     // A group that cannot be decoded changes nothing; apply reports the error.
     let Ok((_, commands)) = decode(group) else { return };
+    layers.expect_commands(&commands, |_| false);
     for (command, _) in commands {
         // Read errors are ignored here: apply reports a damaged block if it needs one.
         let _ = read_for(&command, &layers);

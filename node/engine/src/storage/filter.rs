@@ -130,7 +130,10 @@ pub(super) fn may_contain(bits: &[u8], key: &[u8]) -> bool {
     let hash = XxHash3_64::oneshot(key);
     let start = block_of(hash, bits.len() / BLOCK_BYTES) * BLOCK_BYTES;
     let words = bits[start..start + BLOCK_BYTES].as_chunks::<4>().0;
-    words.iter().zip(word_masks(hash)).all(|(word, mask)| u32::from_le_bytes(*word) & mask != 0)
+    // Without a branch, the processor can begin the next test before this block has arrived.
+    let missing =
+        words.iter().zip(word_masks(hash)).map(|(word, mask)| !u32::from_le_bytes(*word) & mask);
+    missing.fold(0, |all, bits| all | bits) == 0
 }
 
 /// The upper half of the hash selects the block.

@@ -49,6 +49,16 @@ impl KeyLookUp for StateReader {
     }
 }
 
+impl StateReader {
+    /// Like [`KeyLookUp::key_named`] for each name. Faster if many have no key.
+    pub fn keys_named(&self, names: &[String]) -> Result<Vec<Option<Key>>, ReadError> {
+        if let Some(layers) = self.layers_with_files() {
+            layers.expect_key_entries(names.iter().map(|name| keys::encryption_key_name(name)));
+        }
+        names.iter().map(|name| self.key_named(name)).collect()
+    }
+}
+
 impl KeyLookUp for Layers {
     fn key_entry(&self, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
         if let Some(value) = self.frozen_keys().rev().find_map(|entries| entries.get(key)) {

@@ -47,6 +47,11 @@ impl RunReader {
         self.table.may_contain(filter_key)
     }
 
+    /// Removes the filter keys that the run may contain. Faster than [`Self::may_contain`] for each.
+    pub fn retain_absent(&self, filter_keys: &mut Vec<&[u8]>) -> Result<(), ReadError> {
+        self.table.retain_absent(filter_keys)
+    }
+
     /// Whether the event id is within the bounds of the run's ids. `false` is certain. Reads only the footer.
     pub fn may_have_id(&self, id: &[u8; 16]) -> Result<bool, ReadError> {
         if let Some(ids) = self.ids.get() {

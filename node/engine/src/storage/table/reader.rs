@@ -53,6 +53,16 @@ pub(in super::super) struct TableReader {
     filter: RwLock<ResidentFilter>,
 }
 
+/// Where the filter of a key is.
+#[derive(Clone, Copy)]
+enum FilterPlace<'a> {
+    Page(&'a [u8]),
+    /// In a part of the tree that is not resident.
+    Below(Root),
+    /// There is none: whether the table may contain the key.
+    Decided(bool),
+}
+
 impl TableReader {
     pub fn new(files: &Files, path: String, kind: Kind, bytes: u64) -> Self {
         let (volume, cache, reports) = files.shared();
@@ -111,28 +121,20 @@ impl TableReader {
 
     /// Whether the filter may contain a key. `false` is certain. Always `true` if the table has no filter.
     pub fn may_contain(&self, filter_key: &[u8]) -> Result<bool, ReadError> {
-        let Some(mut at) = self.footer()?.filter_root else { return Ok(true) };
         let resident = self.filter.read();
-        let mut part = resident.root.get();
-        if part.is_none() {
-            part = self.make_resident(&resident, &resident.root, at)?;
-        }
-        while let Some(FilterPart::Index(index)) = part {
-            let Some(slot) = index.find(filter_key) else { return Ok(false) };
-            part = index.below[slot].get();
-            if !matches!(part, Some(FilterPart::Page(_))) {
-                let handle = self.address(&index.entries, slot, at.handle)?;
-                at = Root { handle, depth: at.depth - 1 };
-            }
-            if part.is_none() {
-                part = self.make_resident(&resident, &index.below[slot], at)?;
-            }
-        }
-        if let Some(FilterPart::Page(bits)) = part {
-            return Ok(filter::may_contain(bits, filter_key));
-        }
-        let Some(leaf) = self.leaf_of(at, filter_key)? else { return Ok(false) };
-        Ok(filter::may_contain(&self.filter_at(leaf)?, filter_key))
+        self.test(self.find_filter(&resident, filter_key)?, filter_key)
+    }
+
+    /// Removes the keys that the filter may contain. It finds all pages before it reads one, so that the processor waits
+    /// for the memory of many at the same time.
+    pub fn retain_absent(&self, filter_keys: &mut Vec<&[u8]>) -> Result<(), ReadError> {
+        let resident = self.filter.read();
+        let places = filter_keys.iter().map(|key| self.find_filter(&resident, key));
+        let places: Vec<_> = places.collect::<Result<_, _>>()?;
+        let tests = places.into_iter().zip(&*filter_keys).map(|(place, key)| self.test(place, key));
+        let mut may_contain = tests.collect::<Result<Vec<_>, _>>()?.into_iter();
+        filter_keys.retain(|_| may_contain.next() == Some(false));
+        Ok(())
     }
 
     /// All entries in order. They are read in large pieces and not cached.
@@ -215,6 +217,48 @@ impl TableReader {
             handle = self.address(&index, slot, handle)?;
         }
         Ok(Some(handle))
+    }
+
+    fn find_filter<'a>(
+        &self,
+        resident: &'a ResidentFilter,
+        key: &[u8],
+    ) -> Result<FilterPlace<'a>, ReadError> {
+        let Some(mut at) = self.footer()?.filter_root else {
+            return Ok(FilterPlace::Decided(true));
+        };
+        let mut part = resident.root.get();
+        if part.is_none() {
+            part = self.make_resident(resident, &resident.root, at)?;
+        }
+        loop {
+            let index = match part {
+                None => return Ok(FilterPlace::Below(at)),
+                Some(FilterPart::Page(bits)) => return Ok(FilterPlace::Page(bits)),
+                Some(FilterPart::Index(index)) => index,
+            };
+            let Some(slot) = index.find(key) else { return Ok(FilterPlace::Decided(false)) };
+            part = index.below[slot].get();
+            if !matches!(part, Some(FilterPart::Page(_))) {
+                let handle = self.address(&index.entries, slot, at.handle)?;
+                at = Root { handle, depth: at.depth - 1 };
+            }
+            if part.is_none() {
+                part = self.make_resident(resident, &index.below[slot], at)?;
+            }
+        }
+    }
+
+    #[inline]
+    fn test(&self, place: FilterPlace<'_>, key: &[u8]) -> Result<bool, ReadError> {
+        Ok(match place {
+            FilterPlace::Page(bits) => filter::may_contain(bits, key),
+            FilterPlace::Decided(may_contain) => may_contain,
+            FilterPlace::Below(root) => match self.leaf_of(root, key)? {
+                Some(leaf) => filter::may_contain(&self.filter_at(leaf)?, key),
+                None => false,
+            },
+        })
     }
 
     /// Reads a part of the filter into its place. `None`: the cache has no room for it.

@@ -203,6 +203,14 @@ fn resident_filter_takes_half_of_the_cache() {
         let (cache, run) = (files.cache(), run(&files, &index));
         cache.set_capacity(capacity);
         assert!(index.keys().all(|key| run.may_contain(keys::filter_key(key)).unwrap()));
+        let others: Vec<_> =
+            (0..2_000).map(|number| keys::head(&format!("{number}-other"))).collect();
+        let present = index.keys().step_by(50).map(|key| keys::filter_key(key));
+        let mut absent: Vec<_> = present.chain(others.iter().map(Vec::as_slice)).collect();
+        let mut expected = absent.clone();
+        expected.retain(|key| !run.may_contain(key).unwrap());
+        run.retain_absent(&mut absent).unwrap();
+        assert!(absent == expected && absent.len() > 1_900);
         assert_eq!(cache.has_room_for_filters(), is_resident);
         assert!(cache.bytes() <= capacity && (cache.bytes() > 0) == (capacity > 0));
         run.evict();
