@@ -39,9 +39,9 @@ pub struct Manifest {
     /// Whether that table is in pages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_key_pages: bool,
-    /// Whether the store had moved events to archives, which no backup contains.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub uses_archives: bool,
+    /// Whether the store had moved events to archives, which no backup contains. Unknown before version 0.2.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uses_archives: Option<bool>,
     /// How often the folder was taken over before the backup.
     #[serde(default)]
     pub generation: u64,
@@ -180,7 +180,7 @@ mod tests {
             streams: 1,
             needs_keys: false,
             has_key_pages: false,
-            uses_archives: false,
+            uses_archives: None,
             generation: 0,
             last_log: LastLog { term: 3, index: 9 },
             created_us,

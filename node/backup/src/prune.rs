@@ -192,7 +192,7 @@ mod tests {
             streams: 0,
             needs_keys: false,
             has_key_pages: false,
-            uses_archives: false,
+            uses_archives: None,
             generation: 0,
             last_log: LastLog { term: 1, index: 1 },
             created_us,

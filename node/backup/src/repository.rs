@@ -227,12 +227,10 @@ impl Folder {
         self.path.clone().join(ARCHIVES).join(epoch.to_string()).join(id)
     }
 
-    /// Whether the place for archived events exists. If not, the URL or a mount may be wrong.
+    /// Whether the folder has an object with archived events. If not, the URL or a mount may be wrong.
     pub async fn has_archives(&self) -> Result<bool, BackupError> {
-        let listed =
-            self.objects.list_with_delimiter(Some(&self.path.clone().join(ARCHIVES))).await;
-        let listed = listed.map_err(BackupError::repository("the archives cannot be listed"))?;
-        Ok(!listed.common_prefixes.is_empty())
+        let first = self.objects.list(Some(&self.path.clone().join(ARCHIVES))).try_next().await;
+        Ok(first.map_err(BackupError::repository("the archives cannot be listed"))?.is_some())
     }
 
     pub fn lock_path(&self) -> Path {

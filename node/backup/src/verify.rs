@@ -33,7 +33,10 @@ pub async fn verify(
     job: &mut Job,
 ) -> Result<Manifest, BackupError> {
     folder.check_owner().await?;
-    let manifest = folder.manifest(id).await?;
+    let mut manifest = folder.manifest(id).await?;
+    if manifest.uses_archives.is_none() {
+        manifest.uses_archives = store.map(StateReader::uses_archives).transpose()?;
+    }
     let objects: Vec<File> = manifest.objects().cloned().collect();
     verify_files(folder, &objects, thoroughness, job).await?;
     verify_keys(folder, &manifest, Some(keyring), store, job).await?;

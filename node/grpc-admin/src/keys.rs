@@ -97,7 +97,10 @@ impl KeysService {
         leading.require_level(FeatureLevel::DATA)?;
         let rule = wire::key_rule(request.rule)?;
         let (member, deadline, target) = (&leading.member, leading.deadline, rule.target.clone());
-        wire::check_new_key_rule(&target, &member.reader().keys())?;
+        let before = member.reader().keys();
+        wire::check_new_key_rule(&target, &before)?;
+        let replaced = before.rules().find(|other| other.target == target && other.key != rule.key);
+        let replaced_key = replaced.and_then(|other| other.key.clone()).unwrap_or_default();
         until(deadline, keys::require_master(self.admission.node(), member)).await?;
         let changed = self.change(&leading, KeyCommand::SetRule(rule)).await?;
         let now = Instant::now();
@@ -109,7 +112,7 @@ impl KeysService {
         );
         let uncovered = search.run(vec![target]).await;
         let plain_events = uncovered.iter().any(|data| !data.unexamined);
-        Ok(v1::EncryptResponse { changed, plain_events, uncovered })
+        Ok(v1::EncryptResponse { changed, plain_events, uncovered, replaced_key })
     }
 
     /// Executes a command, and returns whether it changed anything.

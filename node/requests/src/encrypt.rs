@@ -9,7 +9,7 @@ use quick_cache::sync::Cache;
 use reckon_api::Reason;
 use reckon_base::limits;
 use reckon_engine::encryption::DataKey;
-use reckon_engine::engine::keys::{Key, KeyLookUp as _, Keys};
+use reckon_engine::engine::keys::{Key, Keys};
 use reckon_engine::engine::{Command, SnapshotCommand};
 use reckon_member::keys::{self, KeyError};
 use reckon_member::node::Node;
@@ -117,8 +117,8 @@ impl Encrypter {
     ) -> Result<Vec<String>, Status> {
         let reading = read_state(member, deadline, move |reader| {
             let erasure = reader.keys().erasure_revision();
-            let keys: Result<Vec<_>, _> = names.iter().map(|name| reader.key_named(name)).collect();
-            Ok((erasure, names.into_iter().zip(keys?)))
+            let keys = reader.keys_named(&names)?;
+            Ok((erasure, names.into_iter().zip(keys)))
         });
         let ((erasure, keys), mut unknown) = (reading.await?, Vec::new());
         for (name, key) in keys {

@@ -90,6 +90,7 @@ impl Client {
             total.restored += page.restored;
             total.skipped += page.skipped;
             total.renamed += page.renamed;
+            total.erased += page.erased;
             total.out_of_order |= page.out_of_order;
             if page.next_page_token.is_empty() {
                 return Ok(total);

@@ -152,7 +152,7 @@ async fn restore(
     request: v1::RestoreArchiveRequest,
     output: &mut Output,
 ) -> Result<(), Failure> {
-    let v1::RestoreArchiveResponse { restored, skipped, renamed, out_of_order, .. } =
+    let v1::RestoreArchiveResponse { restored, skipped, renamed, erased, out_of_order, .. } =
         match client.restore_archive(request.clone()).await {
             Ok(total) => total,
             Err(error) => return Err(name_stream_of_id(client, error).await.into()),
@@ -171,6 +171,10 @@ async fn restore(
         if has_gap {
             report["events_removed"] = true.into();
         }
+    }
+    if erased > 0 {
+        report["erased_events"] = erased.into();
+        output.notice(&format!("the data of {} is erased", count(erased, "event")))?;
     }
     if out_of_order {
         report["out_of_order"] = true.into();

@@ -233,7 +233,7 @@ impl BackupsService {
         }
         self.node.check_not_fenced().or_status()?;
         if let Some(member) = self.node.member() {
-            let restored = self.describe_restored(&member, &request.cluster_id)?;
+            let restored = self.describe_restored(&member, &request.cluster_id).await?;
             if request.activate {
                 reckon_member::formation::activate(&member).await.or_status()?;
             }
@@ -261,24 +261,24 @@ impl BackupsService {
             Ok((id, manifest, checkpoint))
         });
         let (backup_id, manifest, checkpoint) = fetched.await?;
-        let Manifest { cluster_id, position, last_event_us, epoch, uses_archives, .. } = manifest;
+        let Manifest { cluster_id, position, last_event_us, epoch, .. } = manifest;
         let origin = Origin { cluster_id, backup_id, position, last_event_us };
         let restored = Restored { checkpoint, epoch, origin, activated: request.activate };
         let founding = self.node.found_restored(&request.cluster_id, &request.volume_id, restored);
         let member = founding.await.or_status()?;
-        let restored = self.describe_restored(&member, &request.cluster_id)?;
+        let restored = self.describe_restored(&member, &request.cluster_id).await?;
         tracing::info!(
             backup = restored.backup_id,
             position = restored.position,
             cluster_id = restored.cluster_id,
             "the store was restored from a backup"
         );
-        Ok(v1::RestoredStore { uses_archives, ..restored })
+        Ok(restored)
     }
 
     /// Returns the answer of a node that has already restored this store from a backup. Refuses the request if the node
     /// belongs to another store.
-    fn describe_restored(
+    async fn describe_restored(
         &self,
         member: &Member,
         cluster_id: &str,
@@ -287,6 +287,8 @@ impl BackupsService {
         let origin = self.node.store().origin().filter(|_| own.cluster_id == cluster_id);
         let Origin { cluster_id, backup_id, position, last_event_us } =
             origin.ok_or_else(|| NodeError::already_initialised(own)).or_status()?;
+        let reader = member.reader();
+        let uses_archives = member.offload().run(move || reader.uses_archives()).await;
         Ok(v1::RestoredStore {
             node_id: own.node_id,
             cluster_id: own.cluster_id.clone(),
@@ -295,7 +297,7 @@ impl BackupsService {
             backup_id,
             position,
             last_event_us,
-            uses_archives: false,
+            uses_archives: uses_archives.map_err(reckon_requests::wire::read_failed)?,
         })
     }
 }

@@ -60,12 +60,14 @@ impl ArchivesService {
                 let prepared = admission::read_state(member, deadline, move |reader| {
                     Ok(Restored::of(reader, &target, archived))
                 });
-                let Restored { events, renamed, is_in_target, is_late } = prepared.await??;
+                let Restored { events, renamed, erased, is_in_target, is_late } =
+                    prepared.await??;
                 let mut after_new = is_in_target.iter().skip_while(|is| page.restored == 0 && **is);
                 page.out_of_order |= is_late || after_new.any(|is_in_target| *is_in_target);
                 let outcome =
                     self.importer.restore_events(&leading, &target_stream_id, events).await?;
                 page.renamed += renamed;
+                page.erased += erased;
                 page.restored += outcome.imported;
                 page.skipped += outcome.skipped;
                 if Instant::now() >= end {

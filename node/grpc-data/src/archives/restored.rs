@@ -3,6 +3,7 @@
 
 use reckon_api::Reason;
 use reckon_engine::engine::import::{ImportEvent, ImportMode};
+use reckon_engine::engine::keys::KeyLookUp as _;
 use reckon_engine::engine::{Direction, ReadError, RecordedEvent, StateReader, StreamRead};
 use reckon_engine::event::{EventDraft, KeyId, encode_record};
 use reckon_requests::wire;
@@ -15,6 +16,8 @@ pub(super) struct Restored {
     pub events: Vec<RecordedEvent>,
     /// The number of events with a new id.
     pub renamed: u64,
+    /// The number of events whose data is erased.
+    pub erased: u64,
     /// For each event, whether the target has it already.
     pub is_in_target: Vec<bool>,
     /// The first new event has occurred before the last restored event of the target.
@@ -54,6 +57,10 @@ impl Restored {
             }
             if id_use == IdUse::Free && !restored.is_in_target.contains(&false) {
                 restored.is_late = is_late(reader, target, &event).map_err(wire::read_failed)?;
+            }
+            if let Some(key_id) = event.key_id() {
+                restored.erased +=
+                    u64::from(!reader.is_live_key(key_id).map_err(wire::read_failed)?);
             }
             restored.is_in_target.push(id_use == IdUse::CopyInTarget);
             restored.events.push(event);

@@ -139,12 +139,18 @@ fn without_values(selector: &v1::selector::Kind) -> String {
     }
 }
 
-/// A caller may send a whole token by mistake. Unlike a token, an id has no dot, and an issuer has a colon.
+/// A caller may send a whole token by mistake. Unlike a token, an id has no dot, and an issuer has a colon
+/// or is shorter than a signature.
 fn without_token(target: Option<&v1::RevocationTarget>) -> Value {
     use v1::revocation_target::Kind;
+    const SIGNATURE_CHARS_MIN: usize = 43;
     match target.and_then(|target| target.kind.as_ref()) {
         Some(Kind::TokenId(id)) if !id.contains('.') => json!({"token_id": id}),
-        Some(Kind::Issuer(issuer)) if issuer.contains(':') => json!({"issuer": issuer}),
+        Some(Kind::Issuer(issuer))
+            if issuer.contains(':') || issuer.len() < SIGNATURE_CHARS_MIN =>
+        {
+            json!({"issuer": issuer})
+        }
         Some(Kind::IssuedBeforeUs(time_us)) => json!({"issued_before_us": time_us}),
         _ => Value::Null,
     }

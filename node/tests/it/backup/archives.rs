@@ -78,10 +78,10 @@ async fn restored_store_only_reads_archives_of_origin() {
     let uses_archives = async || {
         back_up(&store.nodes[0], &url).await.expect("a backup").backup.expect("one").uses_archives
     };
-    assert!(!uses_archives().await);
+    assert_eq!(uses_archives().await, Some(false));
     archive(&origin, 2).await;
     store.nodes[0].write_checkpoint().await;
-    assert!(uses_archives().await);
+    assert_eq!(uses_archives().await, Some(true));
 
     let mut restored = empty_nodes(&[&setting]);
     server.configure(&mut restored.nodes[0]);

@@ -286,16 +286,19 @@ async fn commands_report_gaps_order_and_deletions() {
 async fn absent_folder_is_not_created_again() {
     let (root, away) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let folder = root.path().join("volume");
-    let (_store, client) = one_node(&[&setting(&folder)]).await;
+    let (store, client) = one_node(&[&setting(&folder)]).await;
     client_calls::append(&client, &["a", "a"]).await;
     archive(&client, 1).await.unwrap();
     fs::rename(&folder, away.path()).unwrap();
+    let cluster_id = store.nodes[0].status().await.unwrap().cluster_id;
+    fs::create_dir_all(folder.join(cluster_id).join("archives/1")).unwrap();
     client_calls::append(&client, &["other"]).await;
     let streams = Some(v1::scavenge_request::Streams::StreamId("other".to_owned()));
     for dry_run in [false, true] {
         let request = v1::ScavengeRequest { streams: streams.clone(), dry_run, ..below(1) };
         assert_eq!(reason(client.scavenge(request).try_next().await), Some(Reason::ArchiveFailed));
     }
+    fs::remove_dir_all(&folder).unwrap();
     fs::rename(away.path(), &folder).unwrap();
     assert_eq!(archive(&client, 2).await.unwrap()[0].events, 1);
 }

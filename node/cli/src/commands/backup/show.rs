@@ -25,7 +25,8 @@ pub struct Printed<'a> {
     digest: &'a str,
     bytes: u64,
     files: u64,
-    uses_archives: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    uses_archives: Option<bool>,
 }
 
 impl<'a> From<&'a v1::Backup> for Printed<'a> {
@@ -63,8 +64,8 @@ struct PrintedCreated<'a> {
 
 /// Says that a backup lacks the archived events of its store.
 pub fn report_archives(backup: &v1::Backup, output: &mut Output) -> Result<(), Failure> {
-    let notice = "archived events are not in this backup; `reckon archive verify` checks them";
-    output.notices(backup.uses_archives.then(|| notice.to_owned()))
+    let notice = "a backup contains no archived events; `reckon archive verify` checks them";
+    output.notices((backup.uses_archives != Some(false)).then(|| notice.to_owned()))
 }
 
 pub fn print_created(created: &v1::CreatedBackup, output: &mut Output) -> Result<(), Failure> {

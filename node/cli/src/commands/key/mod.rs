@@ -34,7 +34,7 @@ Examples:
         #[command(flatten)]
         streams: RuleStreams,
         /// The name of the key. Default: each stream has its own key, with the name of the stream.
-        #[arg(long, value_name = "NAME")]
+        #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
         key: Option<String>,
     },
     /// List the rules.
@@ -157,7 +157,12 @@ impl RuleStreams {
 }
 
 fn print_rule(answer: &v1::EncryptResponse, output: &mut Output) -> Result<(), Failure> {
-    let v1::EncryptResponse { changed, plain_events, uncovered } = answer;
+    let v1::EncryptResponse { changed, plain_events, uncovered, replaced_key } = answer;
+    if !replaced_key.is_empty() {
+        output.notice(&format!(
+            "earlier data keeps the key `{replaced_key}`, whose erasure no longer examines these streams"
+        ))?;
+    }
     if output.is_json() {
         let uncovered = uncovered_json(uncovered);
         output.json(

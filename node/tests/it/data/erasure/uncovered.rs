@@ -105,5 +105,13 @@ async fn copies_and_other_keys_are_examined() {
     );
     assert_eq!(places(&client.erase_key("acme").await.unwrap().uncovered), [(Snapshots, "acme-1")]);
     assert!(reckon(node, &["snapshot", "list", "user-1"]).contains("erased"));
-    check_commands(node, &[("snapshot load user-1", "error: an erased snapshot at version 0")]);
+    check_commands(
+        node,
+        &[
+            ("snapshot load user-1", "error: an erased snapshot at version 0"),
+            ("archive restore user-1 --into old", "the data of 1 event is erased"),
+            ("key encrypt --prefix none- --key one", ""),
+            ("key encrypt --prefix none- --key two", "keeps the key `one`"),
+        ],
+    );
 }
