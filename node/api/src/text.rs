@@ -39,7 +39,7 @@ pub fn is_blank(data: &[u8], content_type: &str) -> bool {
         || content_type.starts_with("text/")
         || content_type.contains("json");
     let has_no_content = |text: String| match trimmed(&text) {
-        "" => is_text,
+        "" | "\"\"" => is_text,
         content => content == "null",
     };
     data.is_empty() || (data.len() <= BLANK_BYTES_MAX && read(data).is_ok_and(has_no_content))
@@ -93,6 +93,7 @@ mod tests {
         for (data, content_type, expected) in [
             (&b""[..], binary, true),
             (b"null\r\n", "", true),
+            (b"\"\"", "application/json", true),
             (b"\xef\xbb\xbf\n", text, true),
             (b"\xff\xfe\r\0\n\0", text, true),
             (b"\n", binary, false),

@@ -49,8 +49,13 @@ leader_handlers! {
     status(KeyStatusRequest) -> KeyStatusResponse => this.describe(&leading).await;
     forget_location(ForgetLocationRequest) -> ForgetLocationResponse => {
         wire::check_key_location(&request.url)?;
-        let command = KeyCommand::ForgetLocation(request.url);
-        Ok(v1::ForgetLocationResponse { changed: this.change(&leading, command).await? })
+        // Backups may have named the folder with a final slash and without.
+        let other = request.url.strip_suffix('/').map_or_else(|| format!("{}/", request.url), str::to_owned);
+        let mut changed = false;
+        for url in [request.url, other] {
+            changed |= this.change(&leading, KeyCommand::ForgetLocation(url)).await?;
+        }
+        Ok(v1::ForgetLocationResponse { changed })
     };
 }
 
@@ -112,7 +117,7 @@ impl KeysService {
         );
         let uncovered = search.run(vec![target]).await;
         let plain_events = uncovered.iter().any(|data| !data.unexamined);
-        Ok(v1::EncryptResponse { changed, plain_events, uncovered, replaced_key })
+        Ok(v1::EncryptResponse { changed, plain_events, uncovered, replaced_key, examined: true })
     }
 
     /// Executes a command, and returns whether it changed anything.

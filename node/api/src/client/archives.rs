@@ -2,10 +2,11 @@
 
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
-use tonic::{Code, Request};
+use tonic::{Code, Request, Streaming};
 
 use super::call::{calls, within};
 use super::channel::NodeChannel;
+use super::endpoints::Target;
 use super::error::Error;
 use super::{Client, MESSAGE_BYTES_MAX, pages, streams};
 use crate::v1::archives_client::ArchivesClient;
@@ -54,28 +55,17 @@ paged! {
 }
 
 impl Client {
-    /// Reads archived events in order. An error ends the read; `from_version` continues it.
+    /// Reads archived events in order. If a node fails, another one continues. An error ends the read; `from_version`
+    /// continues it.
     pub fn read_archive(
         &self,
         request: v1::ReadArchiveRequest,
     ) -> BoxStream<'static, Result<v1::Event, Error>> {
-        let client = self.clone();
-        let opening = async move {
-            let opened = client.until_answered(|target, timeout| {
-                let request = Request::new(request.clone());
-                async move {
-                    let mut calls = archives(target.channel);
-                    let answer = within(&target.address, timeout, calls.read(request)).await?;
-                    Ok((target.address, answer.into_inner()))
-                }
-            });
-            let (address, pages) = opened.await?;
-            let pages = pages.map_err(move |status| Error::of_status(&address, &status));
-            let events =
-                pages.map_ok(|page| stream::iter(page.events.into_iter().map(Ok::<_, Error>)));
-            Ok::<_, Error>(events.try_flatten().boxed())
-        };
-        stream::once(opening).try_flatten().boxed()
+        let read = ArchiveRead { client: self.clone(), request, open: None };
+        let pages = stream::try_unfold(read, |mut read| async move {
+            Ok::<_, Error>(read.next_page().await?.map(|events| (events, read)))
+        });
+        pages.map_ok(|events| stream::iter(events.into_iter().map(Ok))).try_flatten().boxed()
     }
 
     /// Appends archived events to another stream, and returns the totals of all pages. The deadline applies to each
@@ -112,6 +102,54 @@ impl Client {
             })
         });
         answer.await.map(drop)
+    }
+}
+
+/// A read of archives. Its request names the version with which a new call continues.
+struct ArchiveRead {
+    client: Client,
+    request: v1::ReadArchiveRequest,
+    /// A call that has returned events.
+    open: Option<(Target, Streaming<v1::ReadArchiveResponse>)>,
+}
+
+impl ArchiveRead {
+    /// Only a call that has returned events is replaced, so the read cannot repeat for ever.
+    async fn next_page(&mut self) -> Result<Option<Vec<v1::Event>>, Error> {
+        if let Some((target, mut pages)) = self.open.take() {
+            match pages.message().await {
+                Ok(page) => return Ok(self.continue_after(page, target, pages)),
+                Err(status) => {
+                    let error = Error::of_status(&target.address, &status);
+                    self.client.prepare_reopen(&target, error).await?;
+                }
+            }
+        }
+        let opening = self.client.until_answered(|target, timeout| {
+            let request = Request::new(self.request.clone());
+            async move {
+                let mut calls = archives(target.channel.clone());
+                let answer = within(&target.address, timeout, calls.read(request)).await?;
+                Ok((target, answer.into_inner()))
+            }
+        });
+        let (target, mut pages) = opening.await?;
+        let page = pages.message().await.map_err(|it| Error::of_status(&target.address, &it))?;
+        Ok(self.continue_after(page, target, pages))
+    }
+
+    fn continue_after(
+        &mut self,
+        page: Option<v1::ReadArchiveResponse>,
+        target: Target,
+        pages: Streaming<v1::ReadArchiveResponse>,
+    ) -> Option<Vec<v1::Event>> {
+        let events = page?.events;
+        if let Some(last) = events.last() {
+            self.request.from_version = last.version + 1;
+        }
+        self.open = Some((target, pages));
+        Some(events)
     }
 }
 

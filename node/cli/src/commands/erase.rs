@@ -4,7 +4,9 @@ use reckon_api::{Client, v1};
 use serde_json::json;
 
 use crate::failure::Failure;
-use crate::output::uncovered::{print_uncovered, uncovered_json};
+use crate::output::uncovered::{
+    older_node_notice, print_uncovered, uncovered_json, uncovered_places,
+};
 use crate::output::{Output, escape_control};
 
 const READABLE: &str = "still readable";
@@ -38,10 +40,11 @@ impl Erase {
         if !self.yes {
             return Err(Failure::usage("no backup can undo an erasure: confirm it with --yes"));
         }
-        let names_stream = self.stream.is_some();
         let target = self.key.map(Target::Key).or(self.stream.map(Target::StreamId));
         let answer = client.erase(v1::EraseRequest { target }).await?;
         let key = answer.key.unwrap_or_default();
+        let uncovered = uncovered_places(&answer.uncovered, answer.examined);
+        output.notices(older_node_notice(answer.examined))?;
         if output.is_json() {
             output.json(&json!({
                 "key": key.name,
@@ -50,9 +53,9 @@ impl Erase {
                 "readable_events": answer.readable_events,
                 "backup_locations": answer.backup_locations,
                 "restored": answer.restored,
-                "uncovered": uncovered_json(&answer.uncovered),
+                "uncovered": uncovered_json(&uncovered),
             }))?;
-            return print_uncovered(&answer.uncovered, READABLE, output);
+            return print_uncovered(&uncovered, READABLE, output);
         }
         let backups = match answer.backup_locations {
             0 => String::new(),
@@ -60,16 +63,11 @@ impl Erase {
             count => format!(", also at {count} backup locations"),
         };
         output.line(&format!("the key {} is erased{backups}", escape_control(&key.name)))?;
-        print_uncovered(&answer.uncovered, READABLE, output)?;
-        match answer.readable_events {
-            _ if !answer.uncovered.is_empty() => {}
-            // An older node names no places.
-            Some(true) => output.line(
+        print_uncovered(&uncovered, READABLE, output)?;
+        if !answer.examined && answer.readable_events == Some(true) {
+            output.line(
                 "the stream still has readable events: they are not encrypted, or have another key",
-            )?,
-            None if names_stream => output
-                .line("the stream could not be examined: it may still have readable events")?,
-            _ => {}
+            )?;
         }
         if answer.restored {
             output

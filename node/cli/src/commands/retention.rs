@@ -129,6 +129,7 @@ impl Retention {
 
 async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
     let answer = client.retention(v1::GetRetentionRequest {}).await?;
+    output.notices(Some(answer.defect).filter(|defect| !defect.is_empty()))?;
     let rules = RetentionFile::from(answer.retention.unwrap_or_default());
     let status = answer.status.unwrap_or_default();
     if output.is_json() {

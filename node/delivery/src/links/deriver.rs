@@ -170,19 +170,21 @@ impl<'a> Derived<'a> {
         may_copy_version: bool,
     ) -> Self {
         let view = source.event();
-        // A version that the transform has only copied from the source says nothing about the new data.
-        let stated =
-            changes.metadata.as_ref().and_then(|it| metadata_version(it, DEFAULT_CONTENT_TYPE));
-        let stated = stated.filter(|&version| {
-            !may_copy_version
-                || Some(version) != metadata_version(view.metadata, view.metadata_content_type)
-        });
-        let is_changed = |data: &Vec<u8>| !is_same_json(data, &plain_json(view.data));
-        // Versions belong to a type.
-        let is_retyped = changes.event_type.as_ref().is_some_and(|new| new != view.event_type);
         let drops_hint = changes.metadata.is_some()
             && hinted_version(view.metadata, view.metadata_content_type)
                 > Some(view.schema_version);
+        // A version that the transform has only copied from the source says nothing about the new data.
+        let is_copied = |version| {
+            let in_metadata = || metadata_version(view.metadata, view.metadata_content_type);
+            (drops_hint && version == view.schema_version)
+                || (may_copy_version && Some(version) == in_metadata())
+        };
+        let stated =
+            changes.metadata.as_ref().and_then(|it| metadata_version(it, DEFAULT_CONTENT_TYPE));
+        let stated = stated.filter(|&version| !is_copied(version));
+        let is_changed = |data: &Vec<u8>| !is_same_json(data, &plain_json(view.data));
+        // Versions belong to a type.
+        let is_retyped = changes.event_type.as_ref().is_some_and(|new| new != view.event_type);
         let origin = SourceEvent {
             is_data_changed: stated.is_none()
                 && (is_retyped || drops_hint || changes.data.as_ref().is_some_and(is_changed)),

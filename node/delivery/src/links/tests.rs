@@ -154,6 +154,15 @@ fn changed_data_is_marked_or_has_stated_version() {
 }
 
 #[test]
+fn unclear_version_is_not_stated_by_copying_it() {
+    let mut store = Store::new("", "{'metadata': {'schema_version': event.schema_version}}");
+    store.append("orders-1", "{}", br#"{"schema_version": "v2"}"#);
+    store.catch_up();
+    let events = store.events();
+    assert!(String::from_utf8_lossy(events[0].event().metadata).contains("source_data_changed"));
+}
+
+#[test]
 fn failed_filter_skips_and_failed_transform_copies() {
     let mut store = Store::new("event.data.total > 1", "{'data': event.data.missing}");
     for data in [r#"{"total": 0}"#, "{}", r#"{"total": 2}"#] {

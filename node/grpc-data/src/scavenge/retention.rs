@@ -6,6 +6,7 @@ use reckon_engine::engine::{Command, FeatureLevel, Outcome};
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::leading::Leading;
 use reckon_requests::{outcome_or_status, wire};
+use reckon_retention::scavenge::retention::Retention;
 use tonic::Status;
 
 use super::ScavengeService;
@@ -53,6 +54,8 @@ impl ScavengeService {
             Reason::Internal.plain(format!("the retention rules cannot be read: {error}"))
         })?;
         let status = Some(wire::retention_status(self.keeper.report()));
-        Ok(v1::GetRetentionResponse { retention: Some(retention), status })
+        let defect = Retention::compile_new(&retention).err().map(|error| error.to_string());
+        let defect = defect.unwrap_or_default();
+        Ok(v1::GetRetentionResponse { retention: Some(retention), status, defect })
     }
 }

@@ -60,6 +60,7 @@ async fn erase_here(
         readable_events: (names_stream && (is_readable || uncovered.is_empty()))
             .then_some(is_readable),
         uncovered,
+        examined: true,
         changed: outcome.changed,
         backup_locations,
         restored: member.reader().restored_us() > 0 || node.store().origin().is_some(),

@@ -118,7 +118,7 @@ mod tests {
             progress_at_us: 1_000_000,
             ..v1::RetentionStatus::default()
         };
-        let answer = v1::GetRetentionResponse { retention: None, status: Some(report) };
+        let answer = v1::GetRetentionResponse { status: Some(report), ..Default::default() };
         let RetentionStatus { last_pass, events, held, .. } = retention_view(answer).status;
         assert_eq!((last_pass, events), (Some(time(9_000_000)), 3));
         let held = held.unwrap();

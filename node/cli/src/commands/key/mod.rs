@@ -9,7 +9,9 @@ use serde_json::json;
 
 use crate::failure::Failure;
 use crate::output::Output;
-use crate::output::uncovered::{print_uncovered, uncovered_json};
+use crate::output::uncovered::{
+    older_node_notice, print_uncovered, uncovered_json, uncovered_places,
+};
 
 /// Encrypt streams, and show their keys.
 #[derive(Debug, clap::Args)]
@@ -95,6 +97,9 @@ impl Key {
         use v1::get_key_request::Target;
         match self.command {
             KeyCommand::Encrypt { streams, key } => {
+                if streams.prefix.as_deref() == Some("") {
+                    output.notice("the prefix is empty, so the rule is for all streams")?;
+                }
                 let rule = Some(streams.into_rule(key));
                 print_rule(&client.encrypt(v1::EncryptRequest { rule }).await?, output)
             }
@@ -157,7 +162,9 @@ impl RuleStreams {
 }
 
 fn print_rule(answer: &v1::EncryptResponse, output: &mut Output) -> Result<(), Failure> {
-    let v1::EncryptResponse { changed, plain_events, uncovered, replaced_key } = answer;
+    let v1::EncryptResponse { changed, plain_events, uncovered, replaced_key, examined } = answer;
+    let uncovered = &uncovered_places(uncovered, *examined);
+    output.notices(older_node_notice(*examined))?;
     if !replaced_key.is_empty() {
         output.notice(&format!(
             "earlier data keeps the key `{replaced_key}`, whose erasure no longer examines these streams"
