@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+const TIMER_STEP: Duration = Duration::from_millis(1);
+
 /// Limits a transfer to a number of bytes per second.
 #[derive(Debug)]
 pub struct Pace {
@@ -18,7 +20,10 @@ impl Pace {
 
     /// Waits until the chunks before this one are within the limit, and counts `bytes` for the next call.
     pub async fn wait(&mut self, bytes: usize) {
-        tokio::time::sleep_until(self.free_at).await;
+        // The timer rounds up to a millisecond, which alone would limit the rate.
+        if self.free_at > Instant::now() + TIMER_STEP {
+            tokio::time::sleep_until(self.free_at).await;
+        }
         let micros = (bytes as u64).saturating_mul(1_000_000) / self.bytes_per_second_max;
         // Unused time is not saved: it would allow a burst, which this limit must prevent.
         self.free_at = self.free_at.max(Instant::now()) + Duration::from_micros(micros);

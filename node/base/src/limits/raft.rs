@@ -88,6 +88,9 @@ pub const SNAPSHOT_KNOWN_TIMEOUT: Duration = Duration::from_secs(10);
 pub const REPAIR_LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two attempts to repair a damaged file.
 pub const REPAIR_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Attempts to repair the same damage that interrupt a merge. Later ones wait for it: otherwise a repair that cannot
+/// succeed would prevent all long merges.
+pub const REPAIR_INTERRUPTIONS_MAX: u32 = 10;
 /// Time that a starting member tries to repair damaged files before it starts Raft without them. The limit
 /// prevents a deadlock with another member that waits for this one to repair its own files.
 pub const REPAIR_BEFORE_START_MAX: Duration = Duration::from_secs(20);
@@ -101,6 +104,12 @@ pub const PREFETCH_QUEUED_MAX: usize = 64;
 /// Bytes of a file in one message: small enough to be sent between two pages for a client, and large enough
 /// to cost little.
 pub const FETCH_CHUNK_BYTES: u64 = 256 * 1024;
+/// Sealed files that a member fetches at the same time.
+pub const FETCH_FILES_AT_ONCE: usize = 4;
+/// The flow-control window of the connection for one file, in bytes. It is full whenever the rate is limited.
+pub const FETCH_WINDOW_BYTES: u32 = 2 * 1024 * 1024;
+/// How often a member whose disk is short of space checks whether a transfer keeps replaced files.
+pub const TRANSFER_SPACE_LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time without a message from the member that sends a file.
 pub const FETCH_STALL_MAX: Duration = Duration::from_secs(10);
 /// Longest time without a message from a member that installs a checkpoint. It is above `FETCH_STALL_MAX`,

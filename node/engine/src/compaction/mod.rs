@@ -181,6 +181,17 @@ impl Compaction {
         }
     }
 
+    /// A merge of newer seals and of a lower level that can run beside a running one. Reads no file.
+    pub fn merge_beside(&self, store: &Store, running: &MergePlan) -> Option<MergePlan> {
+        let next_pass = self.next_point(&*store.checkpoint()?);
+        let may_run = |plan: &MergePlan| {
+            plan.level < running.level
+                && plan.seals.start() > running.seals.end()
+                && self.pass.as_ref().is_none_or(|pass| pass.permits(plan))
+        };
+        store.merge_due_until(next_pass.map_or(u64::MAX, |point| point.last_seal), &may_run)
+    }
+
     /// Continues after a task. `reclaimed` is `None` if the task failed or was left out: the next pass tries again.
     pub fn finish_task(&mut self, task: &Task, reclaimed: Option<&Reclaimed>) {
         match reclaimed {

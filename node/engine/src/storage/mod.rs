@@ -47,7 +47,7 @@ pub use recovery::Recovery;
 pub use run::{RunEntries, RunReader, RunWriter};
 pub use sealed::{Sealed, SealedLayer, SealedRecords};
 pub use store::{
-    CACHE_BYTES_DEFAULT, KeyEntries, MergePlan, OpenError, Options, Pin, Reclaimed, RemovedPart,
-    RemovedPartOf, SealInput, SealedFile, Share, Staged, Store, StoreError,
+    CACHE_BYTES_DEFAULT, Interruption, KeyEntries, MergePlan, OpenError, Options, Pin, Reclaimed,
+    RemovedPart, RemovedPartOf, SealInput, SealedFile, Share, Staged, Store, StoreError,
 };
 pub use table::Summary;

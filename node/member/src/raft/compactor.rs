@@ -1,14 +1,17 @@
 //! Maintains sealed files in the background: merges runs, and reclaims the space of removed events.
 //!
 //! Each member works at its own speed. [`Compaction`] decides on the order, so that all members end up with the
-//! same files. No other task waits for more than one file, and the compactor leaves the disk space that appends and
-//! seals need. It pauses while memory is critical, except to free space on a full disk.
+//! same files. Smaller merges run beside a large one. No other task waits for more than one file, and the compactor
+//! leaves the disk space that appends and seals need. It pauses while memory is critical, except to free space on a full
+//! disk.
 //!
 //! A run is a sealed index file. A seal writes the overlay, the part of the state in memory, to immutable files.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reckon_base::limits;
 use reckon_base::offload::Offload;
@@ -16,6 +19,7 @@ use reckon_engine::compaction::{Allowed, Compaction, Step, TIMES_UNTIL_ANY, Task
 use reckon_engine::storage::{MergePlan, Share, Store, StoreError};
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::fetcher::Rewriting;
 use super::intake::{DiskLevel, Intake};
@@ -162,7 +166,7 @@ impl Compactor {
                 None => return Ok(done),
                 Some(Step::Planned) => {}
                 Some(Step::Merge(plan)) => {
-                    allowed.merges = self.merge(plan).await?;
+                    allowed.merges = self.merge(compaction, plan).await?;
                     done &= allowed.merges;
                 }
                 Some(Step::Reclaim(task)) => {
@@ -209,8 +213,44 @@ impl Compactor {
         Ok(true)
     }
 
-    /// Executes a merge. Returns false if it has to wait for free disk space.
-    async fn merge(&self, plan: MergePlan) -> Result<bool, StoreError> {
+    /// Executes a merge, and the smaller ones that become due meanwhile. Returns false if it has to wait for free disk
+    /// space.
+    async fn merge(
+        &self,
+        compaction: &Mutex<Compaction>,
+        plan: MergePlan,
+    ) -> Result<bool, StoreError> {
+        let ended = CancellationToken::new();
+        let merging = self.merge_alone(plan.clone()).inspect(|_| ended.cancel());
+        // Neither is dropped early: its thread would go on, beside the next task that replaces files.
+        let (merged, beside) = tokio::join!(merging, self.merge_beside(compaction, &plan, &ended));
+        beside.and(merged)
+    }
+
+    fn merge_beside<'a>(
+        &'a self,
+        compaction: &'a Mutex<Compaction>,
+        running: &'a MergePlan,
+        ended: &'a CancellationToken,
+    ) -> BoxFuture<'a, Result<(), StoreError>> {
+        let mut checkpoints = self.checkpoints.clone();
+        Box::pin(async move {
+            while !ended.is_cancelled() {
+                let due = compaction.lock().merge_beside(&self.store, running);
+                if let Some(plan) = due.filter(|_| !self.pauses_for_memory())
+                    && self.merge(compaction, plan).await?
+                {
+                    continue;
+                }
+                if !matches!(ended.run_until_cancelled(checkpoints.changed()).await, Some(Ok(()))) {
+                    break;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    async fn merge_alone(&self, plan: MergePlan) -> Result<bool, StoreError> {
         let leave = self.intake.merge_reserve_bytes(plan.bytes());
         if !self.has_free(plan.bytes().saturating_add(leave)) {
             tracing::debug!(bytes = plan.bytes(), "a merge waits for free disk space");
@@ -250,6 +290,8 @@ impl Compactor {
             reclaimed = match self.offload.run_in_background(move || work.execute(&store)).await {
                 Ok(reclaimed) => Some(reclaimed),
                 Err(error) if error.is_temporary() => None,
+                // The task stays the next one.
+                Err(StoreError::Interrupted) => return Err(StoreError::Interrupted),
                 Err(error) => {
                     compaction.lock().finish_task(task, None);
                     return Err(error);

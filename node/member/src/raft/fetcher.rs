@@ -1,5 +1,8 @@
-//! Fetches sealed files from another member into the staging folder, and encoded checkpoints into memory. Interrupted
-//! transfers are resumed. The rate is limited, so that the other member can still serve its clients.
+//! Fetches sealed files from other members into the staging folder, and encoded checkpoints into memory. Interrupted
+//! transfers are resumed. The rate is limited, so that the other members can still serve their clients.
+//!
+//! Members have mostly the same files, and the name of a file contains its digest. So any voter may send a file, but
+//! only the member that offered the checkpoint is sure to have it.
 
 use std::sync::Arc;
 
@@ -7,18 +10,20 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
-use reckon_api::v1;
+use parking_lot::Mutex as SyncMutex;
+use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_base::offload::Offload;
 use reckon_base::pace::Pace;
 use reckon_engine::storage::{Checkpoint, FileMeta, Store, StoreError};
+use reckon_log::types::StoredMembership;
 use ring::digest;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tonic::Status;
 
 use super::network::{Connections, InvalidAddress, client};
 use super::offers;
-use super::snapshot::UnreadableCheckpoint;
+use super::snapshot::{UnreadableCheckpoint, decode_membership};
 
 /// Why a file or a checkpoint could not be fetched.
 #[derive(Debug, thiserror::Error)]
@@ -51,6 +56,11 @@ impl FetchError {
             Self::Store(error) => error.retryable(),
         }
     }
+
+    /// Whether the other member answered that it cannot send this file. It may have others.
+    fn is_refusal(&self) -> bool {
+        matches!(self, Self::Peer(status) if Reason::of(status) == Some(Reason::NotReady))
+    }
 }
 
 /// The member that files are fetched from.
@@ -62,12 +72,36 @@ pub struct SourceMember {
     pub envelope: v1::Envelope,
 }
 
+impl SourceMember {
+    /// The members to ask first, one for each file that is fetched at the same time: this one and the other voters.
+    fn with_other_voters(&self, membership: &StoredMembership) -> Vec<Self> {
+        let v1::Envelope { from_node_id: own, to_node_id: offering, .. } = self.envelope;
+        let others = membership.voter_ids().filter(|id| ![own, offering].contains(id));
+        let others = others.filter_map(|to_node_id| {
+            let address = membership.get_node(&to_node_id)?.peer_address.clone();
+            Some(Self { address, envelope: v1::Envelope { to_node_id, ..self.envelope.clone() } })
+        });
+        let all: Vec<_> = std::iter::once(self.clone()).chain(others).collect();
+        all.into_iter().cycle().take(limits::FETCH_FILES_AT_ONCE).collect()
+    }
+}
+
 /// Held by each task that replaces sealed files (merge, reclaim, installation, repair), from reading the list of files
 /// until the replacement. So no task removes files that another one counts on.
 pub type Rewriting = Arc<Mutex<()>>;
 
 /// The bytes of a file, in chunks.
 type Chunks = BoxStream<'static, Result<Bytes, FetchError>>;
+
+/// What the concurrent transfers of a checkpoint's files share.
+struct Transfers<'a> {
+    store: Store,
+    offering: &'a SourceMember,
+    missing: SyncMutex<std::vec::IntoIter<FileMeta>>,
+    pace: Mutex<Pace>,
+    /// Counts further bytes as present.
+    count: &'a (dyn Fn(u64) + Sync),
+}
 
 /// Fetches the files of a checkpoint that this volume lacks.
 #[derive(Debug, Clone)]
@@ -80,29 +114,42 @@ pub struct Fetcher {
 }
 
 impl Fetcher {
+    /// Takes the turn to replace sealed files. Interrupts a merge that has it.
+    pub async fn take_turn_from_merge(&self) -> OwnedMutexGuard<()> {
+        let _interruption = self.store.interrupt_merges();
+        Arc::clone(&self.rewriting).lock_owned().await
+    }
+
     /// Returns when every file of the checkpoint is present or staged, and this program can read it. `progress`
     /// receives the number of bytes that are present, at least once per chunk.
     pub async fn fetch(
         &self,
         checkpoint: &Arc<Checkpoint>,
         source: &SourceMember,
-        mut progress: impl FnMut(u64),
+        mut progress: impl FnMut(u64) + Send,
     ) -> Result<(), FetchError> {
         let (store, wanted) = (self.store.clone(), Arc::clone(checkpoint));
         self.offload.run(move || store.clear_staging_for(&wanted)).await?;
         let missing = self.store.missing_files(checkpoint);
         let catalogue_bytes = Checkpoint::catalogue_bytes(checkpoint.state_bytes());
-        let store = self.store.with_added_reserve(catalogue_bytes);
         let lacking: u64 = missing.iter().map(|file| file.bytes).sum();
-        let mut there = checkpoint.file_bytes().saturating_sub(lacking);
-        let mut pace = Pace::new(self.bytes_per_second_max);
-        progress(there);
-        for file in missing {
-            let mut received = |bytes| progress(there + bytes);
-            self.fetch_file(&store, &file, source, &mut pace, &mut received).await?;
-            there += file.bytes;
-            progress(there);
-        }
+        let mut present = checkpoint.file_bytes().saturating_sub(lacking);
+        progress(present);
+        let count = SyncMutex::new(|bytes| {
+            present += bytes;
+            progress(present);
+        });
+        let transfers = Transfers {
+            store: self.store.with_added_reserve(catalogue_bytes),
+            offering: source,
+            missing: SyncMutex::new(missing.into_iter()),
+            pace: Mutex::new(Pace::new(self.bytes_per_second_max)),
+            count: &|bytes| (count.lock())(bytes),
+        };
+        let membership = decode_membership(&checkpoint.membership).unwrap_or_default();
+        let members = source.with_other_voters(&membership);
+        let fetching = members.iter().map(|member| self.fetch_in_turn(&transfers, member));
+        futures::future::try_join_all(fetching).await?;
         let (store, checkpoint) = (self.store.clone(), Arc::clone(checkpoint));
         self.offload.run(move || store.check_received(&checkpoint)).await?;
         Ok(())
@@ -139,16 +186,44 @@ impl Fetcher {
         checked.await.map(Bytes::from).ok_or(FetchError::Digest)
     }
 
+    /// Fetches one missing file after the other. The offering member sends those that `preferred` does not.
+    async fn fetch_in_turn<'a>(
+        &self,
+        transfers: &Transfers<'a>,
+        mut preferred: &'a SourceMember,
+    ) -> Result<(), FetchError> {
+        let offering = transfers.offering;
+        loop {
+            let Some(file) = transfers.missing.lock().next() else { return Ok(()) };
+            let mut counted = 0;
+            match self.fetch_file(transfers, &file, preferred, &mut counted).await {
+                Err(error) if preferred.envelope != offering.envelope => {
+                    tracing::debug!(%error, from = preferred.address, "another member sends the file");
+                    if !error.is_refusal() {
+                        preferred = offering;
+                    }
+                    self.fetch_file(transfers, &file, offering, &mut counted).await?;
+                }
+                fetched => fetched?,
+            }
+        }
+    }
+
+    /// `counted`: the bytes of this file that count as present already.
     async fn fetch_file(
         &self,
-        store: &Store,
+        transfers: &Transfers<'_>,
         file: &FileMeta,
         source: &SourceMember,
-        pace: &mut Pace,
-        progress: &mut impl FnMut(u64),
+        counted: &mut u64,
     ) -> Result<(), FetchError> {
-        let (store, meta) = (store.clone(), file.clone());
+        let mut progress = |received: u64| {
+            (transfers.count)(received.saturating_sub(*counted));
+            *counted = received.max(*counted);
+        };
+        let (store, meta) = (transfers.store.clone(), file.clone());
         let mut staged = self.offload.run(move || store.stage(&meta)).await?;
+        progress(staged.received());
         let request = v1::FetchFileRequest {
             envelope: Some(source.envelope.clone()),
             name: file.name.clone(),
@@ -159,12 +234,13 @@ impl Fetcher {
         let mut chunks = self.open(source, request).await?;
         while staged.received() < file.bytes {
             let Some(chunk) = next(&mut chunks, &file.name).await? else { break };
-            pace.wait(chunk.len()).await;
+            transfers.pace.lock().await.wait(chunk.len()).await;
             staged = self.offload.run(move || staged.write(&chunk).map(|()| staged)).await?;
             progress(staged.received());
         }
         // This checks the digest that the checkpoint names.
         self.offload.run(move || staged.finish()).await?;
+        progress(file.bytes);
         Ok(())
     }
 
@@ -174,7 +250,8 @@ impl Fetcher {
         request: v1::FetchFileRequest,
     ) -> Result<Chunks, FetchError> {
         let name = request.name.clone();
-        let mut peer = client(self.connections.open(&source.address)?);
+        let window_bytes = limits::FETCH_WINDOW_BYTES;
+        let mut peer = client(self.connections.open_with_window(&source.address, window_bytes)?);
         let opened = tokio::time::timeout(limits::FETCH_STALL_MAX, peer.fetch_file(request)).await;
         let messages = opened.map_err(|_elapsed| FetchError::Stalled(name))?.map_err(Box::new)?;
         let chunks = messages.into_inner().map_ok(|message| message.chunk);
@@ -227,9 +304,27 @@ async fn gather<'a>(
 #[cfg(test)]
 mod tests {
     use futures::stream;
-    use parking_lot::Mutex as SyncMutex;
+    use reckon_log::types::{Membership, PeerNode};
 
     use super::*;
+
+    #[test]
+    fn files_come_from_other_voters_too() {
+        let envelope = v1::Envelope { from_node_id: 9, to_node_id: 1, ..v1::Envelope::default() };
+        let offering = SourceMember { address: "host-1".to_owned(), envelope };
+        let node =
+            |id| (id, PeerNode { peer_address: format!("host-{id}"), ..PeerNode::default() });
+        for (voters, expected) in
+            [(&[1][..], [1, 1, 1, 1]), (&[1, 2, 9], [1, 2, 1, 2]), (&[1, 2, 3], [1, 2, 3, 1])]
+        {
+            let nodes = std::collections::BTreeMap::from([1, 2, 3, 4, 9].map(node));
+            let membership = Membership::new(vec![voters.iter().copied().collect()], nodes);
+            let members =
+                offering.with_other_voters(&StoredMembership::new(None, membership.unwrap()));
+            let asked = members.into_iter().map(|it| (it.envelope.to_node_id, it.address));
+            assert_eq!(asked.collect::<Vec<_>>(), expected.map(|id| (id, format!("host-{id}"))));
+        }
+    }
 
     /// Gathers `file` from a member that interrupts each transfer after `chunks` chunks of three bytes.
     async fn gathered(

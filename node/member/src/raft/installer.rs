@@ -66,7 +66,7 @@ impl Installer {
         vote: Vote,
         offer: v1::InstallSnapshotRequest,
         source: SourceMember,
-        mut progress: impl FnMut(u64),
+        mut progress: impl FnMut(u64) + Send,
     ) -> Result<Vote, InstallError> {
         let _turn = self.turn.try_acquire().map_err(|_taken| InstallError::Busy)?;
         let encoded = match &offer.checkpoint_file {
@@ -81,7 +81,7 @@ impl Installer {
             from = source.address,
             "installing a checkpoint"
         );
-        let alone = Arc::clone(&self.fetcher.rewriting).lock_owned().await;
+        let alone = self.fetcher.take_turn_from_merge().await;
         self.fetcher.fetch(&checkpoint, &source, progress).await?;
         self.intake.set_state_bytes(checkpoint.state_bytes());
         let snapshot = snapshot::snapshot(checkpoint).map_err(UnreadableCheckpoint::Membership)?;

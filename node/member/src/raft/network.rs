@@ -38,7 +38,7 @@ use tonic_types::StatusExt as _;
 use super::channels::Channels;
 use super::intake::Intake;
 use super::offers::Offers;
-use super::sends::SnapshotSends;
+use super::sends::{self, SnapshotSends};
 use super::snapshot::SnapshotData;
 use super::wire::{self, InvalidMessage, StreamAppendResult};
 
@@ -65,14 +65,19 @@ impl Connections {
 
     /// Returns a separate connection, which is made when first used. Keep-alives detect a peer that stopped answering.
     pub fn open(&self, address: &str) -> Result<Channel, InvalidAddress> {
+        self.open_with_window(address, limits::PEER_WINDOW_BYTES)
+    }
+
+    /// Like [`Connections::open`], with the number of bytes that the peer may send ahead.
+    pub fn open_with_window(&self, address: &str, bytes: u32) -> Result<Channel, InvalidAddress> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|source| InvalidAddress { address: address.to_owned(), source })?
             .tcp_nodelay(true)
             .http2_keep_alive_interval(limits::PEER_KEEP_ALIVE_INTERVAL)
             .keep_alive_timeout(limits::PEER_KEEP_ALIVE_TIMEOUT)
             .keep_alive_while_idle(true)
-            .initial_stream_window_size(limits::PEER_WINDOW_BYTES)
-            .initial_connection_window_size(limits::PEER_WINDOW_BYTES);
+            .initial_stream_window_size(bytes)
+            .initial_connection_window_size(bytes);
         Ok(self.dial.dial(endpoint))
     }
 
@@ -442,8 +447,13 @@ impl NetSnapshot<TypeConfig> for PeerLink {
         // Keeps the files, and the log behind them, until the peer has both.
         let _pin = self.source.store.pin();
         let _sending = self.source.sends.begin(checkpoint.applied.index);
+        let (store, disk_level) = (&self.source.store, self.intake.disk_level());
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
+            () = sends::wait_until_space_is_needed(store, &checkpoint, disk_level) => {
+                tracing::warn!(to = self.address, "the disk is short of space: a newer checkpoint is offered");
+                Err(unreachable("the files of the checkpoint are replaced").into())
+            }
             answer = self.offer_checkpoint(vote, &checkpoint) => Ok(SnapshotResponse::new(answer?)),
         }
     }

@@ -67,11 +67,12 @@ impl Repairer {
             if self.has_damaged_files() {
                 tracing::error!(files = ?self.damaged_files(), "files are damaged; fetching them from another member");
             }
+            let mut interruptions = 0;
             while self.has_damaged_files() && !closed.is_closed() {
                 let sources =
                     self.other_members(&raft.metrics().borrow_watched().membership_config);
                 for source in sources {
-                    match self.replace_from(&source, Some(&engine)).await {
+                    match self.replace_from(&source, Some(&engine), &mut interruptions).await {
                         Ok(true) => {
                             self.read_removals(&engine).await;
                             break;
@@ -107,7 +108,7 @@ impl Repairer {
                 break;
             }
             for source in &sources {
-                match self.replace_from(source, None).await {
+                match self.replace_from(source, None, &mut 0).await {
                     Ok(true) => return self.align_log(log).await.map_err(RepairError::Log),
                     Ok(false) => {}
                     Err(error) => self.log_failed_attempt(source, &error),
@@ -142,11 +143,12 @@ impl Repairer {
 
     /// Takes the files of a member with the same number of seals. Before the start, without an engine that would have
     /// to match, it also installs a newer checkpoint: that contains only committed entries. Returns false if the member
-    /// has neither.
+    /// has neither. `interruptions` counts the attempts that did not wait for a merge.
     async fn replace_from(
         &self,
         source: &SourceMember,
         engine: Option<&SharedEngine>,
+        interruptions: &mut u32,
     ) -> Result<bool, FetchError> {
         let store = self.fetcher.store.clone();
         let use_of = |seal: u64, contents: &[u8]| {
@@ -160,7 +162,12 @@ impl Repairer {
         let Some(offered) = self.fetch_useful_checkpoint(source, useful).await? else {
             return Ok(false);
         };
-        let _alone = self.fetcher.rewriting.lock().await;
+        let _alone = if *interruptions < limits::REPAIR_INTERRUPTIONS_MAX {
+            *interruptions += 1;
+            self.fetcher.take_turn_from_merge().await
+        } else {
+            Arc::clone(&self.fetcher.rewriting).lock_owned().await
+        };
         let Some(use_of_it) = use_of(offered.seal, &offered.digest) else { return Ok(false) };
         self.fetcher.fetch(&offered, source, |_bytes| ()).await?;
         let engine = engine.cloned();

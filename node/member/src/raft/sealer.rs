@@ -4,7 +4,8 @@
 //! in memory until their files exist, so no task waits for the sealer unless memory is full. The order makes crashes
 //! harmless: first files and catalogue become durable, then the checkpoint is reported to Raft, then the log is purged.
 //!
-//! While the disk is full, no log is kept behind the checkpoint: a member that lags needs a snapshot installation then.
+//! While the disk is short of space, no log is kept for a member that installs a checkpoint, and while it is full, none
+//! for a member that lags. They need another snapshot installation then, with only the files that they still lack.
 //!
 //! The overlay is the part of the state that is still in memory.
 
@@ -62,7 +63,7 @@ impl Sealer {
             let next = tokio::select! {
                 next = frozen.recv() => next,
                 Ok(()) = disk_level.changed() => {
-                    if *disk_level.borrow_and_update() == DiskLevel::Full {
+                    if *disk_level.borrow_and_update() > DiskLevel::Enough {
                         self.purge(&raft).await;
                     }
                     continue;
@@ -152,14 +153,12 @@ impl Sealer {
             // Raft has stopped, or installs a newer checkpoint. The next seal purges the log.
             return;
         }
+        let level = *self.intake.disk_level().borrow();
         // The last entry stays: an empty log would start another file.
-        let retain_bytes = if *self.intake.disk_level().borrow() == DiskLevel::Full {
-            self.retain_bytes.min(1)
-        } else {
-            self.retain_bytes
-        };
+        let retain_bytes =
+            if level == DiskLevel::Full { self.retain_bytes.min(1) } else { self.retain_bytes };
         let Some(retained) = self.log.purgeable(retain_bytes) else { return };
-        let upto = sealed.index().min(retained).min(self.sends.oldest_index());
+        let upto = sealed.index().min(retained).min(self.sends.kept_from(level));
         let purged = raft.metrics().borrow_watched().purged.map(|purged| purged.index());
         if purged.is_none_or(|purged| purged < upto) {
             let _ = raft.trigger().purge_log(upto).await;

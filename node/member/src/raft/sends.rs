@@ -1,10 +1,15 @@
 //! Records the checkpoints that are being sent to other members. The log behind them must stay until they arrive:
-//! otherwise the member would need another checkpoint at once.
+//! otherwise the member would need another checkpoint at once. The space of the disk takes precedence.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use reckon_base::limits;
+use reckon_engine::storage::{Checkpoint, Store};
+use tokio::sync::watch;
+
+use super::intake::DiskLevel;
 
 /// The checkpoints that this member is sending. Clones share the list.
 #[derive(Debug, Clone, Default)]
@@ -29,10 +34,28 @@ impl SnapshotSends {
         Sending { sends: Arc::clone(&self.sends), number }
     }
 
-    /// Returns the lowest last index of all transfers; `u64::MAX` without any.
-    pub fn oldest_index(&self) -> u64 {
-        self.sends.lock().indexes.values().copied().min().unwrap_or(u64::MAX)
+    /// The index after which the log has to stay for the transfers; `u64::MAX` without any, or if the disk needs the
+    /// space.
+    pub fn kept_from(&self, level: DiskLevel) -> u64 {
+        let oldest = self.sends.lock().indexes.values().copied().min();
+        oldest.filter(|_| level == DiskLevel::Enough).unwrap_or(u64::MAX)
     }
+}
+
+/// Returns when the disk is short of space, and the transfer of this checkpoint keeps files that were replaced since.
+pub async fn wait_until_space_is_needed(
+    store: &Store,
+    sent: &Checkpoint,
+    mut disk_level: watch::Receiver<DiskLevel>,
+) {
+    while disk_level.wait_for(|level| *level > DiskLevel::Enough).await.is_ok() {
+        let is_outdated = store.checkpoint().is_some_and(|now| !now.files().eq(sent.files()));
+        if is_outdated && store.obsolete_bytes() > 0 {
+            return;
+        }
+        tokio::time::sleep(limits::TRANSFER_SPACE_LOOK_INTERVAL).await;
+    }
+    std::future::pending::<()>().await;
 }
 
 /// A transfer in progress.
@@ -55,16 +78,24 @@ mod tests {
     #[test]
     fn log_stays_until_oldest_transfer_ends() {
         let sends = SnapshotSends::default();
-        assert_eq!(sends.oldest_index(), u64::MAX);
+        assert_eq!(sends.kept_from(DiskLevel::Enough), u64::MAX);
         let old = sends.begin(7);
         let same = sends.begin(7);
         let new = sends.begin(9);
-        assert_eq!(sends.oldest_index(), 7);
+        assert_eq!(sends.kept_from(DiskLevel::Enough), 7);
         drop(old);
-        assert_eq!(sends.oldest_index(), 7);
+        assert_eq!(sends.kept_from(DiskLevel::Enough), 7);
         drop(same);
-        assert_eq!(sends.oldest_index(), 9);
+        assert_eq!(sends.kept_from(DiskLevel::Enough), 9);
         drop(new);
-        assert_eq!(sends.oldest_index(), u64::MAX);
+        assert_eq!(sends.kept_from(DiskLevel::Enough), u64::MAX);
+    }
+
+    #[test]
+    fn short_disk_keeps_no_log_for_transfers() {
+        let sends = SnapshotSends::default();
+        let _sending = sends.begin(7);
+        let levels = [DiskLevel::Enough, DiskLevel::Short, DiskLevel::Full];
+        assert_eq!(levels.map(|level| sends.kept_from(level)), [7, u64::MAX, u64::MAX]);
     }
 }

@@ -97,6 +97,9 @@ pub enum StoreError {
     /// Another operation has replaced the checkpoint that this one was based on.
     #[error("the checkpoint was replaced during the operation")]
     Superseded,
+    /// A repair or a snapshot installation has to replace files first.
+    #[error("the merge is interrupted for a repair or a snapshot installation")]
+    Interrupted,
     /// The store is stopping.
     #[error("the store is stopping")]
     Stopped,
@@ -110,7 +113,10 @@ impl StoreError {
             Self::Write(error) => error.retryable(),
             Self::Catalogue(error) => error.retryable(),
             Self::Io { source, .. } => is_temporary(source),
-            Self::Contents { .. } | Self::NotStaged { .. } | Self::Superseded => true,
+            Self::Contents { .. }
+            | Self::NotStaged { .. }
+            | Self::Superseded
+            | Self::Interrupted => true,
             Self::Read(error) => error.retryable(),
             Self::OutOfOrder { .. } | Self::Incomplete { .. } | Self::Stopped => false,
         }

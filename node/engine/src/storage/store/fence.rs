@@ -70,7 +70,7 @@ impl Store {
     ) -> Result<G, StoreError> {
         let shared = &*self.shared;
         let _no_seal = shared.sealing.lock();
-        let _no_merge = shared.rewriting.lock();
+        let _no_merge = shared.rewriting.write();
         let same = |now: Option<&Checkpoint>| {
             now.is_some_and(|now| (now.seal, now.digest) == (offered.seal, offered.digest))
         };

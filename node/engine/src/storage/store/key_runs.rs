@@ -40,7 +40,7 @@ impl Store {
     /// Merges adjacent key runs. After an error the state is unchanged.
     pub fn merge_key_runs(&self, runs: &[FileMeta]) -> Result<(), StoreError> {
         let shared = &*self.shared;
-        let _one_at_a_time = shared.rewriting.lock();
+        let _one_at_a_time = shared.rewriting.write();
         let (mut output, prefix) = (Output::new(shared), names::key_run_prefix("merged"));
         let merged = write_merged(shared, &self.volume(), &mut output, &prefix, runs, 0)?;
         shared.commit(output, |now| {

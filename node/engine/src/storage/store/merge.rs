@@ -6,6 +6,7 @@
 //! files.
 
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 use super::super::checkpoint::{Checkpoint, FileMeta, RecordsMeta, RunMeta};
 use super::super::guard::GuardedVolume;
@@ -108,6 +109,21 @@ fn plan_joins(records: &[RecordsMeta], positions: &Range<u64>) -> Vec<Vec<Record
     joins
 }
 
+/// Prevents merges while it exists.
+#[derive(Debug)]
+pub struct Interruption {
+    _held: Arc<()>,
+}
+
+impl Shared {
+    fn check_merging(&self) -> Result<(), StoreError> {
+        self.check_running()?;
+        // One reference belongs to the store.
+        let is_interrupted = Arc::strong_count(&self.interruptions) > 1;
+        if is_interrupted { Err(StoreError::Interrupted) } else { Ok(()) }
+    }
+}
+
 impl Store {
     /// The next merge that is due; `None` if there is none, or if one of its files is fenced.
     pub fn merge_due(&self) -> Option<MergePlan> {
@@ -128,10 +144,16 @@ impl Store {
         (!fenced).then_some(plan)
     }
 
-    /// Executes a merge. After an error the state is unchanged. A retryable error can be tried again.
+    /// Ends running and new merges with [`StoreError::Interrupted`], until the result is dropped.
+    pub fn interrupt_merges(&self) -> Interruption {
+        Interruption { _held: Arc::clone(&self.shared.interruptions) }
+    }
+
+    /// Executes a merge. After an error the state is unchanged. A retryable error can be tried again. Merges of other
+    /// seals may run at the same time.
     pub fn merge(&self, plan: &MergePlan) -> Result<(), StoreError> {
         let shared = &*self.shared;
-        let _one_at_a_time = shared.rewriting.lock();
+        let _no_reclaim = shared.rewriting.read();
         let (mut output, volume) = (Output::new(shared), self.volume());
         let mut joined = Vec::with_capacity(plan.joins.len());
         for join in &plan.joins {
@@ -188,7 +210,7 @@ fn join_records(
             snapshot_bytes += amount.snapshot_bytes;
             let mut entries = reader.entries()?;
             while joiner.copy_next(&mut entries)? {
-                shared.check_running()?;
+                shared.check_merging()?;
             }
         }
         Ok((joiner.finish(missing, snapshot_bytes)?, ()))
@@ -243,7 +265,7 @@ pub(super) fn write_merged<'a>(
         let mut merged = MergedEntries::new(sources)?;
         for count in 0_usize.. {
             if count.is_multiple_of(ENTRIES_BETWEEN_STOP_CHECKS) {
-                shared.check_running()?;
+                shared.check_merging()?;
             }
             let Some((key, value)) = merged.entry() else { break };
             writer.push(key, value)?;

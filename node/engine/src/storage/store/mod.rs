@@ -43,7 +43,7 @@ use super::sealed::Sealed;
 use super::volume::{DirectoryVolume, Volume};
 pub use error::{OpenError, StoreError};
 pub use key_runs::KeyEntries;
-pub use merge::MergePlan;
+pub use merge::{Interruption, MergePlan};
 use obsolete::Obsolete;
 pub use obsolete::Pin;
 pub use reclaim::{Reclaimed, RemovedPart, RemovedPartOf, Share};
@@ -91,8 +91,10 @@ struct Shared {
     changes: Mutex<Changes>,
     /// Allows one seal at a time.
     sealing: Mutex<()>,
-    /// Allows one merge or reclaim at a time.
-    rewriting: Mutex<()>,
+    /// Merges of different seals share it. Reclaims and other replacements of files run alone.
+    rewriting: RwLock<()>,
+    /// Shared with each [`Interruption`].
+    interruptions: Arc<()>,
     pins: Arc<()>,
     /// Incremented when the files of another member become the state.
     replacements: AtomicU64,
@@ -176,7 +178,8 @@ impl Store {
             committing: Mutex::default(),
             changes: Mutex::new(Changes { fenced: missing, inherited, ..Changes::default() }),
             sealing: Mutex::default(),
-            rewriting: Mutex::default(),
+            rewriting: RwLock::default(),
+            interruptions: Arc::default(),
             pins: Arc::default(),
             replacements: AtomicU64::new(0),
             stopped: AtomicBool::new(false),

@@ -93,7 +93,7 @@ impl Store {
         removed_part: &RemovedPartOf<'_>,
     ) -> Result<Reclaimed, StoreError> {
         let shared = &*self.shared;
-        let _one_at_a_time = shared.rewriting.lock();
+        let _one_at_a_time = shared.rewriting.write();
         let checkpoint = self.checkpoint();
         let mut files = checkpoint.iter().flat_map(|checkpoint| &checkpoint.records);
         let Some(meta) = files.find(|meta| meta.file.name == name) else {
@@ -168,7 +168,7 @@ impl Store {
         positions_max: u64,
     ) -> Result<Reclaimed, StoreError> {
         let shared = &*self.shared;
-        let _one_at_a_time = shared.rewriting.lock();
+        let _one_at_a_time = shared.rewriting.write();
         let Some(checkpoint) = self.checkpoint() else { return Ok(Reclaimed::default()) };
         let Some(meta) = checkpoint.runs.iter().find(|meta| meta.file.name == name) else {
             return Ok(Reclaimed::default());

@@ -1,5 +1,7 @@
 //! Tests of the compactor with a store in a folder, and with a disk whose free space the test sets.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use reckon_base::memory::{MemoryUsage, Pressure};
 use reckon_engine::engine::{
     Command, Engine, Expectation, LogPosition, StreamAppend, encode_group,
@@ -10,7 +12,8 @@ use reckon_log::files::Space;
 use uuid::Uuid;
 
 use super::*;
-use crate::raft::intake;
+use crate::raft::intake::{self, DiskLevel};
+use crate::raft::sends::wait_until_space_is_needed;
 
 #[test]
 fn quiet_store_is_reclaimed_once() {
@@ -32,7 +35,8 @@ fn quiet_store_is_reclaimed_once() {
 struct Member {
     compactor: Compactor,
     compaction: Arc<Mutex<Compaction>>,
-    applied: u64,
+    applied: AtomicU64,
+    sealed: watch::Sender<u64>,
 }
 
 impl Member {
@@ -46,7 +50,7 @@ impl Member {
             sealed_file_bytes: 1_000,
             disk_margin_bytes: 1_000,
         };
-        let reclaim_after = Duration::from_mins(1);
+        let (reclaim_after, sealed) = (Duration::from_mins(1), watch::Sender::new(0));
         Self {
             compaction: Arc::new(Mutex::new(Compaction::new(&store, reclaim_after))),
             compactor: Compactor {
@@ -55,20 +59,21 @@ impl Member {
                 engine,
                 offload: Offload::inline(),
                 rewriting: Rewriting::default(),
-                checkpoints: watch::channel(0).1,
+                checkpoints: sealed.subscribe(),
                 reclaim_after,
                 failed: watch::Sender::new(None),
             },
-            applied: 0,
+            applied: AtomicU64::new(0),
+            sealed,
         }
     }
 
     /// Applies a command, and writes a seal.
-    fn seal(&mut self, command: &Command) {
+    fn seal(&self, command: &Command) {
         let Compactor { store, engine, .. } = &self.compactor;
-        self.applied += 1;
+        let index = self.applied.fetch_add(1, Ordering::Relaxed) + 1;
         let group = encode_group(1_000, &[command.encode(), Command::Seal.encode()]);
-        let applied = LogPosition { term: 1, index: self.applied };
+        let applied = LogPosition { term: 1, index };
         engine.write().apply_group(&group, applied).unwrap();
         let sealing = engine.write().take_sealing().unwrap();
         let input = SealInput {
@@ -84,9 +89,25 @@ impl Member {
         };
         store.seal(input).unwrap();
         engine.write().replace_files(store.sealed());
+        self.sealed.send_replace(index);
     }
 
-    fn delete(&mut self, stream: &str) {
+    /// Writes so many seals with one small event each.
+    fn seal_events(&self, seals: u64) {
+        for _ in 0..seals {
+            let id = Uuid::from_u128(u128::from(self.applied.load(Ordering::Relaxed)) + 1);
+            let record = encode_record("a", &[EventDraft::new(id, "small", b"1")]).unwrap();
+            let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
+            self.seal(&Command::Append { appends, condition: None });
+        }
+    }
+
+    /// The level of each run.
+    fn levels(&self) -> Vec<u32> {
+        self.compactor.store.checkpoint().unwrap().runs.iter().map(|run| run.level).collect()
+    }
+
+    fn delete(&self, stream: &str) {
         let (stream_id, expectation) = (stream.to_owned(), Expectation::Any);
         self.seal(&Command::Delete { stream_id, expectation });
     }
@@ -126,7 +147,7 @@ fn append(streams: &[&str]) -> Command {
 #[tokio::test]
 async fn reclaim_waits_while_replaced_files_are_pinned() {
     let folder = tempfile::tempdir().unwrap();
-    let mut member = Member::new(&folder);
+    let member = Member::new(&folder);
     member.seal(&append(&["a", "b", "c", "d"]));
     let whole = member.file_bytes();
     assert!(whole > 400_000, "{whole}");
@@ -153,7 +174,7 @@ async fn reclaim_waits_while_replaced_files_are_pinned() {
 #[tokio::test]
 async fn installation_waits_for_one_step_only() {
     let folder = tempfile::tempdir().unwrap();
-    let mut member = Member::new(&folder);
+    let member = Member::new(&folder);
     member.seal(&append(&["a"]));
     member.seal(&append(&["b"]));
     member.delete("a");
@@ -180,7 +201,7 @@ async fn installation_waits_for_one_step_only() {
 #[tokio::test]
 async fn critical_memory_pauses_before_next_step() {
     let folder = tempfile::tempdir().unwrap();
-    let mut member = Member::new(&folder);
+    let member = Member::new(&folder);
     member.seal(&append(&["a"]));
     member.delete("a");
     member.compaction.lock().reclaim_now(Share::Fifth);
@@ -203,4 +224,63 @@ async fn critical_memory_pauses_before_next_step() {
     set_pressure(Pressure::Normal);
     assert!(member.reclaim(u64::MAX / 2).await);
     assert_eq!(records(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_merge_runs_beside_large_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut member = Member::new(&folder);
+    member.seal_events(64);
+    let store = member.compactor.store.clone();
+    while let Some(plan) = store.merge_due().filter(|plan| plan.level == 1) {
+        store.merge(&plan).unwrap();
+    }
+    // Only the first merge takes time.
+    let hours = AtomicU64::new(1);
+    let pause = move || Duration::from_hours(hours.swap(0, Ordering::Relaxed));
+    member.compactor.offload = Offload::paced(Arc::new(pause));
+    let large = member.compactor.merge(&member.compaction, store.merge_due().unwrap());
+    let mut large = std::pin::pin!(large);
+    assert!(futures::poll!(&mut large).is_pending());
+    member.seal_events(9);
+    assert!(futures::poll!(&mut large).is_pending());
+    assert_eq!(member.levels(), [1, 1, 1, 1, 1, 1, 1, 1, 1, 0]);
+    assert!(large.await.unwrap());
+    assert_eq!(member.levels(), [2, 1, 0]);
+}
+
+#[tokio::test]
+async fn interrupted_merge_changes_nothing_and_is_repeated() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = Member::new(&folder);
+    member.seal_events(8);
+    let files = || ["runs", "records"].map(|it| folder.path().join(it).read_dir().unwrap().count());
+    let interruption = member.compactor.store.interrupt_merges();
+    let error = member.compactor.compact(&member.compaction, false).await.unwrap_err();
+    assert!(matches!(error, StoreError::Interrupted) && member.compactor.should_continue(&error));
+    assert_eq!((member.levels(), files()), (vec![0; 8], [8, 8]));
+    drop(interruption);
+    assert!(member.reclaim(u64::MAX / 2).await);
+    assert_eq!((member.levels(), files()), (vec![1], [1, 1]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn transfer_is_given_up_for_replaced_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = Member::new(&folder);
+    let (store, level) = (&member.compactor.store, watch::Sender::new(DiskLevel::Short));
+    let is_given_up = async |sent: &storage::Pin| {
+        let waiting =
+            wait_until_space_is_needed(store, sent.checkpoint().unwrap(), level.subscribe());
+        tokio::time::timeout(Duration::from_mins(1), waiting).await.is_ok()
+    };
+    member.seal_events(7);
+    let sent = store.pin();
+    member.seal_events(1);
+    assert!(!is_given_up(&sent).await, "it keeps no file that is replaced");
+    assert!(member.reclaim(u64::MAX / 2).await);
+    assert!(is_given_up(&sent).await);
+    assert!(!is_given_up(&store.pin()).await, "no checkpoint is newer");
+    level.send_replace(DiskLevel::Enough);
+    assert!(!is_given_up(&sent).await, "the disk has space");
 }
