@@ -4,8 +4,8 @@
 //! Every call has one deadline and as many attempts as fit into it. An attempt has a short timeout, so that an
 //! unavailable node does not use up the deadline; after a failure the next attempt uses the next endpoint. Reads are
 //! safe to retry. Appends are safe because the client gives every event an id before the first attempt: if a server
-//! already stored an append with these ids, it returns the first result. Membership changes are never retried; for them
-//! use a generated client with [`Client::channel`].
+//! already stored an append with these ids, it returns the first result. Membership changes are safe if they name the
+//! membership that they are based on.
 //!
 //! This module must not depend on its caller: it does not print, set exit codes or read configuration from the
 //! environment.
@@ -28,6 +28,7 @@ mod follow;
 mod health;
 mod keys;
 mod links;
+mod membership;
 mod memory;
 mod node;
 mod notices;

@@ -64,6 +64,7 @@ use self::health::Health;
 use self::import::Import;
 use self::key::Key;
 use self::link::Link;
+use self::members::Members;
 use self::memory::Memory;
 use self::raise_feature_level::RaiseFeatureLevel;
 use self::read::{Read, ReadAll};
@@ -160,9 +161,8 @@ pub enum Command {
     WatchStatus(WatchStatus),
     /// Show which addresses of other nodes each endpoint discovers.
     Discover(Discover),
-    /// Show the members of the store, with the replication state that the leader sees.
-    #[command(after_help = MEMBERS_EXAMPLES)]
-    Members,
+    /// Show the members of the store, or add, promote, remove and replace them.
+    Members(Members),
     /// Transfer the leadership to another voter, and wait until it leads.
     TransferLeader(TransferLeader),
     /// Raise the feature level to the newest one that all members support, at the end of an upgrade.
@@ -196,11 +196,6 @@ pub enum Command {
         shell: Shell,
     },
 }
-
-const MEMBERS_EXAMPLES: &str = "\
-Examples:
-  reckon members
-  reckon members --output json | jq '.members[] | select(.role == \"leader\").name'";
 
 const COMPLETIONS_EXAMPLES: &str = "\
 Examples:
@@ -277,7 +272,7 @@ impl Command {
             Self::Check(check) => check.run(&client, output).await,
             Self::WatchStatus(watch) => watch.run(&client, output).await,
             Self::Discover(discover) => discover.run(&client, output).await,
-            Self::Members => members::run(&client, output).await,
+            Self::Members(members) => members.run(&client, output).await,
             Self::TransferLeader(transfer) => transfer.run(&client, output).await,
             Self::RaiseFeatureLevel(raise) => raise.run(&client, output).await,
             Self::Bench(bench) => bench.run(connect, output).await,

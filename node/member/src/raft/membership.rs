@@ -84,7 +84,7 @@ impl Member {
         self.append_membership(configs, nodes, &current).await
     }
 
-    /// Makes a learner a voter, unless it lags.
+    /// Makes a learner a voter, unless it lags, or fewer than a quorum of the voters with it answer.
     pub async fn promote(
         &self,
         node_id: u64,
@@ -108,6 +108,7 @@ impl Member {
                 maximum: limits::PROMOTION_LAG_BYTES_MAX,
             });
         }
+        self.check_quorum(voters, "future")?;
         self.append_membership(configs, nodes, &current).await
     }
 
@@ -130,14 +131,7 @@ impl Member {
                     "the leader cannot remove itself: transfer the leadership first".to_owned(),
                 ));
             }
-            let answering = voters.iter().filter(|voter| self.answered_recently(**voter)).count();
-            let quorum = voters.len() / 2 + 1;
-            if answering < quorum {
-                return Err(MembershipError::Unsafe(format!(
-                    "only {answering} of the {} remaining voters answer, {quorum} are needed",
-                    voters.len()
-                )));
-            }
+            self.check_quorum(voters, "remaining")?;
         }
         self.append_membership(configs, nodes, &current).await
     }
@@ -214,6 +208,18 @@ impl Member {
             }
             Err(_) => Err(MembershipError::Unknown),
         }
+    }
+
+    /// Refuses voters of which fewer than a quorum answer. `which` describes them in the refusal.
+    fn check_quorum(&self, voters: &BTreeSet<u64>, which: &str) -> Result<(), MembershipError> {
+        let answering = voters.iter().filter(|voter| self.answered_recently(**voter)).count();
+        let (all, quorum) = (voters.len(), voters.len() / 2 + 1);
+        if answering >= quorum {
+            return Ok(());
+        }
+        Err(MembershipError::Unsafe(format!(
+            "only {answering} of the {all} {which} voters answer, {quorum} are needed"
+        )))
     }
 
     fn progress_of(&self, node_id: u64) -> v1::Member {

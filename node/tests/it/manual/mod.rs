@@ -8,6 +8,7 @@ mod events;
 mod export;
 mod first_steps;
 mod lost_quorum;
+mod members;
 mod operations;
 mod page;
 mod security;

@@ -31,6 +31,7 @@ async fn commands_need_exactly_their_documented_rights() {
     let run = async |call: &str, rights: &[Right]| {
         let call =
             call.replace("{sink}", &sink).replace("{folder}", folder.path().to_str().unwrap());
+        let call = call.replace("{node}", &store.node(0).endpoint());
         let mut command = Command::new(command_line());
         command.args(call.split(' ')).current_dir(folder.path()).kill_on_drop(true);
         command.env("RECKON_ENDPOINTS", store.node(0).endpoint()).env("RECKON_CA_FILE", "ca.crt");

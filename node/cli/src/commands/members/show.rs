@@ -1,16 +1,11 @@
-//! `reckon members`: the members of the store, as the leader sees them.
+//! Prints the members of the store, with the replication state that the leader sees.
 
-use reckon_api::{Client, v1};
+use reckon_api::v1;
 use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::words::id_or_dash;
-
-/// Prints the members of the store, with the replication state that the leader sees.
-pub async fn run(client: &Client, output: &mut Output) -> Result<(), Failure> {
-    print_members(&client.members().await?, output)
-}
 
 #[derive(Debug, Serialize)]
 struct PrintedMembers<'a> {
@@ -33,7 +28,7 @@ struct PrintedMember<'a> {
     last_ack_age_ms: Option<u64>,
 }
 
-const fn member_role(member: &v1::Member) -> &'static str {
+pub const fn member_role(member: &v1::Member) -> &'static str {
     if member.leader {
         "leader"
     } else if member.voter {
@@ -43,7 +38,7 @@ const fn member_role(member: &v1::Member) -> &'static str {
     }
 }
 
-fn print_members(answer: &v1::MembersResponse, output: &mut Output) -> Result<(), Failure> {
+pub fn print_members(answer: &v1::MembersResponse, output: &mut Output) -> Result<(), Failure> {
     let membership = answer.membership.as_ref();
     let members = membership.map(|membership| membership.members.as_slice()).unwrap_or_default();
     let joint = membership.is_some_and(|membership| membership.joint);
