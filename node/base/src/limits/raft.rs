@@ -108,8 +108,9 @@ pub const FETCH_CHUNK_BYTES: u64 = 256 * 1024;
 pub const FETCH_FILES_AT_ONCE: usize = 4;
 /// The flow-control window of the connection for one file, in bytes. It is full whenever the rate is limited.
 pub const FETCH_WINDOW_BYTES: u32 = 2 * 1024 * 1024;
-/// How often a member whose disk is short of space checks whether a transfer keeps replaced files.
-pub const TRANSFER_SPACE_LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the leader checks whether a transfer keeps space that its disk needs. Each transfer lasts at least this
+/// long, so that it makes progress.
+pub const TRANSFER_SPACE_LOOK_INTERVAL: Duration = Duration::from_secs(10);
 /// Longest time without a message from the member that sends a file.
 pub const FETCH_STALL_MAX: Duration = Duration::from_secs(10);
 /// Longest time without a message from a member that installs a checkpoint. It is above `FETCH_STALL_MAX`,

@@ -223,8 +223,7 @@ impl Compactor {
         let ended = CancellationToken::new();
         let merging = self.merge_alone(plan.clone()).inspect(|_| ended.cancel());
         // Neither is dropped early: its thread would go on, beside the next task that replaces files.
-        let (merged, beside) = tokio::join!(merging, self.merge_beside(compaction, &plan, &ended));
-        beside.and(merged)
+        tokio::join!(merging, self.merge_beside(compaction, &plan, &ended)).0
     }
 
     fn merge_beside<'a>(
@@ -232,21 +231,22 @@ impl Compactor {
         compaction: &'a Mutex<Compaction>,
         running: &'a MergePlan,
         ended: &'a CancellationToken,
-    ) -> BoxFuture<'a, Result<(), StoreError>> {
+    ) -> BoxFuture<'a, ()> {
         let mut checkpoints = self.checkpoints.clone();
         Box::pin(async move {
             while !ended.is_cancelled() {
                 let due = compaction.lock().merge_beside(&self.store, running);
-                if let Some(plan) = due.filter(|_| !self.pauses_for_memory())
-                    && self.merge(compaction, plan).await?
-                {
-                    continue;
+                if let Some(plan) = due.filter(|_| !self.pauses_for_memory()) {
+                    match self.merge(compaction, plan).await {
+                        Ok(true) => continue,
+                        Err(error) if !self.should_continue(&error) => break,
+                        Ok(false) | Err(_) => {}
+                    }
                 }
                 if !matches!(ended.run_until_cancelled(checkpoints.changed()).await, Some(Ok(()))) {
                     break;
                 }
             }
-            Ok(())
         })
     }
 

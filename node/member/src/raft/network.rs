@@ -444,13 +444,12 @@ impl NetSnapshot<TypeConfig> for PeerLink {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let checkpoint = snapshot.snapshot;
-        // Keeps the files, and the log behind them, until the peer has both.
-        let _pin = self.source.store.pin();
+        // Keeps the files, and the log behind them, until the peer has both. A pin would keep all later files too.
+        let _files = self.source.store.sealed();
         let _sending = self.source.sends.begin(checkpoint.applied.index);
-        let (store, disk_level) = (&self.source.store, self.intake.disk_level());
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            () = sends::wait_until_space_is_needed(store, &checkpoint, disk_level) => {
+            () = sends::wait_until_space_is_needed(&self.source.store, &checkpoint, &self.intake) => {
                 tracing::warn!(to = self.address, "the disk is short of space: a newer checkpoint is offered");
                 Err(unreachable("the files of the checkpoint are replaced").into())
             }

@@ -7,9 +7,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use reckon_base::limits;
 use reckon_engine::storage::{Checkpoint, Store};
-use tokio::sync::watch;
 
-use super::intake::DiskLevel;
+use super::intake::{DiskLevel, Intake};
 
 /// The checkpoints that this member is sending. Clones share the list.
 #[derive(Debug, Clone, Default)]
@@ -42,20 +41,18 @@ impl SnapshotSends {
     }
 }
 
-/// Returns when the disk is short of space, and the transfer of this checkpoint keeps files that were replaced since.
-pub async fn wait_until_space_is_needed(
-    store: &Store,
-    sent: &Checkpoint,
-    mut disk_level: watch::Receiver<DiskLevel>,
-) {
-    while disk_level.wait_for(|level| *level > DiskLevel::Enough).await.is_ok() {
-        let is_outdated = store.checkpoint().is_some_and(|now| !now.files().eq(sent.files()));
-        if is_outdated && store.obsolete_bytes() > 0 {
+/// Returns when the disk is short of space, and the transfer of this checkpoint keeps files that were replaced since:
+/// at least as many bytes as the margin of the disk.
+pub async fn wait_until_space_is_needed(store: &Store, sent: &Checkpoint, intake: &Intake) {
+    loop {
+        tokio::time::sleep(limits::TRANSFER_SPACE_LOOK_INTERVAL).await;
+        let replaced_bytes =
+            || store.missing_files(sent).iter().map(|file| file.bytes).sum::<u64>();
+        let is_short = *intake.disk_level().borrow() > DiskLevel::Enough;
+        if is_short && replaced_bytes() >= intake.options().disk_margin_bytes {
             return;
         }
-        tokio::time::sleep(limits::TRANSFER_SPACE_LOOK_INTERVAL).await;
     }
-    std::future::pending::<()>().await;
 }
 
 /// A transfer in progress.

@@ -78,7 +78,7 @@ impl<'a> Change<'a> {
         let give_up_at = Instant::now() + self.client.options().deadline;
         let leader = self.members().iter().find(|member| member.leader);
         let index = leader.and_then(|leader| leader.matched_index).unwrap_or_default();
-        let mut last = Step::Done;
+        let (mut last, mut has_new_leader) = (Step::Done, false);
         loop {
             let step = goal.next_step(self.members(), index)?;
             let obstacle = match self.take(step, goal).await {
@@ -91,11 +91,12 @@ impl<'a> Change<'a> {
                         self.still_lagging(learner)
                     }
                     _ => {
+                        has_new_leader |= step == Step::TransferLeader;
                         report(step, output)?;
                         continue;
                     }
                 },
-                Err(error) if is_outdated(&error) => error.into(),
+                Err(error) if may_pass(&error, has_new_leader) => error.into(),
                 Err(error) => return Err(error.into()),
             };
             if Instant::now() >= give_up_at {
@@ -149,9 +150,13 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Whether the step was planned for an earlier state of the store.
-fn is_outdated(error: &Error) -> bool {
-    matches!(error.reason(), Some(Reason::MembershipChanged | Reason::MemberLags))
+/// Whether a refusal can end by itself. A new leader does not know yet which members answer.
+fn may_pass(error: &Error, has_new_leader: bool) -> bool {
+    match error.reason() {
+        Some(Reason::MembershipChanged | Reason::MemberLags) => true,
+        Some(Reason::UnsafeMembershipChange) => has_new_leader,
+        _ => false,
+    }
 }
 
 /// Says at once that a step is done, because a later one may fail.

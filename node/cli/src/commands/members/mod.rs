@@ -16,7 +16,7 @@ use crate::output::Output;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Without a command, the members are listed. A change is refused if the store would lose its quorum.
-An interrupted change can be repeated.
+Repeat an interrupted command: it continues, or names the command that does.
 
 Examples:
   reckon members
@@ -64,7 +64,7 @@ Examples:
         /// The node id or the name of the member.
         member: String,
     },
-    /// Replace a member by a running node with an empty data folder, once that has caught up.
+    /// Replace a member by a running node with an empty data folder. A voter stays until that has caught up.
     #[command(after_help = "\
 Examples:
   reckon members replace store-2 --timeout 1h
@@ -114,7 +114,7 @@ impl Command {
                 ..nothing
             },
             Self::Replace { member, with } => {
-                let old = plan::find_replaced(change.members(), &member)?.clone();
+                let old = find(change.members(), &member, |it| it.voter)?.clone();
                 let node = change.join(with.as_ref().unwrap_or(&old.client_address)).await?;
                 plan::replacement(change.members(), &old, node)?
             }

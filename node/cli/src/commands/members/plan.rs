@@ -76,32 +76,25 @@ impl Goal {
     }
 }
 
-/// The member with this node id or name. Of several with the name, the only one that is `meant`.
+/// The member with this node id or name; `id=2` is only an id. Of several with the name, the only one that is `meant`.
 pub fn find<'a>(
     members: &'a [v1::Member],
-    name: &str,
+    word: &str,
     meant: impl Fn(&v1::Member) -> bool,
 ) -> Result<&'a v1::Member, Failure> {
-    if let Some(member) = members.iter().find(|member| member.node_id.to_string() == name) {
-        return Ok(member);
-    }
-    let named: Vec<_> = members.iter().filter(|member| member.name == name).collect();
+    let has_id = |it: &v1::Member| it.node_id.to_string() == word.trim_start_matches("id=");
+    let named: Vec<_> = members.iter().filter(|it| it.name == word || has_id(it)).collect();
     let preferred: Vec<_> = named.iter().copied().filter(|member| meant(member)).collect();
     match (named.as_slice(), preferred.as_slice()) {
-        ([], _) => Err(unknown(members, name)),
-        ([member], _) | (_, [member]) => Ok(member),
-        _ => Err(Failure::usage(format!(
-            "several members are named `{name}`, so name one by its id: {}",
-            listed(named)
+        ([], _) => Err(unknown(members, word)),
+        ([member], _) => Ok(member),
+        (_, [member]) if !named.iter().any(|it| has_id(it)) => Ok(member),
+        ([first, ..], _) => Err(Failure::usage(format!(
+            "`{word}` names several members: {}. Name one by its id, such as `id={}`",
+            listed(named.iter().copied()),
+            first.node_id
         ))),
     }
-}
-
-/// Like [`find`]. A successor may have the name already: it has the higher id.
-pub fn find_replaced<'a>(members: &'a [v1::Member], name: &str) -> Result<&'a v1::Member, Failure> {
-    let named = members.iter().filter(|member| member.name == name);
-    let oldest = named.map(|member| member.node_id).min();
-    find(members, name, |member| Some(member.node_id) == oldest)
 }
 
 /// The goal that a node takes the place and the role of a member.
@@ -112,14 +105,18 @@ pub fn replacement(
 ) -> Result<Goal, Failure> {
     let (old_id, new_id) = (old.node_id, node.node_id);
     if new_id == old_id {
+        let promote =
+            format!(", or finish a replacement with `reckon members promote id={old_id}`");
         return Err(refused(format!(
-            "member {old_id} itself answers at {}, with its data: name another node with --with",
-            old.client_address
+            "member {old_id} itself answers at {}, with its data: name another node with --with{}",
+            old.client_address,
+            if old.voter { "" } else { &promote }
         )));
     }
-    if new_id < old_id && members.iter().any(|member| member.node_id == new_id && member.voter) {
+    if members.iter().any(|member| member.node_id == new_id && member.voter) {
         return Err(refused(format!(
-            "member {new_id} is an older voter, so it cannot replace member {old_id}: start a node with an empty data folder"
+            "member {new_id} is a voter already, so the store would shrink: start a node with an empty data \
+             folder, or finish a replacement with `reckon members remove id={old_id}`"
         )));
     }
     Ok(Goal { joining: Some(node), voter: old.voter.then_some(new_id), leaving: Some(old_id) })
@@ -216,19 +213,23 @@ mod tests {
         let members = members("Leader voter voter! learner");
         let found =
             |it: Result<&v1::Member, Failure>| it.map(|it| it.node_id).map_err(|it| it.to_string());
-        assert_eq!(found(find_replaced(&members, "store-3")), Ok(3));
-        assert_eq!(found(find_replaced(&members, "4")), Ok(4));
+        assert_eq!(found(find(&members, "store-3", |it| it.voter)), Ok(3));
+        assert_eq!(found(find(&members, "4", |it| it.voter)), Ok(4));
+        let mut numbered = members.clone();
+        numbered[3].name = "1".to_owned();
+        assert!(found(find(&numbered, "1", |it| it.voter)).unwrap_err().contains("several"));
+        assert_eq!(found(find(&numbered, "id=1", |_| true)), Ok(1));
         assert_eq!(found(find(&members, "store-3", |it| !it.voter)), Ok(4));
         let unclear = found(find(&members, "store-3", |_| true)).unwrap_err();
-        assert!(unclear.ends_with("3 (store-3, voter), 4 (store-3, learner)"), "{unclear}");
+        assert!(unclear.contains("3 (store-3, voter), 4 (store-3, learner)"), "{unclear}");
         assert!(found(find(&members, "5", |_| true)).unwrap_err().contains("`5` is not a member"));
     }
 
     #[test]
-    fn member_is_not_replaced_by_older_voter() {
+    fn member_is_not_replaced_by_a_voter() {
         let members = members("Leader voter voter");
-        for (new, expected) in [(3, "itself answers"), (1, "is an older voter")] {
-            let refusal = replacement(&members, &members[2], node(new)).unwrap_err().to_string();
+        for (new, expected) in [(2, "itself answers"), (1, "voter already"), (3, "voter already")] {
+            let refusal = replacement(&members, &members[1], node(new)).unwrap_err().to_string();
             assert!(refusal.contains(expected), "{refusal}");
         }
     }

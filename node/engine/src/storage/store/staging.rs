@@ -17,8 +17,8 @@ use super::output::Output;
 use super::parts::Parts;
 use super::{Changes, Shared, Store, StoreError};
 
-/// A file of the state, open to be sent to a peer. It stays readable while a [`super::Pin`] exists that is
-/// older than the open call.
+/// A file of the state, open to be sent to a peer. It stays readable while a [`super::Pin`] or a view of the
+/// sealed files keeps it.
 #[derive(Debug)]
 pub struct SealedFile {
     meta: FileMeta,
@@ -227,7 +227,7 @@ impl Store {
     }
 
     /// Opens a file to send it to a peer. Returns `None` if the file is fenced, or if it is neither part of
-    /// the state nor kept by a pin.
+    /// the state nor kept by a pin or a view.
     pub fn open_for_sending(&self, wanted: &FileMeta) -> Result<Option<SealedFile>, StoreError> {
         let changes = self.shared.changes.lock();
         let kept = changes.obsolete.iter().any(|obsolete| obsolete.path() == wanted.name);

@@ -12,7 +12,7 @@ use reckon_log::files::Space;
 use uuid::Uuid;
 
 use super::*;
-use crate::raft::intake::{self, DiskLevel};
+use crate::raft::intake;
 use crate::raft::sends::wait_until_space_is_needed;
 
 #[test]
@@ -268,19 +268,24 @@ async fn interrupted_merge_changes_nothing_and_is_repeated() {
 async fn transfer_is_given_up_for_replaced_files() {
     let folder = tempfile::tempdir().unwrap();
     let member = Member::new(&folder);
-    let (store, level) = (&member.compactor.store, watch::Sender::new(DiskLevel::Short));
-    let is_given_up = async |sent: &storage::Pin| {
-        let waiting =
-            wait_until_space_is_needed(store, sent.checkpoint().unwrap(), level.subscribe());
+    let Compactor { store, intake, .. } = &member.compactor;
+    let is_given_up = async |sent: &storage::Checkpoint, available_bytes| {
+        intake.set_disk(Space { total_bytes: u64::MAX, available_bytes });
+        let waiting = wait_until_space_is_needed(store, sent, intake);
         tokio::time::timeout(Duration::from_mins(1), waiting).await.is_ok()
     };
-    member.seal_events(7);
-    let sent = store.pin();
+    member.seal(&append(&["b"]));
+    member.seal_events(6);
+    let (sent, files) = (store.checkpoint().unwrap(), store.sealed());
     member.seal_events(1);
-    assert!(!is_given_up(&sent).await, "it keeps no file that is replaced");
+    assert!(!is_given_up(&sent, 0).await, "it keeps no file that is replaced");
     assert!(member.reclaim(u64::MAX / 2).await);
-    assert!(is_given_up(&sent).await);
-    assert!(!is_given_up(&store.pin()).await, "no checkpoint is newer");
-    level.send_replace(DiskLevel::Enough);
-    assert!(!is_given_up(&sent).await, "the disk has space");
+    assert!(sent.files().all(|file| store.open_for_sending(file).unwrap().is_some()));
+    assert!(!is_given_up(&sent, u64::MAX / 2).await, "the disk has space");
+    assert!(is_given_up(&sent, 0).await);
+
+    drop(files);
+    let _next_transfer = store.sealed();
+    assert_eq!(store.remove_obsolete(), 0);
+    assert!(!is_given_up(&store.checkpoint().unwrap(), 0).await);
 }
