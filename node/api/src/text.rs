@@ -38,9 +38,10 @@ pub fn is_blank(data: &[u8], content_type: &str) -> bool {
     let is_text = content_type.is_empty()
         || content_type.starts_with("text/")
         || content_type.contains("json");
-    let has_no_content = |text: String| match trimmed(&text) {
-        "" | "\"\"" => is_text,
-        content => content == "null",
+    let has_no_content = |text: String| {
+        let content = trimmed(&text);
+        let quoted = content.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+        content == "null" || (is_text && trimmed(quoted.unwrap_or(content)).is_empty())
     };
     data.is_empty() || (data.len() <= BLANK_BYTES_MAX && read(data).is_ok_and(has_no_content))
 }
@@ -93,7 +94,7 @@ mod tests {
         for (data, content_type, expected) in [
             (&b""[..], binary, true),
             (b"null\r\n", "", true),
-            (b"\"\"", "application/json", true),
+            (b"\" \"", "application/json", true),
             (b"\xef\xbb\xbf\n", text, true),
             (b"\xff\xfe\r\0\n\0", text, true),
             (b"\n", binary, false),

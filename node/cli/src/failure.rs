@@ -299,7 +299,7 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
     Some(match reason {
         Reason::StreamDeleted => "`reckon streams --include-deleted` lists such streams",
         Reason::StreamTombstoned => "the name cannot be used again: choose another one",
-        Reason::InvalidExpression => "test it with `reckon check-expression`",
+        Reason::InvalidExpression => "`reckon check-expression` tests a filter, but no transform",
         Reason::SchemaNotFound | Reason::InvalidSchemaVersion => {
             "`reckon schema list` shows the registered types and versions"
         }

@@ -54,7 +54,8 @@ pub fn print_uncovered(
     }
     let verb = if places.iter().all(|data| data.unexamined) { "may be" } else { "is" };
     output.notice(&format!(
-        "some data {verb} {state}; data without a key needs a deletion, and the removal of older backups"
+        "some data {verb} {state}; data with another key needs its erasure, and data without a key a deletion and the \
+         removal of older backups"
     ))
 }
 

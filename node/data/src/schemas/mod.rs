@@ -22,5 +22,5 @@ pub use compiled::{Upcasts, check_new_definition, normalise_definition, unstored
 pub use error::{DefinitionError, Violation};
 pub use json_schema::ignored_keywords;
 pub use registry::Registry;
-pub use steps::describe_shortened;
+pub use steps::{describe_dependent, describe_shortened};
 pub use validation::{Rejected, Validation};

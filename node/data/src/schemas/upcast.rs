@@ -23,6 +23,10 @@ use super::{Registry, Upcasts};
 const CHANGED_BY_LINK: &str = "the transform of the link has changed the data or the type, and has not set \
                                schema_version in the metadata";
 
+/// The fields in which a derived event always differs from its source.
+pub(super) const FIELDS_OF_COPY: [&str; 5] =
+    ["stream_id", "version", "position", "epoch_us", "event_id"];
+
 /// Upcasts events by one state of the schemas. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Upcaster {
@@ -198,6 +202,12 @@ fn apply_step(
     to_version: u32,
     cost: &mut u64,
 ) -> Result<RecordedEvent, TransformError> {
+    if event.stream_id().starts_with(LINK_STREAM_PREFIX)
+        && let Some(field) = FIELDS_OF_COPY.iter().find(|field| step.reads(field))
+    {
+        let why = format!("it reads event.{field}, and the copy of a link has another value there");
+        return Err(TransformError::Failed(why));
+    }
     let view = event.event();
     let input = Input::new(event, &view);
     let parts = step.apply_input(&input);

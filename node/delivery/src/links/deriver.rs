@@ -11,7 +11,7 @@ use reckon_engine::event::{
     DEFAULT_CONTENT_TYPE, EventDraft, RecordView, encode_record, hinted_version, is_json,
     metadata_version, plain_json,
 };
-use reckon_engine::filter::{Input, Transform, Transformed};
+use reckon_engine::filter::{Input, Transformed};
 use uuid::Uuid;
 
 use super::definition::Definition;
@@ -114,7 +114,7 @@ impl Deriver {
         let changes = self.evaluate(event, &input);
         self.steps += input.steps();
         let transform = self.definition.transform.as_ref();
-        let may_copy_version = transform.is_some_and(Transform::reads_metadata);
+        let may_copy_version = transform.is_some_and(|transform| transform.reads("metadata"));
         let derived = Derived::new(self.run.creation, event, changes?, may_copy_version);
         let (bytes, maximum) = (derived.draft().encoded_len(), limits::LINK_EVENT_BYTES_MAX);
         if bytes > maximum {

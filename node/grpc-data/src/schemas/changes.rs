@@ -3,7 +3,8 @@
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_data::schemas::{
-    Registry, check_new_definition, describe_shortened, ignored_keywords, normalise_definition,
+    Registry, check_new_definition, describe_dependent, describe_shortened, ignored_keywords,
+    normalise_definition,
 };
 use reckon_engine::engine::schemas::{SchemaCommand, SchemaOutcome, Schemas};
 use reckon_engine::engine::{Command, Outcome};
@@ -28,13 +29,13 @@ impl SchemasService {
             let before =
                 schemas.get(&request.event_type).filter(|it| it.current() < version).cloned();
             let (command, definition) = check_registration(registry, schemas, request)?;
-            let steps = describe_shortened(&before.unwrap_or_default(), &definition);
+            let mut steps = describe_shortened(&before.unwrap_or_default(), &definition);
+            steps.extend(describe_dependent(&definition));
             Ok::<_, Status>((command, ignored_keywords(&definition.json_schema), steps, definition))
         });
-        let (command, ignored, shortened_steps, definition) =
-            timeout_at(leading.deadline, checking)
-                .await
-                .map_err(|_elapsed| deadline_exceeded())??;
+        let (command, ignored, step_notices, definition) = timeout_at(leading.deadline, checking)
+            .await
+            .map_err(|_elapsed| deadline_exceeded())??;
         let SchemaOutcome::Registered { created, registered_at_us, enforcement } =
             self.change(&leading, command).await?
         else {
@@ -47,7 +48,7 @@ impl SchemasService {
             registered_at_us,
             enforcement: wire::enforcement_number(enforcement),
         };
-        Ok(v1::RegisterSchemaResponse { schema: Some(schema), created, ignored, shortened_steps })
+        Ok(v1::RegisterSchemaResponse { schema: Some(schema), created, ignored, step_notices })
     }
 
     pub(super) async fn unregister_here(

@@ -1,11 +1,14 @@
 //! `Save` and `Delete`. The leader proposes them; other nodes forward them.
 
+use futures::future::OptionFuture;
 use reckon_api::text::is_blank;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, Outcome};
+use reckon_member::raft::Member;
 use reckon_requests::decide::{Arrival, Decision, Effect};
 use reckon_requests::{admission, wire};
+use tokio::sync::{MutexGuard, RwLockReadGuard};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -21,7 +24,11 @@ impl SnapshotsService {
         let command = wire::save_snapshot_command(&request)?;
         let data_bytes = request.data.len();
         let stream_id = request.stream_id.clone();
-        if is_blank(&request.data, &request.content_type) {
+        let member = self.admission.node().member();
+        let is_blank = is_blank(&request.data, &request.content_type);
+        let turn = is_blank.then(|| self.take_turn(member.as_deref(), &stream_id));
+        let _turn = OptionFuture::from(turn).await;
+        if is_blank {
             let value = if request.data.contains(&b'n') { "null" } else { "" };
             self.check_blank_snapshot(stream_id.clone(), value, arrival.deadline).await?;
         } else {
@@ -59,6 +66,17 @@ impl SnapshotsService {
         Ok(answer)
     }
 
+    /// Waits until no scavenge and no other change relies on the snapshots of a stream.
+    async fn take_turn<'a>(
+        &'a self,
+        member: Option<&'a Member>,
+        stream_id: &str,
+    ) -> (MutexGuard<'a, ()>, Option<RwLockReadGuard<'a, ()>>) {
+        let lock = stream_id.bytes().map(usize::from).sum::<usize>() % self.deletions.len();
+        let of_stream = self.deletions[lock].lock().await;
+        (of_stream, OptionFuture::from(member.map(|it| it.snapshot_checks().read())).await)
+    }
+
     /// Refuses a blank snapshot of a stream whose removed events are only in its snapshots. It could replace them, or
     /// permit their deletion.
     async fn check_blank_snapshot(
@@ -90,8 +108,8 @@ impl SnapshotsService {
     ) -> Result<v1::DeleteSnapshotsResponse, Status> {
         let command = wire::delete_snapshots_command(&request)?;
         let change = Change::of_deletion(&request);
-        let lock = request.stream_id.bytes().map(usize::from).sum::<usize>() % self.deletions.len();
-        let _turn = self.deletions[lock].lock().await;
+        let member = self.admission.node().member();
+        let _turn = self.take_turn(member.as_deref(), &request.stream_id).await;
         self.check_last_state(&request.stream_id, change, arrival.deadline).await?;
         let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },

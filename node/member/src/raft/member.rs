@@ -124,6 +124,7 @@ pub struct Parts {
     election_timeout_max: Duration,
     /// The last entry of the log when this process opened it.
     tail_at_start: Option<LogId>,
+    snapshot_checks: tokio::sync::RwLock<()>,
 }
 
 impl Deref for Member {
@@ -238,6 +239,7 @@ impl Member {
             offload,
             election_timeout_max: options.election_timeout_max,
             tail_at_start,
+            snapshot_checks: tokio::sync::RwLock::default(),
         }));
         let sealer = member.sealer(sends, seals, checkpoints, fail.clone(), options.retain_bytes);
         tokio::spawn(sealer.run(member.raft.clone(), to_seal));
@@ -515,6 +517,12 @@ impl Member {
     /// A member whose last answer is older than this counts as unreachable.
     pub fn answer_age_max(&self) -> Duration {
         self.election_timeout_max * 2
+    }
+
+    /// Apply cannot read the content of a snapshot, so the leader checks it, and holds this lock until its command is
+    /// applied: a scavenge for writing, and a change that can make a snapshot unusable for reading.
+    pub fn snapshot_checks(&self) -> &tokio::sync::RwLock<()> {
+        &self.snapshot_checks
     }
 
     /// Stops Raft and closes the log. Transfer the leadership before.

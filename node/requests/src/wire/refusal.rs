@@ -143,7 +143,8 @@ pub fn subscription_not_found(name: &str) -> Status {
 
 /// The refusal of a scavenge during which subscriptions were created, changed, reset or replayed.
 pub fn subscriptions_changed() -> Status {
-    Reason::SubscriptionChanged.plain("subscriptions changed during every scavenge attempt; retry")
+    Reason::SubscriptionChanged
+        .plain("subscriptions or snapshots changed during every scavenge attempt; retry")
 }
 
 /// The refusal of a request about a stream that has never had an event.

@@ -165,6 +165,16 @@ impl Choice {
     }
 }
 
+/// Whether each cut that needs a snapshot still has a usable one. May read files.
+pub(super) fn have_snapshots(reader: &StateReader, cuts: &[StreamCut]) -> Result<bool, ReadError> {
+    for cut in cuts.iter().filter(|cut| cut.needs_snapshot) {
+        if usable_snapshot(reader, &cut.stream_id)?.is_none_or(|at| at + 1 < cut.before_version) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// The version of the latest snapshot of a stream, if this node can load a state from it. Earlier snapshots do not
 /// count, because programs load the latest one.
 fn usable_snapshot(reader: &StateReader, stream_id: &str) -> Result<Option<u64>, ReadError> {

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use futures::future::OptionFuture;
 use reckon_base::limits;
 use reckon_base::metrics::Tally;
 use reckon_engine::engine::archives::{Archive, ArchiveCommand, ArchiveOutcome};
@@ -17,7 +18,7 @@ use reckon_member::raft::proposer::ProposeError;
 use tokio::time::Instant;
 
 use super::cut::{Cut, Kept, Versions};
-use super::job::{Choice, Holding, Job, Streams};
+use super::job::{Choice, Holding, Job, Streams, have_snapshots};
 use super::needs::{Needs, NeedsError};
 use super::packing::Chosen;
 use crate::archive::{ArchiveError, Archiver};
@@ -77,8 +78,8 @@ pub enum ScavengeError {
     Propose(#[from] ProposeError),
     #[error(transparent)]
     Archive(#[from] ArchiveError),
-    /// Subscriptions were created, changed, reset or replayed during each attempt.
-    #[error("subscriptions changed during every scavenge attempt; retry")]
+    /// Subscriptions were created, changed, reset or replayed, or snapshots became unusable, during each attempt.
+    #[error("subscriptions or snapshots changed during every scavenge attempt; retry")]
     SubscriptionsChanged,
     /// The job applies retention rules that were replaced.
     #[error("the retention rules have changed")]
@@ -245,7 +246,7 @@ impl Scavenger {
         Ok(Some(page))
     }
 
-    /// Proposes the removal. `None`: subscriptions have changed, so the cuts must be chosen again.
+    /// Proposes the removal. `None`: subscriptions or snapshots have changed, so the cuts must be chosen again.
     async fn remove(
         &self,
         chosen: Chosen,
@@ -255,6 +256,15 @@ impl Scavenger {
         let cuts: Vec<_> = chosen.choices.iter().filter_map(Choice::to_cut).collect();
         if cuts.is_empty() {
             return Ok(Some(page_of(chosen, Vec::new())));
+        }
+        let needs_snapshots = cuts.iter().any(|cut| cut.needs_snapshot);
+        let turn = needs_snapshots.then(|| self.member.snapshot_checks().write());
+        let _turn = OptionFuture::from(turn).await;
+        if needs_snapshots {
+            let (reader, cuts) = (self.member.reader(), cuts.clone());
+            if !self.member.offload().run(move || have_snapshots(&reader, &cuts)).await? {
+                return Ok(None);
+            }
         }
         let subscription_changes = needs.map(|needs| needs.changes());
         let command = command(Scavenge { subscription_changes, cuts }).encode();

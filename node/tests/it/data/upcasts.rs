@@ -258,6 +258,7 @@ async fn doubtful_versions_are_not_upcast_silently() {
             ("append e --type Empty", ""),
             ("aggregate e --upcast", ""),
             (r#"schema register T --version 4 --upcast 2={"data":event.data}"#, "now ends at 2"),
+            (r#"schema register U --version 2 --upcast 1={"data":event.tags}"#, "reads event.tags"),
         ],
     );
 }

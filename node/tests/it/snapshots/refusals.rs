@@ -176,3 +176,23 @@ async fn concurrent_deletions_keep_one_usable_snapshot() {
         assert_ne!(one.is_ok(), other.is_ok(), "{one:?}, {other:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn blank_snapshot_and_scavenge_never_both_succeed() {
+    let (_store, client) = one_node(&[]).await;
+    for number in 0..20 {
+        let stream = &format!("raced-{number}");
+        append_events(&client, stream, 3).await;
+        client.save_snapshot(save(stream, 1, "{}")).await.expect("a snapshot");
+        let request = v1::ScavengeRequest {
+            streams: Some(v1::scavenge_request::Streams::StreamId(stream.clone())),
+            before_version: Some(2),
+            ..v1::ScavengeRequest::default()
+        };
+        let scavenging = client.scavenge(request).try_collect::<Vec<_>>();
+        let (saved, scavenged) =
+            tokio::join!(client.save_snapshot(save(stream, 1, "null")), scavenging);
+        let removed: u64 = scavenged.expect("an answer").iter().map(|it| it.events).sum();
+        assert_eq!(removed, if saved.is_ok() { 0 } else { 2 }, "{stream}");
+    }
+}

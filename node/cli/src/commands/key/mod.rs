@@ -7,6 +7,7 @@ use futures::TryStreamExt as _;
 use reckon_api::{Client, v1};
 use serde_json::json;
 
+use crate::arguments::names::literal_wildcard;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::uncovered::{
@@ -100,11 +101,14 @@ impl Key {
                 if streams.prefix.as_deref() == Some("") {
                     output.notice("the prefix is empty, so the rule is for all streams")?;
                 }
-                let rule = Some(streams.into_rule(key));
-                print_rule(&client.encrypt(v1::EncryptRequest { rule }).await?, output)
+                let rule = streams.into_rule(key);
+                let (notice, rule) = (wildcard_notice(&rule), Some(rule));
+                print_rule(&client.encrypt(v1::EncryptRequest { rule }).await?, output)?;
+                output.notices(notice)
             }
             KeyCommand::Rules => {
-                let rules = client.list_encryption_rules().try_collect().await?;
+                let rules: Vec<_> = client.list_encryption_rules().try_collect().await?;
+                output.notices(rules.iter().filter_map(wildcard_notice))?;
                 show::print_rules(rules, output)
             }
             KeyCommand::RemoveRule(streams) => {
@@ -159,6 +163,13 @@ impl RuleStreams {
         let streams = self.stream.map(Streams::StreamId).or(self.prefix.map(Streams::Prefix));
         v1::EncryptionRule { streams, key: key.unwrap_or_default() }
     }
+}
+
+/// Nodes before version 0.2.3 accept a rule that looks like a pattern.
+fn wildcard_notice(rule: &v1::EncryptionRule) -> Option<String> {
+    use v1::encryption_rule::Streams;
+    let (Streams::StreamId(text) | Streams::Prefix(text)) = rule.streams.as_ref()?;
+    literal_wildcard("the rule for", text)
 }
 
 fn print_rule(answer: &v1::EncryptResponse, output: &mut Output) -> Result<(), Failure> {

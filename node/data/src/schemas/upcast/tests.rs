@@ -186,3 +186,13 @@ fn data_changed_by_link_is_not_converted() {
         assert_eq!(converted.error.is_some(), version == 1);
     }
 }
+
+#[test]
+fn step_that_reads_the_stream_fails_for_links() {
+    let step = compile("{'data': event.stream_id}");
+    let draft = EventDraft::new(Uuid::nil(), "Placed", b"[]");
+    let copy = RecordedEvent::from_record(encode_record("$link:a", &[draft]).unwrap(), 0, 0, 0);
+    let error = upcast_event(&copy, 2, |_| Some((2, &step))).unwrap_err();
+    assert!(error.to_string().contains("reads event.stream_id"), "{error}");
+    assert!(upcast_event(&event(1, "[]", ""), 2, |_| Some((2, &step))).unwrap().is_some());
+}

@@ -70,9 +70,9 @@ impl Transform {
         Ok(parts)
     }
 
-    /// Whether the result may depend on the metadata of the event.
-    pub fn reads_metadata(&self) -> bool {
-        self.program.compiled.variables.contains("metadata")
+    /// Whether the result may depend on a field of the event, such as `metadata`.
+    pub fn reads(&self, field: &str) -> bool {
+        self.program.compiled.variables.contains(field)
     }
 
     /// Refuses a constant type or constant tags that are invalid. Links that earlier releases have stored may have them.
