@@ -5,8 +5,8 @@ use reckon_api::v1;
 use reckon_engine::storage::FORMAT_VERSION;
 
 use super::Node;
+use crate::raft::Member;
 use crate::raft::seals::Seal;
-use crate::raft::{self, Member};
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::new_epoch;
 
@@ -75,8 +75,7 @@ fn describe_member(member: &Member, status: &mut v1::StatusResponse) {
         full: member.full().map(|full| full.cause().to_owned()).unwrap_or_default(),
         full_followers: if member.leads() { member.intake().full_followers() } else { Vec::new() },
     });
-    status.membership =
-        Some(raft::membership::describe(&metrics, |index| member.log().bytes_behind(index)));
+    status.membership = Some(member.membership_in(&metrics));
 
     let engine = member.engine_summary();
     status.events = engine.events;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::metrics::RaftMetrics;
 use openraft::raft::Precondition;
+use openraft::type_config::TypeConfigExt as _;
 use openraft::{EntryPayload, Instant as _, ServerState};
 use reckon_api::v1;
 use reckon_base::limits;
@@ -31,7 +32,7 @@ pub enum MembershipError {
     Busy,
     #[error("node {0} is not a member")]
     UnknownMember(u64),
-    #[error("learner {node_id} lags by {lag_bytes} bytes of log, the maximum is {maximum}")]
+    #[error("learner {node_id} lags by {lag_bytes} bytes, the maximum is {maximum}")]
     Lags { node_id: u64, lag_bytes: u64, maximum: u64 },
     #[error(transparent)]
     Level(#[from] LevelError),
@@ -51,8 +52,16 @@ pub fn is_sole_voter(metrics: &RaftMetrics<TypeConfig>) -> bool {
 impl Member {
     /// The committed membership, with the progress of each member if this node is the leader.
     pub fn membership(&self) -> v1::Membership {
-        let metrics = self.metrics();
-        describe(&metrics, |index| self.log().bytes_behind(index))
+        self.membership_in(&self.metrics())
+    }
+
+    /// The membership of these metrics. A member that needs purged entries also lags by all sealed files.
+    pub fn membership_in(&self, metrics: &RaftMetrics<TypeConfig>) -> v1::Membership {
+        let purged = metrics.purged.as_ref().map(LogId::index);
+        describe(metrics, |matched| {
+            let files = self.store().checkpoint().filter(|_| matched < purged);
+            self.log().bytes_behind(matched) + files.map_or(0, |it| it.file_bytes())
+        })
     }
 
     /// Adds a node that has joined as a learner.
@@ -108,7 +117,7 @@ impl Member {
                 maximum: limits::PROMOTION_LAG_BYTES_MAX,
             });
         }
-        self.check_quorum(voters, "future")?;
+        self.check_quorum(voters, "future").await?;
         self.append_membership(configs, nodes, &current).await
     }
 
@@ -131,7 +140,7 @@ impl Member {
                     "the leader cannot remove itself: transfer the leadership first".to_owned(),
                 ));
             }
-            self.check_quorum(voters, "remaining")?;
+            self.check_quorum(voters, "remaining").await?;
         }
         self.append_membership(configs, nodes, &current).await
     }
@@ -210,10 +219,31 @@ impl Member {
         }
     }
 
-    /// Refuses voters of which fewer than a quorum answer. `which` describes them in the refusal.
-    fn check_quorum(&self, voters: &BTreeSet<u64>, which: &str) -> Result<(), MembershipError> {
-        let answering = voters.iter().filter(|voter| self.answered_recently(**voter)).count();
+    /// Refuses voters of which fewer than a quorum answer a new heartbeat: an earlier answer may be the last one of a
+    /// stopped node. `which` describes them in the refusal.
+    async fn check_quorum(
+        &self,
+        voters: &BTreeSet<u64>,
+        which: &str,
+    ) -> Result<(), MembershipError> {
+        let asked_at = TypeConfig::now();
+        let count_answers = |metrics: &RaftMetrics<TypeConfig>| {
+            // Raft records when it sent the acknowledged request.
+            let sent_at = |id| metrics.heartbeat.as_ref()?.get(id)?.as_deref().copied();
+            voters.iter().filter(|id| **id == metrics.id || sent_at(*id) >= Some(asked_at)).count()
+        };
         let (all, quorum) = (voters.len(), voters.len() / 2 + 1);
+        self.raft().trigger().heartbeat().await.map_err(|_fatal| MembershipError::NotLeader)?;
+        let wait = self.raft().wait(Some(self.answer_age_max()));
+        let is_decided = |it: &RaftMetrics<TypeConfig>| {
+            count_answers(it) >= quorum || it.state != ServerState::Leader
+        };
+        let metrics = wait.metrics(is_decided, "answers of a quorum").await;
+        let metrics = metrics.unwrap_or_else(|_timeout| self.metrics());
+        let answering = count_answers(&metrics);
+        if metrics.state != ServerState::Leader {
+            return Err(MembershipError::NotLeader);
+        }
         if answering >= quorum {
             return Ok(());
         }
@@ -228,15 +258,6 @@ impl Member {
             .into_iter()
             .find(|member| member.node_id == node_id)
             .unwrap_or_default()
-    }
-
-    /// Whether a member answered within the last two election timeouts. Always true for this node.
-    fn answered_recently(&self, node_id: u64) -> bool {
-        node_id == self.identity().node_id
-            || self
-                .progress_of(node_id)
-                .last_ack_age_ms
-                .is_some_and(|age| Duration::from_millis(age) <= self.answer_age_max())
     }
 }
 
@@ -279,8 +300,7 @@ fn transfer_obstacle(member: &v1::Member, answer_age_max: Duration) -> Option<St
     }
     let lag_bytes = member.lag_bytes.unwrap_or(u64::MAX);
     let maximum = limits::TRANSFER_LAG_BYTES_MAX;
-    (lag_bytes > maximum)
-        .then(|| format!("lags by {lag_bytes} bytes of log, the maximum is {maximum}"))
+    (lag_bytes > maximum).then(|| format!("lags by {lag_bytes} bytes, the maximum is {maximum}"))
 }
 
 fn configs_and_nodes(
@@ -300,7 +320,7 @@ fn single_config(configs: &mut [BTreeSet<u64>]) -> Result<&mut BTreeSet<u64>, Me
 }
 
 /// Converts the membership to its protocol form.
-pub fn describe(
+fn describe(
     metrics: &RaftMetrics<TypeConfig>,
     bytes_behind: impl Fn(Option<u64>) -> u64,
 ) -> v1::Membership {

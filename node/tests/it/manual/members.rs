@@ -98,14 +98,14 @@ async fn changes_that_cost_the_quorum_are_refused() {
     .await;
     store.nodes[1].kill();
     let leader = &store.nodes[0];
-    eventually("the learner is silent", || async {
-        members(leader).await[1].last_ack_age_ms.is_none_or(|age| age > 5_000).then_some(())
-    })
-    .await;
 
     let request = v1::PromoteRequest { node_id: 2, seen: None };
     let refused = leader.connect().promote_member(request).await.expect_err("a refusal");
     assert_eq!(refused.reason(), Some(Reason::UnsafeMembershipChange), "{refused}");
+    eventually("the learner is silent", || async {
+        members(leader).await[1].last_ack_age_ms.is_none_or(|age| age > 3_000).then_some(())
+    })
+    .await;
     let refused = reckon_fails(leader, &["members", "promote", "store-2", "--timeout", "1s"]);
     assert_contains(&refused, &["member 2 is still a learner", "does not answer the leader"]);
     assert_contains(&reckon_fails(leader, &["members", "remove", "store-1"]), &["sole voter"]);

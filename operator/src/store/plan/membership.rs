@@ -488,7 +488,7 @@ impl Store<'_> {
         self.membership.members.iter().filter(is_replaced).collect()
     }
 
-    /// Learners that are up and lack at most [`PROMOTE_LAG_BYTES_MAX`] bytes of log.
+    /// Learners that are up and lack at most [`PROMOTE_LAG_BYTES_MAX`] bytes.
     fn caught_up_learners(&self) -> impl Iterator<Item = &Member> {
         self.membership.learners().filter(|learner| {
             self.ordinal(learner).is_some_and(|ordinal| ordinal < self.target)

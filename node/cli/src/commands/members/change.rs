@@ -6,6 +6,7 @@ use reckon_api::client::Error;
 use reckon_api::{Client, Reason, v1};
 use tokio::time::Instant;
 
+use super::master_keys::MasterKeys;
 use super::plan::{Goal, Step, answers};
 use crate::failure::Failure;
 use crate::output::{Output, print_status_line};
@@ -81,6 +82,11 @@ impl<'a> Change<'a> {
         let (mut last, mut has_new_leader) = (Step::Done, false);
         loop {
             let step = goal.next_step(self.members(), index)?;
+            if let Some(leaving) =
+                goal.leaving.filter(|_| !matches!(step, Step::Add(_) | Step::Wait(_)))
+            {
+                MasterKeys::ask(self.client).await.check_removal(self.members(), leaving)?;
+            }
             let obstacle = match self.take(step, goal).await {
                 Ok(()) => match step {
                     Step::Done => return Ok(self.seen),

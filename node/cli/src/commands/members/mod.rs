@@ -1,6 +1,7 @@
 //! `reckon members`: shows the members of a store, and changes them in a store without an operator.
 
 mod change;
+mod master_keys;
 mod plan;
 mod show;
 
@@ -8,6 +9,7 @@ use clap::Subcommand;
 use reckon_api::{Client, Reason, v1};
 
 use self::change::Change;
+use self::master_keys::MasterKeys;
 use self::plan::{Goal, find};
 use crate::failure::Failure;
 use crate::output::Output;
@@ -90,6 +92,7 @@ impl Members {
         let goal = command.goal(&mut change).await?;
         let members = change.reach(&goal, output).await?;
         show::print_members(&members, output)?;
+        output.notices(MasterKeys::ask(client).await.notices())?;
         output.notices(goal.notices(&members.membership.unwrap_or_default().members))
     }
 }
@@ -102,8 +105,7 @@ impl Command {
             Self::List => nothing,
             Self::Add { address, learner } => {
                 let node = change.join(&address).await?;
-                let voter = (!learner).then_some(node.node_id);
-                Goal { joining: Some(node), voter, ..nothing }
+                plan::addition(change.members(), node, learner)?
             }
             Self::Promote { member } => {
                 let learner = find(change.members(), &member, |it| !it.voter)?;

@@ -43,12 +43,14 @@ impl Goal {
         let leaving = self.leaving.and_then(with_id);
         let voter =
             self.voter.map(|id| with_id(id).ok_or_else(|| unknown(members, &id.to_string())));
-        if let Some(learner) = voter.transpose()?.filter(|member| !member.voter) {
+        let voter = voter.transpose()?;
+        let successor = leaving.and(joining).and_then(with_id);
+        if let Some(learner) = voter.or(successor).filter(|member| !member.voter) {
             if !answers(learner) || learner.matched_index.is_none_or(|has| has < index) {
                 return Ok(Step::Wait(learner.node_id));
             }
             // With a silent voter and one more, the store would not survive a failure of the new one.
-            if leaving.is_none_or(answers) {
+            if voter.is_some() && leaving.is_none_or(answers) {
                 return Ok(Step::Promote(learner.node_id));
             }
         }
@@ -97,12 +99,36 @@ pub fn find<'a>(
     }
 }
 
+/// The goal that a node becomes a further member.
+pub fn addition(
+    members: &[v1::Member],
+    node: v1::AddLearnerRequest,
+    as_learner: bool,
+) -> Result<Goal, Failure> {
+    check_no_copy(members, &node)?;
+    let (id, address) = (node.node_id, &node.client_address);
+    if let Some(lost) = members.iter().find(|it| it.client_address == *address && it.node_id != id)
+    {
+        let lost = lost.node_id;
+        return Err(refused(format!(
+            "member {lost} has the address {address} and another volume: use `reckon members replace id={lost}`"
+        )));
+    }
+    if as_learner && members.iter().any(|member| member.node_id == id && member.voter) {
+        return Err(refused(format!(
+            "member {id} is a voter already, and cannot become a learner"
+        )));
+    }
+    Ok(Goal { joining: Some(node), voter: (!as_learner).then_some(id), leaving: None })
+}
+
 /// The goal that a node takes the place and the role of a member.
 pub fn replacement(
     members: &[v1::Member],
     old: &v1::Member,
     node: v1::AddLearnerRequest,
 ) -> Result<Goal, Failure> {
+    check_no_copy(members, &node)?;
     let (old_id, new_id) = (old.node_id, node.node_id);
     if new_id == old_id {
         let promote =
@@ -120,6 +146,17 @@ pub fn replacement(
         )));
     }
     Ok(Goal { joining: Some(node), voter: old.voter.then_some(new_id), leaving: Some(old_id) })
+}
+
+/// Refuses a node that has the id of a member at another address.
+fn check_no_copy(members: &[v1::Member], node: &v1::AddLearnerRequest) -> Result<(), Failure> {
+    let original = members.iter().find(|member| member.node_id == node.node_id);
+    original.filter(|it| it.peer_address != node.peer_address).map_or(Ok(()), |original| {
+        Err(refused(format!(
+            "the node at {} has the data of member {} at {}: start it with an empty data folder",
+            node.client_address, original.node_id, original.client_address
+        )))
+    })
 }
 
 /// Refuses to remove the leader if the other voters have no quorum, before the leadership is transferred.
@@ -193,6 +230,28 @@ mod tests {
         ] {
             let goal = Goal { joining: Some(node(new)), voter: Some(new), leaving: Some(old) };
             assert_eq!(goal.next_step(&members(words), 10).unwrap(), expected, "{words}");
+        }
+    }
+
+    #[test]
+    fn learner_stays_until_its_successor_catches_up() {
+        let goal = Goal { joining: Some(node(3)), voter: None, leaving: Some(2) };
+        let step = |words| goal.next_step(&members(words), 10).unwrap();
+        assert_eq!(step("Leader learner learner<"), Step::Wait(3));
+        assert_eq!(step("Leader learner learner"), Step::Remove(2));
+    }
+
+    #[test]
+    fn addition_that_adds_no_member_is_refused() {
+        let members = members("Leader");
+        let copy = v1::AddLearnerRequest { peer_address: "other:7431".to_owned(), ..node(1) };
+        for (node, expected) in [
+            (copy, "has the data of member 1"),
+            (node(1), "cannot become a learner"),
+            (node(2), "members replace id=1"),
+        ] {
+            let refusal = addition(&members, node, true).unwrap_err().to_string();
+            assert!(refusal.contains(expected), "{refusal}");
         }
     }
 

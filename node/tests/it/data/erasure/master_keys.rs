@@ -3,7 +3,7 @@
 use std::fs;
 
 use reckon_api::Reason;
-use reckon_testkit::{eventually, read_all};
+use reckon_testkit::{eventually, read_all, reckon_fails};
 
 use super::backups::{back_up, restore, start_empty};
 use super::{
@@ -58,6 +58,9 @@ async fn new_member_reads_only_with_master_key() {
     fs::remove_file(master_folder(&store.nodes[1]).join("key-1")).unwrap();
     store.nodes[1].start();
     store.ready().await;
+    let successor = store.nodes[1].endpoint();
+    let refused = reckon_fails(&store.nodes[0], &["members", "replace", "1", "--with", &successor]);
+    assert!(refused.contains("only member 1 has the master key"), "{refused}");
     let joined = &store.nodes[1];
     assert_eq!(refusal(read_all(joined).await), Some(Reason::KeyUnavailable));
     add_master_key(joined, 1);
