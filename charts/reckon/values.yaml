@@ -34,6 +34,38 @@ subscriptions:
   # store are always current.
   refreshSeconds: 15
 
+sidecar:
+  # Add a sidecar with the node image to each new pod that has the label `reckon.dev/store-client`. It needs Kubernetes
+  # 1.36; on older versions such a pod is refused unless it has the lines of `reckon sidecar --print`.
+  inject: true
+  resources:
+    requests:
+      cpu: 10m
+      memory: 16Mi
+    limits:
+      memory: 128Mi
+
+gateway:
+  # Run a gateway: one address with TLS for all stores of the managed namespaces. See operator/docs/gateway.md.
+  enabled: false
+  replicas: 2
+  # The Secret with `tls.crt` and `tls.key` of the gateway. Empty: the name of the gateway, followed by `-tls`.
+  secretName: ""
+  # A call to the host `<store>.<namespace>.<domain>` goes to that store.
+  domains: []
+  # Also serve stores that accept callers without credentials.
+  openStores: false
+  service:
+    type: ClusterIP
+    port: 7430
+    annotations: {}
+  resources:
+    requests:
+      cpu: 50m
+      memory: 48Mi
+    limits:
+      memory: 512Mi
+
 log:
   # text or json
   format: text

@@ -36,6 +36,11 @@ pub fn authority_name(store: &str) -> String {
     format!("{store}-ca")
 }
 
+/// The name of the `ConfigMap`s with the certificates of a store's authority that sidecars mount, in any namespace.
+pub fn sidecar_authority_name(store: &str, namespace: &str) -> String {
+    format!("reckon-ca.{store}.{namespace}")
+}
+
 /// The name of the `ServiceAccount` that has all rights in a store.
 pub fn admin_account(store: &str) -> String {
     format!("{store}-admin")

@@ -273,6 +273,12 @@ pub struct SecurityStatus {
     /// The subscriptions whose sinks have their grant on the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sinks: Vec<String>,
+    /// The certificates of the store's CA, as PEM. A gateway trusts them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorities: Option<String>,
+    /// The namespaces in which the operator keeps these certificates for sidecars.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sidecar_namespaces: Vec<String>,
     /// The names of the client certificates that the operator has issued.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub client_certificates: Vec<String>,

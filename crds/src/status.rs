@@ -287,6 +287,9 @@ pub struct MemberStatus {
     /// The id of the member's volume.
     #[serde(default, rename = "volumeID", skip_serializing_if = "Option::is_none")]
     pub volume_id: Option<String>,
+    /// The Kubernetes node of the member's pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes_node: Option<String>,
     /// The member's version. Absent if it did not answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,

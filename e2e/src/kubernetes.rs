@@ -348,8 +348,12 @@ impl Kubernetes {
             let address = address.context("the pod has no address yet")?;
             return Endpoint::direct(address);
         }
-        let selected = ListParams::default().fields(&format!("metadata.name={}", pod.name_any()));
-        self.tunnel(&pod.namespace().unwrap_or_default(), selected).await
+        self.loopback_endpoint(&pod.namespace().unwrap_or_default(), &pod.name_any()).await
+    }
+
+    /// The client port on the loopback of a pod, through the API server.
+    pub async fn loopback_endpoint(&self, namespace: &str, pod: &str) -> Result<Endpoint> {
+        self.tunnel(namespace, ListParams::default().fields(&format!("metadata.name={pod}"))).await
     }
 
     /// Listens on loopback and forwards each connection through the API server to one of the selected pods that is

@@ -27,6 +27,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "links",
         "memory",
         "peer",
+        "registry",
         "rights",
         "security",
         "transfer",

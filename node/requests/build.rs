@@ -19,8 +19,8 @@ const WITH_FURTHER_RIGHTS: [&str; 5] =
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={PROTOCOL}");
-    let mut services: Vec<ServiceDescriptor> =
-        read_protocol()?.services().filter(|service| service.name() != "Peer").collect();
+    let mut services: Vec<ServiceDescriptor> = read_protocol()?.services().collect();
+    services.retain(|service| !["Peer", "Registry"].contains(&service.name()));
     services.sort_by(|one, other| one.name().cmp(other.name()));
     let (mut rights, mut names, mut arms) = (String::new(), String::new(), String::new());
     for service in &services {

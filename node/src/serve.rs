@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use reckon_api::proxy::LEADER_SERVICE;
 use reckon_api::v1;
 use reckon_backup::{BackupError, NewPlace, Repository};
 use reckon_base::environment::Environment;
@@ -38,6 +39,7 @@ use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 use crate::config::{Config, FormationMode, HealthConfig, ProbeType};
@@ -383,22 +385,19 @@ fn health_settings(config: &HealthConfig) -> health::settings::Settings {
     }
 }
 
-/// Reports the node's readiness as the health of each service.
+/// Reports the node's readiness as the health of each service, and whether it leads.
 async fn report_health(node: Node, health: HealthReporter) {
+    let status = |serves| if serves { ServingStatus::Serving } else { ServingStatus::NotServing };
     let mut shown = None;
     loop {
         let ready = node.ready().is_ok();
-        if shown != Some(ready) {
-            let status = if ready {
-                tonic_health::ServingStatus::Serving
-            } else {
-                tonic_health::ServingStatus::NotServing
-            };
+        let leads = ready && node.member().is_some_and(|member| member.leads());
+        if shown.replace((ready, leads)) != Some((ready, leads)) {
             // The empty name is the whole node.
             for service in [""].iter().chain(routes::SERVICES) {
-                health.set_service_status(service, status).await;
+                health.set_service_status(service, status(ready)).await;
             }
-            shown = Some(ready);
+            health.set_service_status(LEADER_SERVICE, status(leads)).await;
         }
         tokio::time::sleep(limits::HEALTH_REPORT_INTERVAL).await;
     }

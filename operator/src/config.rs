@@ -70,6 +70,16 @@ pub struct Config {
         default_value = "info,kube_client=warn,kube_runtime=warn"
     )]
     pub log: String,
+
+    #[command(subcommand)]
+    pub command: Option<Command>,
+}
+
+/// What the program does instead of running the operator.
+#[derive(Debug, Clone, clap::Subcommand)]
+pub enum Command {
+    /// Serve the event stores of the managed namespaces on one address with TLS
+    Gateway(crate::gateway::Options),
 }
 
 /// The user id of all pods; `None`: the cluster assigns one.

@@ -7,6 +7,7 @@
 pub mod config;
 mod definitions;
 mod failpoint;
+pub mod gateway;
 pub mod http;
 pub mod lease;
 pub mod metrics;

@@ -2,7 +2,8 @@
 
 use anyhow::Context as _;
 use clap::Parser as _;
-use reckon_operator::{config::Config, run};
+use reckon_operator::config::{Command, Config};
+use reckon_operator::run;
 use tokio::signal::unix::{SignalKind, signal};
 
 fn main() -> anyhow::Result<()> {
@@ -24,6 +25,9 @@ fn main() -> anyhow::Result<()> {
         };
         if config.remove_finalizers {
             return Ok(run::uninstall(&config).await?);
+        }
+        if let Some(Command::Gateway(options)) = config.command.clone() {
+            return Ok(run::gateway(&config, options, stop).await?);
         }
         run::run(config, stop).await?;
         anyhow::Ok(())

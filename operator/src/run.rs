@@ -19,7 +19,7 @@ use crate::nodes::Nodes;
 use crate::store::controller::{self, Context};
 use crate::store::observe::{self, REQUEST_TIMEOUT};
 use crate::store::resources::PodDefaults;
-use crate::{subscription, uninstall};
+use crate::{gateway, subscription, uninstall};
 
 /// The idle timeout of a watch connection. It is longer than the server keeps a watch open.
 const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
@@ -39,6 +39,9 @@ pub enum Error {
     /// The HTTP server could not start.
     #[error("serving metrics and probes on {address}: {source}")]
     Listen { address: std::net::SocketAddr, source: std::io::Error },
+    /// The gateway could not start.
+    #[error(transparent)]
+    Gateway(#[from] reckon_gateway::StartError),
 }
 
 /// Removes the operator's finalizers, after the operator was uninstalled.
@@ -46,6 +49,16 @@ pub async fn uninstall(config: &Config) -> Result<(), Error> {
     let (cluster, _) = cluster().await?;
     let client = client(cluster, REQUEST_TIMEOUT)?;
     Ok(uninstall::remove_finalizers(&client, &config.namespaces).await?)
+}
+
+/// Runs the gateway until `stop` completes.
+pub async fn gateway(
+    config: &Config,
+    options: gateway::Options,
+    stop: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    let client = client_of_watches(cluster().await?.0)?;
+    Ok(gateway::run(&client, &config.namespaces, options, stop).await?)
 }
 
 /// Runs the operator until `stop` completes.

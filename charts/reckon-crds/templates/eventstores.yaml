@@ -1537,6 +1537,10 @@ spec:
                         if it is available.
                       format: date-time
                       type: string
+                    kubernetesNode:
+                      description: The Kubernetes node of the member's pod.
+                      nullable: true
+                      type: string
                     name:
                       description: The name of the member, which is the name of its pod.
                       type: string
@@ -1866,6 +1870,10 @@ spec:
                     format: int64
                     minimum: 0.0
                     type: integer
+                  authorities:
+                    description: The certificates of the store's CA, as PEM. A gateway trusts them.
+                    nullable: true
+                    type: string
                   clientCertificates:
                     description: The names of the client certificates that the operator has issued.
                     items:
@@ -1913,6 +1921,11 @@ spec:
                     description: The value of `spec.tls.rotateCA` whose rollover is complete.
                     nullable: true
                     type: string
+                  sidecarNamespaces:
+                    description: The namespaces in which the operator keeps these certificates for sidecars.
+                    items:
+                      type: string
+                    type: array
                   sinks:
                     description: The subscriptions whose sinks have their grant on the nodes.
                     items:

@@ -102,7 +102,12 @@ spec:
     selector: {}
     parameterNotFoundAction: Allow
   {{- end }}
-  {{- with $root.Values.watchNamespaces }}
+  {{- include "reckon.managedNamespaces" $root }}
+{{- end }}
+
+{{/* The part of a binding that limits its policy to the namespaces that the operator manages. */}}
+{{- define "reckon.managedNamespaces" }}
+  {{- with .Values.watchNamespaces }}
   matchResources:
     namespaceSelector:
       matchExpressions:
@@ -118,4 +123,18 @@ spec:
 helm.sh/hook: post-delete
 helm.sh/hook-weight: {{ . | quote }}
 helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+{{- end }}
+
+{{/* The part of an admission policy that selects new pods which ask for a sidecar. */}}
+{{- define "reckon.clientPods" }}
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE]
+        resources: [pods]
+    objectSelector:
+      matchExpressions:
+        - key: reckon.dev/store-client
+          operator: Exists
 {{- end }}

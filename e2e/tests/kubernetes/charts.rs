@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::suite::Fixture;
 
 /// Each value of the chart `reckon` with another value than its default, in the format of `helm --set-json`.
-const VALUES: [(&str, &str); 34] = [
+const VALUES: [(&str, &str); 49] = [
     ("replicas", "3"),
     ("image.repository", r#""registry.example/operator""#),
     ("image.tag", r#""1.2.3""#),
@@ -22,6 +22,21 @@ const VALUES: [(&str, &str); 34] = [
     ("secureNewStores", "false"),
     ("watchNamespaces", r#"["default","kube-public"]"#),
     ("subscriptions.refreshSeconds", "60"),
+    ("sidecar.inject", "false"),
+    ("sidecar.resources.requests.cpu", "1"),
+    ("sidecar.resources.requests.memory", r#""32Mi""#),
+    ("sidecar.resources.limits.memory", "null"),
+    ("gateway.enabled", "true"),
+    ("gateway.replicas", "3"),
+    ("gateway.secretName", r#""events-tls""#),
+    ("gateway.domains", r#"["events.example.com"]"#),
+    ("gateway.openStores", "true"),
+    ("gateway.service.type", r#""LoadBalancer""#),
+    ("gateway.service.port", "443"),
+    ("gateway.service.annotations", r#"{"example.com/internal":"yes"}"#),
+    ("gateway.resources.requests.cpu", r#""100m""#),
+    ("gateway.resources.requests.memory", r#""64Mi""#),
+    ("gateway.resources.limits.memory", r#""1Gi""#),
     ("log.format", r#""json""#),
     ("log.filter", r#""debug""#),
     ("serviceAccount.name", r#""another""#),
@@ -55,6 +70,8 @@ const MAPS: [(&str, &str); 4] = [
     ("affinity", r#"{"nodeAffinity":{}}"#),
 ];
 
+const MUTATING_POLICY: &str = "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy";
+
 pub async fn api_server_accepts_charts_with_every_value(fixture: Arc<Fixture>) -> Result<()> {
     let charts = workspace().join("charts");
     let defaults = fs::read_to_string(charts.join("reckon/values.yaml"))?;
@@ -75,7 +92,10 @@ pub async fn api_server_accepts_charts_with_every_value(fixture: Arc<Fixture>) -
     check_chart(&fixture, &[&monitoring.flag], seen).await.context("monitors")?;
     for (path, value) in VALUES.iter().chain(&MAPS) {
         let set = format!("--set-json={path}={value}");
-        check_chart(&fixture, &[&set, &monitoring.flag], seen).await.context(set.clone())?;
+        let gateway = format!("--set=gateway.enabled={}", path.starts_with("gateway."));
+        check_chart(&fixture, &[&set, &gateway, &monitoring.flag], seen)
+            .await
+            .context(set.clone())?;
     }
     monitoring.remove(&fixture).await?;
     let crds = fixture.kubernetes.helm(&["template", "reckon-crds", &chart("reckon-crds")]).await?;
@@ -138,7 +158,7 @@ impl Monitoring {
         let files = monitoring::definitions().await?;
         let files: Vec<String> =
             files.iter().map(|file| format!("--filename={}", file.display())).collect();
-        let flag = format!("--api-versions={}", monitoring::TYPES.join(","));
+        let flag = format!("--api-versions={},{MUTATING_POLICY}", monitoring::TYPES.join(","));
         let installed = Self { files, flag };
         // Server-side, because the definitions are too large for the annotation of a client-side apply.
         installed.kubectl(fixture, &["apply", "--server-side"]).await?;
@@ -164,7 +184,7 @@ async fn dry_run(fixture: &Fixture, manifest: &str) -> Result<()> {
     fixture.kubernetes.kubectl(&["apply", "--dry-run=server", &file]).await.map(drop)
 }
 
-fn chart(name: &str) -> String {
+pub fn chart(name: &str) -> String {
     workspace().join("charts").join(name).display().to_string()
 }
 

@@ -12,6 +12,7 @@ mod charts;
 mod data;
 mod failpoints;
 mod failures;
+mod gateway;
 mod lifecycle;
 mod maintenance;
 mod manual;
@@ -23,6 +24,7 @@ mod remediation;
 mod scaling;
 mod security;
 mod serving;
+mod sidecar;
 mod subscriptions;
 mod suite;
 
@@ -62,6 +64,8 @@ const TESTS: &[Test] = tests![
     Namespace: charts::api_server_accepts_charts_with_every_value,
     Namespace: subscriptions::rolling_upgrade_loses_no_append_or_delivery,
     Namespace: security::plain_store_is_secured_without_refused_appends,
+    Namespace: sidecar::sidecar_survives_failover_and_rollover,
+    Namespace: gateway::gateway_loses_nothing_and_separates_stores,
     Namespace: operations::broken_image_stops_rollout_after_one_pod,
     Namespace: failures::killing_leaders_loses_no_acknowledged_event,
     Namespace: maintenance::member_with_lost_volume_is_replaced,

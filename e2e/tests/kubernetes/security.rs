@@ -227,7 +227,7 @@ fn check_no_call_failed(ledger: &Ledger) -> Result<()> {
 }
 
 /// Waits until the condition `Secured` has this reason for the latest specification. Returns `status.security`.
-async fn wait_for_security(fixture: &Fixture, reason: &str) -> Result<Value> {
+pub async fn wait_for_security(fixture: &Fixture, reason: &str) -> Result<Value> {
     wait_until(&format!("`Secured` has the reason {reason}"), READY_LIMIT, || async {
         let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
         let status = &store["status"];

@@ -9,6 +9,7 @@ mod event_id;
 mod failure;
 mod json;
 mod listen;
+pub mod proxy;
 mod reason;
 mod schedule;
 pub mod selector;

@@ -217,6 +217,10 @@ reasons! {
     InvalidResource = "INVALID_RESOURCE", PermissionDenied;
     /// A token or a request for authorisation names an unknown action.
     InvalidAction = "INVALID_ACTION", PermissionDenied;
+    /// The call names no store, or one that the gateway does not serve.
+    StoreNotFound = "STORE_NOT_FOUND", NotFound;
+    /// The gateway or sidecar cannot connect to the store. It has not sent the call.
+    StoreUnreachable = "STORE_UNREACHABLE", Unavailable;
     /// An internal error of the node; its log has the details.
     Internal = "INTERNAL", Internal;
 }

@@ -40,8 +40,8 @@ pub fn is_blank(data: &[u8], content_type: &str) -> bool {
         || content_type.contains("json");
     let has_no_content = |text: String| {
         let content = trimmed(&text);
-        let quoted = content.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
-        content == "null" || (is_text && trimmed(quoted.unwrap_or(content)).is_empty())
+        let quoted = serde_json::from_str::<String>(content).ok();
+        content == "null" || (is_text && trimmed(quoted.as_deref().unwrap_or(content)).is_empty())
     };
     data.is_empty() || (data.len() <= BLANK_BYTES_MAX && read(data).is_ok_and(has_no_content))
 }
@@ -94,7 +94,7 @@ mod tests {
         for (data, content_type, expected) in [
             (&b""[..], binary, true),
             (b"null\r\n", "", true),
-            (b"\" \"", "application/json", true),
+            (b"\" \\n\"", "application/json", true),
             (b"\xef\xbb\xbf\n", text, true),
             (b"\xff\xfe\r\0\n\0", text, true),
             (b"\n", binary, false),

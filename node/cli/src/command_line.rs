@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches, Parser};
 use clap_complete::Shell;
+use http::HeaderValue;
 use reckon_api::Client;
 use reckon_api::client::Options;
 use reckon_security::secrets;
@@ -61,6 +62,10 @@ pub struct Connection {
     )]
     endpoints: Vec<String>,
 
+    /// The store to use, if the endpoint is a gateway. Implies TLS.
+    #[arg(long, global = true, value_name = "NAME", env = "RECKON_GATEWAY_STORE")]
+    gateway_store: Option<HeaderValue>,
+
     /// How long to retry before the command fails, such as 500ms, 10s or 1m.
     #[arg(long, global = true, value_name = "TIME", env = "RECKON_TIMEOUT", default_value = "10s", value_parser = duration)]
     timeout: Duration,
@@ -78,7 +83,11 @@ impl Connection {
             follow_health: false,
             ..Options::new(&self.endpoints)
         };
-        Ok(Client::with_credentials(options, self.credentials.load(None)?)?)
+        let mut credentials = self.credentials.load(None)?;
+        if let Some(name) = &self.gateway_store {
+            credentials = credentials.with_gateway_store(name.clone());
+        }
+        Ok(Client::with_credentials(options, credentials)?)
     }
 }
 

@@ -14,6 +14,7 @@ mod store;
 
 pub use folders::{copy_folder, only_folder, sorted_entries};
 pub use node_process::{DEADLINE, NodeProcess, eventually};
+pub use ports::Ports;
 pub use programs::{command_line, reckon, reckon_fails, reckon_notices};
 pub use requests::{
     append, count_subscriptions, create_subscriptions_beyond_one_message, envelope, read_all,

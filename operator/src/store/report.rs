@@ -230,6 +230,7 @@ pub(crate) fn members(observed: &Observed) -> Vec<MemberStatus> {
                 },
                 ready: pod.is_some_and(|pod| pod.ready && !pod.deleting),
                 volume_id: Some(member.volume_id.clone()).filter(|id| !id.is_empty()),
+                kubernetes_node: pod.and_then(|pod| pod.machine.clone()),
                 version: node.map(|node| node.version.clone()).filter(|text| !text.is_empty()),
                 away_since: away_since(member),
             }

@@ -1,9 +1,10 @@
-//! Adds the client's token to each call.
+//! Adds the client's token to each call, and the name of its store for a gateway.
 
 use std::task::{Context, Poll};
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either};
+use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use tonic::Status;
 use tonic::body::Body;
@@ -12,12 +13,14 @@ use tonic::transport::{Channel, Error};
 use tower::Service;
 
 use super::token::Token;
+use crate::proxy::STORE_HEADER;
 
 /// A channel to one node, for the generated clients. It sends the client's token, if there is one, with each call.
 #[derive(Debug, Clone)]
 pub struct NodeChannel {
     pub(super) channel: Channel,
     pub(super) token: Option<Token>,
+    pub(super) gateway_store: Option<HeaderValue>,
 }
 
 type Answer = Result<http::Response<Body>, Error>;
@@ -32,6 +35,9 @@ impl Service<http::Request<Body>> for NodeChannel {
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        if let Some(store) = &self.gateway_store {
+            request.headers_mut().insert(STORE_HEADER, store.clone());
+        }
         if let Some(token) = &self.token {
             let Some(header) = token.current_header() else {
                 // Only the channel that was polled is ready, so the clone stays here.

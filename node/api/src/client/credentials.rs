@@ -1,5 +1,7 @@
 //! How a client checks a store, and how it proves its own identity.
 
+use http::HeaderValue;
+
 use super::token::Token;
 use crate::connect::tls::Tls;
 
@@ -21,6 +23,7 @@ use crate::connect::tls::Tls;
 pub struct Credentials {
     pub(super) tls: Option<Tls>,
     pub(super) token: Option<Token>,
+    pub(super) gateway_store: Option<HeaderValue>,
 }
 
 impl Credentials {
@@ -38,6 +41,29 @@ impl Credentials {
         self.tls.get_or_insert_with(Tls::system);
         self.token = Some(token);
         self
+    }
+
+    /// Selects a store, if the endpoints are those of a gateway. A gateway needs TLS, as a token does.
+    #[must_use]
+    pub fn with_gateway_store(mut self, name: HeaderValue) -> Self {
+        self.tls.get_or_insert_with(Tls::system);
+        self.gateway_store = Some(name);
+        self
+    }
+
+    /// The settings of TLS. `None`: plain text.
+    pub const fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
+    /// The store that calls to a gateway select.
+    pub const fn gateway_store(&self) -> Option<&HeaderValue> {
+        self.gateway_store.as_ref()
+    }
+
+    /// The token, if there is one.
+    pub const fn token(&self) -> Option<&Token> {
+        self.token.as_ref()
     }
 
     /// Whether connections use TLS.

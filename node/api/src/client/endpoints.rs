@@ -17,7 +17,7 @@ use super::call::breaks_connection;
 use super::channel::NodeChannel;
 use super::credentials::Credentials;
 use super::error::Error;
-use super::options::{Options, OptionsError};
+use super::options::{Options, OptionsError, endpoint_uri};
 use super::token::Token;
 use crate::Reason;
 use crate::connect::tls::Tls;
@@ -133,9 +133,8 @@ impl Endpoints {
         Target { address: slot.address.clone(), channel: slot.channel.clone(), made: slot.made }
     }
 
-    /// Whether connections use TLS.
-    pub(super) fn uses_tls(&self) -> bool {
-        self.channels.credentials.uses_tls()
+    pub(super) const fn credentials(&self) -> &Credentials {
+        &self.channels.credentials
     }
 
     /// Discards the token if the error says that it has expired. Returns whether the next attempt renews it.
@@ -303,18 +302,7 @@ struct Channels {
 impl Channels {
     /// Creates a channel that connects when it is first used.
     fn channel(&self, address: &str) -> Result<NodeChannel, OptionsError> {
-        let invalid = || OptionsError::InvalidEndpoint { endpoint: address.to_owned() };
-        let uri: http::Uri = format!("http://{address}").parse().map_err(|_| invalid())?;
-        let names_both =
-            uri.host().is_some_and(|host| !host.is_empty()) && uri.port_u16().is_some();
-        let names_more = uri.path() != "/"
-            || uri.query().is_some()
-            || address.contains('@')
-            || address.ends_with('/');
-        if !names_both || names_more {
-            return Err(invalid());
-        }
-        let endpoint = Endpoint::from(uri)
+        let endpoint = Endpoint::from(endpoint_uri(address)?)
             .http2_keep_alive_interval(self.keepalive_interval)
             .keep_alive_timeout(self.keepalive_interval)
             .keep_alive_while_idle(true);
@@ -326,7 +314,8 @@ impl Channels {
             (Some(tls), None) => tls.channel(&endpoint, connector),
             (Some(tls), Some(tunnel)) => tls.through(&endpoint, tunnel, timeout),
         };
-        Ok(NodeChannel { channel, token: self.credentials.token.clone() })
+        let Credentials { token, gateway_store, .. } = self.credentials.clone();
+        Ok(NodeChannel { channel, token, gateway_store })
     }
 
     fn tls(&self, address: &str) -> Option<Tls> {

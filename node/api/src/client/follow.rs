@@ -61,6 +61,11 @@ impl Following {
     pub fn take_left_out(&self) -> Option<v1::LeftOut> {
         self.unreported.lock().left_out.take()
     }
+
+    /// Whether events were removed before they were delivered, as far as that was reported since the last call.
+    pub fn take_overtaken(&self) -> bool {
+        std::mem::take(&mut self.unreported.lock().overtaken)
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -112,7 +117,10 @@ impl Reopen for Follow {
                 }
                 None
             }
-            Message::Events(v1::EventBatch { events, filter_failures }) => {
+            Message::Events(v1::EventBatch { events, filter_failures, overtaken }) => {
+                self.unreported.lock().overtaken |= overtaken;
+                // The caller asks for the report after an item, so the next `CaughtUp` must be one.
+                self.caught_up &= !overtaken;
                 self.unreported.add_failures(filter_failures);
                 let last = events.last()?;
                 let next = if self.stream().is_some() { last.version } else { last.position } + 1;

@@ -35,6 +35,7 @@ mod notices;
 mod options;
 mod pages;
 mod read;
+mod registry;
 mod reopen;
 mod scavenge;
 mod schemas;
@@ -58,7 +59,7 @@ pub use consumer::{
 pub use credentials::Credentials;
 pub use error::{Error, Outcome};
 pub use follow::{Followed, Following};
-pub use options::{Options, OptionsError};
+pub use options::{Options, OptionsError, endpoint_uri};
 pub use read::{ReadAllEvents, ReadEvents};
 pub use scavenge::ScavengePage;
 pub use token::{Token, TokenError};
@@ -146,6 +147,11 @@ impl Client {
         &self.shared.options
     }
 
+    /// The credentials of this client.
+    pub fn credentials(&self) -> &Credentials {
+        self.shared.endpoints.credentials()
+    }
+
     /// Returns the committed membership from the leader.
     pub async fn members(&self) -> Result<v1::MembersResponse, Error> {
         self.call(v1::MembersRequest {}, call::rpc!(cluster.members)).await
@@ -208,10 +214,12 @@ impl Client {
             let (client, leader) = (self.clone(), leader.to_owned());
             tokio::spawn(async move {
                 let timeout = client.options().attempt_timeout;
-                let asked = probe(channel.clone(), client.shared.endpoints.uses_tls(), timeout);
+                let asked = probe(channel.clone(), client.credentials().uses_tls(), timeout);
                 let failed = call::within(&leader, timeout, asked).await.err();
-                // A refusal also shows that the leader can be reached.
-                let reached = !failed.is_some_and(|error| call::breaks_connection(&error));
+                // A refusal also shows that the leader can be reached, unless it needs the TLS of a sidecar.
+                let reached = !failed.is_some_and(|error| {
+                    call::breaks_connection(&error) || error.reason() == Some(Reason::TlsRequired)
+                });
                 client.shared.endpoints.finish_leader_check(&leader, reached.then_some(channel));
             });
         }

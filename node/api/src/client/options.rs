@@ -67,6 +67,18 @@ impl Options {
     }
 }
 
+/// Converts an endpoint of the form `host:port` to a URI with the scheme `http`.
+pub fn endpoint_uri(address: &str) -> Result<http::Uri, OptionsError> {
+    let invalid = || OptionsError::InvalidEndpoint { endpoint: address.to_owned() };
+    let uri: http::Uri = format!("http://{address}").parse().map_err(|_| invalid())?;
+    let names_both = uri.host().is_some_and(|host| !host.is_empty()) && uri.port_u16().is_some();
+    let names_more = uri.path() != "/"
+        || uri.query().is_some()
+        || address.contains('@')
+        || address.ends_with('/');
+    if !names_both || names_more { Err(invalid()) } else { Ok(uri) }
+}
+
 /// Why a client could not be created. A retry never succeeds.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OptionsError {

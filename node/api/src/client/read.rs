@@ -110,6 +110,12 @@ impl<H> Reading<H> {
     pub fn take_filter_failures(&self) -> Option<v1::FilterFailures> {
         self.unreported.lock().filter_failures.take()
     }
+
+    /// Whether events of a read of all streams may be missing, because they were removed during it. In a read of one
+    /// stream, the versions show that.
+    pub fn is_overtaken(&self) -> bool {
+        self.unreported.lock().overtaken
+    }
 }
 
 impl<H: std::fmt::Debug> std::fmt::Debug for Reading<H> {
@@ -164,6 +170,8 @@ struct Bound {
     end: u64,
     /// The node on which the read began had applied all positions below this one.
     next_position: u64,
+    /// A read of all streams may lack removed events.
+    lacks_events: bool,
 }
 
 impl<R: Readable> State<R> {
@@ -172,7 +180,8 @@ impl<R: Readable> State<R> {
         loop {
             let Some(source) = &mut self.source else {
                 let Some(request) = self.remaining_request() else { return Ok(None) };
-                let (_, source) = self.client.first_message(&request).await?;
+                let (header, source) = self.client.first_message(&request).await?;
+                self.unreported.lock().overtaken |= R::bound(&header).lacks_events;
                 self.source = Some(source);
                 continue;
             };
@@ -186,6 +195,7 @@ impl<R: Readable> State<R> {
                         });
                     };
                     self.unreported.add_failures(batch.filter_failures);
+                    self.unreported.lock().overtaken |= batch.overtaken;
                     let events: Vec<_> = batch
                         .events
                         .into_iter()
@@ -314,6 +324,7 @@ impl Readable for v1::ReadRequest {
         Bound {
             end: u64::try_from(header.last_version).map_or(0, |last| last.saturating_add(1)),
             next_position: header.next_position,
+            lacks_events: false,
         }
     }
 
@@ -344,7 +355,8 @@ impl Readable for v1::ReadAllRequest {
     }
 
     fn bound(header: &Self::Header) -> Bound {
-        Bound { end: header.next_position, next_position: header.next_position }
+        let v1::ReadAllHeader { next_position, removed } = *header;
+        Bound { end: next_position, next_position, lacks_events: removed.is_some() }
     }
 
     fn order_key(event: &v1::Event) -> u64 {

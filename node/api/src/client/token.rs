@@ -105,7 +105,10 @@ impl Token {
     }
 
     /// Returns the value of the header `authorization`, after a renewal if one is due.
-    pub(super) async fn header(&self) -> Result<HeaderValue, TokenError> {
+    pub async fn header(&self) -> Result<HeaderValue, TokenError> {
+        if let Some(header) = self.current_header() {
+            return Ok(header);
+        }
         match &self.kind {
             Kind::Fixed(header) => Ok(header.clone()),
             Kind::Renewing(renewing) => renewing.renew().await,

@@ -12,6 +12,7 @@ pub(super) struct Unreported(Arc<Mutex<Reports>>);
 pub(super) struct Reports {
     pub filter_failures: Option<v1::FilterFailures>,
     pub left_out: Option<v1::LeftOut>,
+    pub overtaken: bool,
 }
 
 impl Unreported {

@@ -246,12 +246,15 @@ impl Certificate {
     fn load(&self) -> Result<Arc<CertifiedKey>, TlsError> {
         match self {
             Self::Fixed(certified) => Ok(Arc::clone(certified)),
-            Self::Files { chain, key } => {
-                let chain = parse_certificates(&read(chain)?, &chain.to_string_lossy())?;
-                certify(chain, &read(key)?, &key.to_string_lossy())
-            }
+            Self::Files { chain, key } => read_certificate(chain, key),
         }
     }
+}
+
+/// Reads a certificate with its chain and its private key from two PEM files, which may be the same file.
+pub fn read_certificate(chain: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
+    let chain = parse_certificates(&read(chain)?, &chain.to_string_lossy())?;
+    certify(chain, &read(key)?, &key.to_string_lossy())
 }
 
 fn unusable(what: &str, problem: &dyn fmt::Display) -> TlsError {

@@ -51,6 +51,9 @@ pub const APPEND_CHUNK_BYTES_MAX: usize = 256 * 1024;
 /// Bytes of concurrent appends of one `AppendBatch` stream after which no more are read: two of the largest
 /// appends.
 pub const APPEND_BATCH_IN_FLIGHT_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
+/// A stream without an end sends a message after one to two of these intervals without one. Load balancers end streams
+/// that are silent for a minute, and do not count pings.
+pub const STREAM_SILENCE_INTERVAL: Duration = Duration::from_secs(25);
 /// Concurrent requests on one client connection.
 pub const CONNECTION_STREAMS_MAX: u32 = 1024;
 /// Time that a client has to receive a page of a read. After it, the read is cancelled and its slot is

@@ -22,6 +22,8 @@ use crate::input::lines::LINE_BYTES_MAX;
 use crate::output::Output;
 use crate::output::failures::Failures;
 use crate::output::progress::ProgressLine;
+use crate::output::removed::OVERTAKEN;
+use crate::output::words::count;
 
 /// The file name that means standard output.
 const STDOUT: &str = "-";
@@ -152,7 +154,7 @@ impl Export {
         let v1::ReadAllHeader { next_position, removed, .. } = *events.header();
         let is_continuation = from > 0 || since_us.is_some();
         let (mut exported, mut progress) = (0_u64, ProgressLine::start());
-        let mut example = None;
+        let (mut example, mut erased) = (None, 0);
         while let Some(event) = events.try_next().await? {
             let mut line = Printed::complete(&event);
             if beginnings.is_first_after_removal(&event) {
@@ -163,11 +165,16 @@ impl Export {
             }
             write(&line)?;
             exported += 1;
+            erased += u64::from(event.erased);
             let position = event.position;
             progress
                 .show(|| format!("{exported} exported, position {position} of {next_position}"));
         }
         report.notices.extend(Failures::of_filter(events.take_filter_failures()).notices());
+        report.notices.extend(
+            (erased > 0).then(|| format!("the data of {} is erased", count(erased, "event"))),
+        );
+        report.notices.extend(events.is_overtaken().then(|| OVERTAKEN.to_owned()));
         let events_removed = removed.is_some() || example.is_some();
         if events_removed {
             let verb = if example.is_some() { "was" } else { "may have been" };
@@ -177,6 +184,7 @@ impl Export {
                 example.unwrap_or_default()
             ));
         }
+        let events_removed = events_removed || events.is_overtaken();
         Ok(Report { exported, next_position, events_removed, ..report })
     }
 

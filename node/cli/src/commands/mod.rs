@@ -17,6 +17,7 @@ mod event;
 mod export;
 mod expression;
 mod follow;
+mod gateway;
 mod health;
 mod import;
 mod key;
@@ -30,9 +31,11 @@ mod retention;
 mod scavenge;
 mod schema;
 mod security;
+mod sidecar;
 mod sink;
 mod snapshot;
 mod status;
+mod stores;
 mod streams;
 mod subscription;
 mod token;
@@ -60,6 +63,7 @@ use self::event::Event;
 use self::export::Export;
 use self::expression::CheckExpression;
 use self::follow::Follow;
+use self::gateway::Gateway;
 use self::health::Health;
 use self::import::Import;
 use self::key::Key;
@@ -73,9 +77,11 @@ use self::retention::Retention;
 use self::scavenge::Scavenge;
 use self::schema::Schema;
 use self::security::Security;
+use self::sidecar::Sidecar;
 use self::sink::Sink;
 use self::snapshot::Snapshot;
 use self::status::Status;
+use self::stores::Stores;
 use self::streams::life::Stream;
 use self::streams::{List, VersionAt};
 use self::subscription::Subscription;
@@ -187,6 +193,12 @@ pub enum Command {
     Token(Box<TokenArgs>),
     /// Create and renew the certificates of a store without Kubernetes.
     Security(Box<Security>),
+    /// Accept plain gRPC on loopback, and pass the calls to a store with TLS and a token.
+    Sidecar(Sidecar),
+    /// Serve several stores on one address with TLS.
+    Gateway(Box<Gateway>),
+    /// List, describe or watch the stores behind a gateway.
+    Stores(Stores),
     /// Measure how fast the store appends, reads and delivers events.
     Bench(Box<Bench>),
     /// Print the completion script for a shell.
@@ -207,7 +219,7 @@ impl Command {
     #[cfg(feature = "kubectl")]
     pub fn needs_store(&self) -> bool {
         match self {
-            Self::Security(_) => false,
+            Self::Security(_) | Self::Sidecar(_) | Self::Gateway(_) => false,
             Self::Token(token) => token.needs_store(),
             _ => true,
         }
@@ -228,6 +240,8 @@ impl Command {
         let command = match self {
             Self::Security(security) => return security.run(output),
             Self::Token(token) => return token.run(connect, output).await,
+            Self::Sidecar(sidecar) => return sidecar.run(connect, output).await,
+            Self::Gateway(gateway) => return gateway.run(output).await,
             other => other,
         };
         let client = connect()?;
@@ -275,8 +289,13 @@ impl Command {
             Self::Members(members) => members.run(&client, output).await,
             Self::TransferLeader(transfer) => transfer.run(&client, output).await,
             Self::RaiseFeatureLevel(raise) => raise.run(&client, output).await,
+            Self::Stores(stores) => stores.run(&client, output).await,
             Self::Bench(bench) => bench.run(connect, output).await,
-            Self::Completions { .. } | Self::Security(_) | Self::Token(_) => {
+            Self::Completions { .. }
+            | Self::Security(_)
+            | Self::Token(_)
+            | Self::Sidecar(_)
+            | Self::Gateway(_) => {
                 unreachable!("handled before a client is created")
             }
         }

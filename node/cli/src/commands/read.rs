@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::events::{Shown, Until, print_all, print_until};
 use crate::output::failures::Failures;
-use crate::output::removed::{print_versions, report_gap, report_removed};
+use crate::output::removed::{OVERTAKEN, print_versions, report_gap, report_removed};
 
 /// Read the events of one stream.
 #[derive(Debug, clap::Args)]
@@ -124,6 +124,7 @@ impl ReadAll {
         let mut reading = client.read_all(self.request()).await?;
         report_removed(reading.header().removed, None, output)?;
         print_all(&mut reading, output, Shown::Position).await?;
+        output.notices(reading.is_overtaken().then(|| OVERTAKEN.to_owned()))?;
         Failures::of_filter(reading.take_filter_failures()).report(output)
     }
 

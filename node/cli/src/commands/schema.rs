@@ -200,7 +200,7 @@ impl Register {
             definition: Some(definition),
             enforcement: self.enforcement.map_or(0, |given| given.to_message().into()),
         };
-        let v1::RegisterSchemaResponse { schema, created, ignored, step_notices } =
+        let v1::RegisterSchemaResponse { schema, created, ignored, notices } =
             client.register_schema(request).await?;
         if !ignored.is_empty() {
             let ignored = ignored.join(", ");
@@ -209,7 +209,7 @@ impl Register {
         }
         let schema = schema.unwrap_or_default();
         output.notices(literal_wildcard("the event type", &schema.event_type))?;
-        output.notices(step_notices)?;
+        output.notices(notices)?;
         let enforcement = enforcement_name(schema.enforcement());
         let v1::Schema { event_type, version, registered_at_us, .. } = schema;
         let done = if created { "registered" } else { "unchanged" };

@@ -10,6 +10,9 @@ use crate::output::events::{self, Shown};
 use crate::output::failures::Failures;
 use crate::output::words::count;
 
+/// The notice for a read that a removal has overtaken.
+pub const OVERTAKEN: &str = "events were removed during this read, so some may be missing in it";
+
 /// Reports the removed events of one stream, or with `None` those of an answer about all streams.
 pub fn report_removed(
     removed: Option<v1::RemovedEvents>,

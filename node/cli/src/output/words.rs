@@ -45,3 +45,12 @@ pub const fn role(role: v1::Role) -> &'static str {
 pub fn id_or_dash(id: u64) -> String {
     if id == 0 { "-".to_owned() } else { id.to_string() }
 }
+
+/// The role of a member in the membership.
+pub const fn role_name(leads: bool, votes: bool) -> &'static str {
+    match (leads, votes) {
+        (true, _) => "leader",
+        (false, true) => "voter",
+        (false, false) => "learner",
+    }
+}

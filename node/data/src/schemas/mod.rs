@@ -5,6 +5,7 @@
 
 mod cache;
 mod compiled;
+mod doubts;
 mod error;
 mod json_schema;
 mod meter;
@@ -19,8 +20,9 @@ mod validation;
 mod vocabulary;
 
 pub use compiled::{Upcasts, check_new_definition, normalise_definition, unstored_event};
+pub use doubts::describe_doubts;
 pub use error::{DefinitionError, Violation};
 pub use json_schema::ignored_keywords;
 pub use registry::Registry;
-pub use steps::{describe_dependent, describe_shortened};
+pub use steps::describe_shortened;
 pub use validation::{Rejected, Validation};

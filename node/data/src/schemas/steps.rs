@@ -6,9 +6,6 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_engine::engine::schemas::SchemaType;
-use reckon_engine::filter::Transform;
-
-use super::upcast::FIELDS_OF_COPY;
 
 /// A sentence for each such step. `before`: the type without the new version.
 pub fn describe_shortened(before: &SchemaType, new: &v1::SchemaDefinition) -> Vec<String> {
@@ -16,21 +13,6 @@ pub fn describe_shortened(before: &SchemaType, new: &v1::SchemaDefinition) -> Ve
     let older = definitions.filter_map(|encoded| v1::SchemaDefinition::decode(encoded).ok());
     let steps = older.flat_map(|definition| steps_of(&definition)).collect();
     shortened(&before.versions.keys().copied().collect::<Vec<_>>(), &steps, &steps_of(new))
-}
-
-/// A sentence for each step whose result may differ for a copy of an event.
-pub fn describe_dependent(definition: &v1::SchemaDefinition) -> Vec<String> {
-    let describe = |step: &v1::UpcastStep| {
-        let transform = Transform::compile_upcast(&step.transform).ok()?;
-        let mut fields = FIELDS_OF_COPY.into_iter().chain(["metadata", "tags"]);
-        let field = fields.find(|field| transform.reads(field))?;
-        Some(format!(
-            "the step from version {} reads event.{field}, which can differ in a copy of the event: in the stream of \
-             a link, after the restore of an archive, or after an import",
-            step.from_version
-        ))
-    };
-    definition.upcasts.iter().filter_map(describe).collect()
 }
 
 /// The versions from which the steps of a schema convert.

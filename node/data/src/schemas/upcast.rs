@@ -20,8 +20,8 @@ use serde_json::value::RawValue;
 
 use super::{Registry, Upcasts};
 
-const CHANGED_BY_LINK: &str = "the transform of the link has changed the data or the type, and has not set \
-                               schema_version in the metadata";
+const CHANGED_BY_LINK: &str = "the transform of the link has changed the data or the type, or the version of its \
+                               source is unclear, and it has not set schema_version in the metadata";
 
 /// The fields in which a derived event always differs from its source.
 pub(super) const FIELDS_OF_COPY: [&str; 5] =

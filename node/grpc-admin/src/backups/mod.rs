@@ -3,6 +3,7 @@
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
 mod location;
+mod repetition;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use reckon_requests::forward::{Forwarder, Route};
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{outcome_or_status, serve};
 use reckon_retention::archive::Archiver;
+use repetition::Repetition;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -232,19 +234,25 @@ impl BackupsService {
             return Err(invalid("cluster_id", "must not be empty"));
         }
         self.node.check_not_fenced().or_status()?;
-        if let Some(member) = self.node.member() {
-            let restored = self.describe_restored(&member, &request.cluster_id).await?;
-            if request.activate {
-                reckon_member::formation::activate(&member).await.or_status()?;
-            }
-            return Ok(restored);
-        }
         let point = match request.point {
             None => Point::Latest,
             Some(v1::restore_request::Point::Position(position)) => Point::Position(position),
             Some(v1::restore_request::Point::TimeUs(time_us)) => Point::Time(time_us),
             Some(v1::restore_request::Point::BackupId(id)) => id_or_latest(id)?,
         };
+        if let Some(member) = self.node.member() {
+            let restored = self.describe_restored(&member, &request.cluster_id).await?;
+            let repetition = Repetition::new(&member, &restored, request.from_cluster_id, point);
+            if !repetition.names_its_backup() {
+                let comparing =
+                    self.run_job(request.url, told, |repository, _| repetition.check(repository));
+                comparing.await??;
+            }
+            if request.activate {
+                reckon_member::formation::activate(&member).await.or_status()?;
+            }
+            return Ok(restored);
+        }
         let (store, from) = (self.node.store().clone(), request.from_cluster_id);
         let keyring = self.node.environment().keyring.clone();
         let new_cluster_id = request.cluster_id.clone();

@@ -46,7 +46,7 @@ impl ArchivesService {
     ) -> Result<v1::RestoreArchiveResponse, Status> {
         wire::check_archive_target(&request)?;
         let v1::RestoreArchiveRequest { stream_id, key, target_stream_id, page_token } = request;
-        let selection = Selection::new(stream_id, key)?;
+        let mut selection = Selection::new(stream_id, key)?;
         let mut from = wire::archive_page_token(&page_token)?;
         let _slot = self.downloads.enter()?;
         let (member, deadline) = (&leading.member, leading.deadline);

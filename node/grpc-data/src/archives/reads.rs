@@ -84,7 +84,7 @@ impl ArchivesService {
         deadline: Instant,
     ) -> Result<v1::VerifyArchivesResponse, Status> {
         let mut from = wire::archive_page_token(&request.page_token)?;
-        let selection = Selection::new(request.stream_id, request.key)?;
+        let mut selection = Selection::new(request.stream_id, request.key)?;
         let member = admit_call(&self.admission, deadline).await?;
         let _slot = self.downloads.enter()?;
         selection.require(&member, deadline).await?;
@@ -107,7 +107,7 @@ impl ArchivesService {
         deadline: Instant,
     ) -> Result<Pages<v1::ReadArchiveResponse>, Status> {
         let v1::ReadArchiveRequest { stream_id, key, from_version } = request;
-        let selection = Selection::new(stream_id, key)?;
+        let mut selection = Selection::new(stream_id, key)?;
         let member = admit_call(&self.admission, deadline).await?;
         let slot = self.downloads.enter()?;
         selection.require(&member, deadline).await?;

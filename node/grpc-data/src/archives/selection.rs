@@ -1,5 +1,6 @@
 //! The archives that a request names.
 
+use reckon_api::Reason;
 use reckon_engine::engine::archives::{Archive, Indexed};
 use reckon_member::raft::Member;
 use reckon_requests::{admission, wire};
@@ -12,15 +13,18 @@ pub(super) struct Selection {
     stream_id: String,
     /// Empty: all archives.
     key: String,
+    /// The selection had events below this version when the call began. 0: not known.
+    end: u64,
 }
 
 impl Selection {
     pub fn new(stream_id: String, key: String) -> Result<Self, Status> {
         wire::check_stream_id(&stream_id)?;
-        Ok(Self { stream_id, key })
+        Ok(Self { stream_id, key, end: 0 })
     }
 
-    /// The first selected archive with events at or after a version.
+    /// The first selected archive with events at or after a version. Fails if the last one was deleted since
+    /// [`Self::require`], because the answer would end early.
     pub async fn find(
         &self,
         member: &Member,
@@ -32,12 +36,27 @@ impl Selection {
         let found = admission::read_state(member, deadline, move |reader| {
             reader.archives(&stream_id, from, 1)
         });
-        Ok(found.await?.pop().filter(|it| self.key.is_empty() || it.entry.key() == self.key))
+        let found =
+            found.await?.pop().filter(|it| self.key.is_empty() || it.entry.key() == self.key);
+        if found.is_none() && from_version < self.end {
+            let message =
+                format!("the archives from version {from_version} on were deleted during the call");
+            return Err(Reason::ArchiveNotFound.status(message, [("stream", &self.stream_id)]));
+        }
+        Ok(found)
     }
 
     /// Refuses a selection without an archive.
-    pub async fn require(&self, member: &Member, deadline: Instant) -> Result<(), Status> {
-        let found = self.find(member, 0, deadline).await?;
-        found.map(drop).ok_or_else(|| wire::archive_not_found(&self.stream_id, &self.key))
+    pub async fn require(&mut self, member: &Member, deadline: Instant) -> Result<(), Status> {
+        let last = if self.key.is_empty() {
+            let stream_id = self.stream_id.clone();
+            admission::read_state(member, deadline, move |reader| reader.last_archive(&stream_id))
+                .await?
+        } else {
+            self.find(member, 0, deadline).await?.map(|found| found.entry)
+        };
+        let last = last.ok_or_else(|| wire::archive_not_found(&self.stream_id, &self.key))?;
+        self.end = last.last_version + 1;
+        Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_data::schemas::{
-    Registry, check_new_definition, describe_dependent, describe_shortened, ignored_keywords,
+    Registry, check_new_definition, describe_doubts, describe_shortened, ignored_keywords,
     normalise_definition,
 };
 use reckon_engine::engine::schemas::{SchemaCommand, SchemaOutcome, Schemas};
@@ -29,11 +29,16 @@ impl SchemasService {
             let before =
                 schemas.get(&request.event_type).filter(|it| it.current() < version).cloned();
             let (command, definition) = check_registration(registry, schemas, request)?;
-            let mut steps = describe_shortened(&before.unwrap_or_default(), &definition);
-            steps.extend(describe_dependent(&definition));
-            Ok::<_, Status>((command, ignored_keywords(&definition.json_schema), steps, definition))
+            let mut notices = describe_shortened(&before.unwrap_or_default(), &definition);
+            notices.extend(describe_doubts(&definition));
+            Ok::<_, Status>((
+                command,
+                ignored_keywords(&definition.json_schema),
+                notices,
+                definition,
+            ))
         });
-        let (command, ignored, step_notices, definition) = timeout_at(leading.deadline, checking)
+        let (command, ignored, notices, definition) = timeout_at(leading.deadline, checking)
             .await
             .map_err(|_elapsed| deadline_exceeded())??;
         let SchemaOutcome::Registered { created, registered_at_us, enforcement } =
@@ -48,7 +53,7 @@ impl SchemasService {
             registered_at_us,
             enforcement: wire::enforcement_number(enforcement),
         };
-        Ok(v1::RegisterSchemaResponse { schema: Some(schema), created, ignored, step_notices })
+        Ok(v1::RegisterSchemaResponse { schema: Some(schema), created, ignored, notices })
     }
 
     pub(super) async fn unregister_here(

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::stream::{self, FuturesOrdered};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use prost::Message as _;
+use reckon_api::proxy::PROXY_HEADER;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_requests::answer::Pages;
@@ -35,6 +36,7 @@ impl StreamsService {
         request: Request<Streaming<v1::AppendBatchRequest>>,
     ) -> Result<Pages<v1::AppendBatchResponse>, Status> {
         let forwarded = forward::was_forwarded(request.metadata());
+        let is_proxied = request.metadata().contains_key(PROXY_HEADER);
         let permit = request.extensions().get::<Permit>().cloned();
         let requests = request.into_inner();
         let (answers, receiver) = mpsc::channel(limits::APPEND_BATCH_IN_FLIGHT_MAX);
@@ -49,7 +51,13 @@ impl StreamsService {
             in_flight_bytes: 0,
         };
         tokio::spawn(batch.run(requests));
-        Ok(Box::pin(ReceiverStream::new(receiver).flat_map(stream::iter)))
+        let answers = ReceiverStream::new(receiver).flat_map(stream::iter);
+        if is_proxied {
+            let without_leader =
+                |answer| v1::AppendBatchResponse { leader: String::new(), ..answer };
+            return Ok(Box::pin(answers.map(move |answer| answer.map(without_leader))));
+        }
+        Ok(Box::pin(answers))
     }
 }
 

@@ -19,6 +19,8 @@ pub(super) struct SentPage {
     pub events: Vec<v1::Event>,
     /// Where the next page begins. `None`: this is the last page.
     pub next: Option<u64>,
+    /// A removal may have taken events of this page, or of later ones.
+    pub overtaken: bool,
 }
 
 impl SentPage {
@@ -30,7 +32,11 @@ impl SentPage {
 
 impl From<Page> for SentPage {
     fn from(page: Page) -> Self {
-        Self { events: page.events.iter().map(wire::event).collect(), next: page.next }
+        Self {
+            events: page.events.iter().map(wire::event).collect(),
+            next: page.next,
+            overtaken: false,
+        }
     }
 }
 
@@ -92,7 +98,8 @@ where
         let mut page = first;
         loop {
             left = left.saturating_sub(page.events.len() as u64);
-            if page.events.is_empty() {
+            let overtaken = page.overtaken;
+            if page.events.is_empty() && !overtaken {
                 // All events of the page were filtered out. Other tasks must be able to run in between.
                 tokio::task::yield_now().await;
                 if answer.is_closed() {
@@ -101,7 +108,9 @@ where
             } else {
                 observed.events(page.events.len());
                 let filter_failures = take_failures();
-                answer.send(batch(v1::EventBatch { events: page.events, filter_failures })).await?;
+                answer
+                    .send(batch(v1::EventBatch { events: page.events, filter_failures, overtaken }))
+                    .await?;
             }
             let Some(at) = page.next.filter(|_| left > 0) else { break };
             slow_down(&self.member, answer).await?;
@@ -110,7 +119,7 @@ where
             page = self.member.offload().run(next).await?;
         }
         if let filter_failures @ Some(_) = take_failures() {
-            answer.send(batch(v1::EventBatch { events: Vec::new(), filter_failures })).await?;
+            answer.send(batch(v1::EventBatch { filter_failures, ..Default::default() })).await?;
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! `Read` and `ReadAll`.
 
+use parking_lot::Mutex;
 use reckon_api::v1;
 use reckon_base::metrics::{ReadKind, ReadObserved};
 use reckon_data::schemas::upcast::Upcaster;
@@ -14,6 +15,7 @@ use super::StreamsService;
 use super::pages::{PageSource, SentPage, page_events_max};
 use super::scan::Scan;
 use super::stream_part::StreamPart;
+use crate::overtaking::Overtaking;
 
 impl StreamsService {
     pub(super) async fn read(
@@ -95,6 +97,7 @@ impl StreamsService {
         let limit = wire::limit(request.limit);
         let opened = admission::read_state(&member, deadline, move |reader| {
             let next_position = reader.next_position();
+            let overtaking = Mutex::new(Overtaking::begin(reader, None)?);
             let mut scan = Scan::new(reader, next_position, Positions::default(), times)?;
             scan.direction = direction;
             scan.include_system = request.include_system;
@@ -105,16 +108,18 @@ impl StreamsService {
             let limited_at = first.as_ref().ok().and_then(|first| first.limited_at(limit));
             let removed = scan.removed(reader, start, limited_at)?;
             let header = v1::ReadAllHeader { removed, next_position };
-            Ok(first.map(|first| (header, scan, convert, first)))
+            Ok(first.map(|first| (header, scan, overtaking, convert, first)))
         });
-        let (observed, (header, scan, convert, first)) =
+        let (observed, (header, scan, overtaking, convert, first)) =
             continue_read(observed, opened.await.flatten())?;
         let pages = PageSource {
             member,
             limit,
             filter: scan.filter.clone(),
             read: move |reader: &_, from, events_max| {
-                scan.page(reader, from, events_max).map(&convert)
+                let page = convert(scan.page(reader, from, events_max)?);
+                let overtaken = scan.is_overtaken(reader, from, &mut overtaking.lock());
+                Ok(SentPage { overtaken: overtaken.map_err(wire::read_failed)?, ..page })
             },
         };
         let header = v1::read_all_response::Message::Header(header);
@@ -134,7 +139,11 @@ fn page_converter(
     move |page| match &upcaster {
         Some(upcaster) => {
             let (events, next) = upcaster.upcast_page(&page, number);
-            SentPage { events: events.into_iter().map(upcast_message).collect(), next }
+            SentPage {
+                events: events.into_iter().map(upcast_message).collect(),
+                next,
+                overtaken: false,
+            }
         }
         None => page.into(),
     }

@@ -10,6 +10,8 @@ use reckon_engine::filter::Filter;
 use reckon_requests::wire::{self, Positions, Start, Times};
 use tonic::Status;
 
+use crate::overtaking::Overtaking;
+
 /// The events that a scan over all streams selects.
 #[derive(Debug, Clone)]
 pub(crate) struct Scan {
@@ -73,13 +75,27 @@ impl Scan {
             (Direction::Forward, Start::Time(time_us)) => (0, time_us),
             (Direction::Forward, Start::Last) => return Ok(None),
         };
-        let is_selected = |stream_id: &str| {
-            (self.include_system || !is_system_stream(stream_id))
-                && self.filter.as_ref().is_none_or(|filter| !filter.rules_out_stream(stream_id))
-        };
         let (position, since_us) = (position.max(self.from_position), since_us.max(self.since_us));
-        let may_lack = reader.may_lack_events_from(position, since_us, &is_selected)?;
+        let may_lack =
+            reader.may_lack_events_from(position, since_us, &|it| self.may_select(it))?;
         Ok(may_lack.then(v1::RemovedEvents::default))
+    }
+
+    /// After a page from a position on: whether a removal may have taken events that the scan had not read before.
+    pub fn is_overtaken(
+        &self,
+        reader: &StateReader,
+        from: u64,
+        overtaking: &mut Overtaking,
+    ) -> Result<bool, ReadError> {
+        let unread_from =
+            if self.direction == Direction::Forward { Some(from) } else { self.first() };
+        overtaking.check_store(reader, unread_from.unwrap_or(0), &|it| self.may_select(it))
+    }
+
+    fn may_select(&self, stream_id: &str) -> bool {
+        (self.include_system || !is_system_stream(stream_id))
+            && self.filter.as_ref().is_none_or(|filter| !filter.rules_out_stream(stream_id))
     }
 
     /// Returns the first position of the range, for a forward scan.

@@ -18,6 +18,7 @@ use tonic::{Request, Status};
 use v1::watch_response::Message;
 
 use super::StreamsService;
+use crate::silence::with_repetitions;
 
 /// An open watch.
 struct Watch {
@@ -74,7 +75,7 @@ impl StreamsService {
                 End::Failed(status) => answer.fail(status),
             }
         });
-        Ok(pages)
+        Ok(with_repetitions(pages))
     }
 }
 

@@ -28,6 +28,7 @@ use super::SubscriptionsService;
 use super::definitions::find;
 use super::lease::{ConsumerLease, Messages};
 use super::on_leader::{Leading, client};
+use crate::silence::with_repetitions;
 
 impl SubscriptionsService {
     pub(super) async fn consume(
@@ -193,7 +194,7 @@ fn serve(
     // An invalid request ends the call with its reason, even if no other message is sent.
     let failed = stream::once(failed).filter_map(|failed| async { failed.ok().map(Err) });
     let answers = opened.chain(until_failed(sent, failed));
-    hold_slot(slot, answers)
+    with_repetitions(hold_slot(slot, answers))
 }
 
 type Answer = Result<v1::ConsumeResponse, Status>;

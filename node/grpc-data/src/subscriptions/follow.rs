@@ -7,13 +7,13 @@
 
 use std::sync::Arc;
 
-use futures::stream;
+use futures::{FutureExt as _, stream};
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::FollowerObserved;
 use reckon_delivery::interests::Registered;
 use reckon_delivery::source::{Source, Start};
-use reckon_engine::engine::{Direction, RecordedEvent, StateReader};
+use reckon_engine::engine::{Direction, ReadError, RecordedEvent, Select as _, StateReader};
 use reckon_engine::filter::selector::{Selector, SelectorKind};
 use reckon_member::node::Node;
 use reckon_member::raft::Member;
@@ -27,6 +27,8 @@ use v1::follow_response::Message;
 
 use super::SubscriptionsService;
 use crate::left_out::left_out;
+use crate::overtaking::Overtaking;
+use crate::silence::with_repetitions;
 
 impl SubscriptionsService {
     pub(super) async fn follow(
@@ -57,11 +59,15 @@ impl SubscriptionsService {
         let start = begin(from, &selector);
         let selecting = Arc::clone(&selector);
         let opened = admission::read_state(&member, deadline, move |reader| {
+            let overtaking = Overtaking::begin(reader, selecting.stream())?;
             let left_out = left_out(reader, &selecting, start)?;
             let mut source = Source::new(selecting, start);
             let from_position = source.begin(reader)?;
             let from_version = source.next_version();
-            Ok((source, v1::FollowHeader { from_position, left_out, from_version }))
+            Ok((
+                Cursor { source, overtaking },
+                v1::FollowHeader { from_position, left_out, from_version },
+            ))
         });
         let (source, header) = opened.await?;
         let follower = Follower {
@@ -73,11 +79,12 @@ impl SubscriptionsService {
             upcasts,
             to_upcast: Vec::new(),
             is_caught_up: false,
+            is_overtaken: false,
             next: Step::Header(header),
             _slot: slot,
             _observed: self.admission.metrics().subscriptions().count_follower(),
         };
-        Ok(Box::pin(stream::unfold(follower, Follower::next_message)))
+        Ok(with_repetitions(Box::pin(stream::unfold(follower, Follower::next_message))))
     }
 }
 
@@ -107,16 +114,24 @@ struct Follower {
     to_upcast: Vec<RecordedEvent>,
     /// `CaughtUp` was sent, and no event since.
     is_caught_up: bool,
+    /// A removal has overtaken the stream, and no message has said so yet.
+    is_overtaken: bool,
     next: Step,
     _slot: OwnedSemaphorePermit,
     _observed: FollowerObserved,
 }
 
+/// The read position of a follower stream.
+struct Cursor {
+    source: Source,
+    overtaking: Overtaking,
+}
+
 /// The state of the source between two pages.
 enum SourceState {
-    Idle(Source),
+    Idle(Cursor),
     /// The next page is being read while the previous one is sent.
-    ReadsAhead(JoinHandle<(Source, Result<WirePage, Status>)>),
+    ReadsAhead(JoinHandle<(Cursor, Result<WirePage, Status>)>),
 }
 
 /// The next step of a follower stream when it is polled.
@@ -135,6 +150,7 @@ struct WirePage {
     /// Instead of `events`, if the stream upcasts them.
     to_upcast: Vec<RecordedEvent>,
     caught_up: bool,
+    overtaken: bool,
     next_position: u64,
 }
 
@@ -168,7 +184,14 @@ impl Follower {
                     self.next = Step::Read;
                     return Ok(Some(Message::Header(header)));
                 }
+                Step::Wait if self.registered.notified().now_or_never().is_some() => {
+                    self.next = Step::Read;
+                }
                 Step::Wait => {
+                    // The next selected event ends the wait at once, so no removal until then can overtake the stream.
+                    if let Some(SourceState::Idle(cursor)) = &mut self.source {
+                        cursor.overtaking.skip_earlier();
+                    }
                     tokio::select! {
                         biased;
                         () = self.node.wait_for_drain() => return Err(admission::stopping_status()),
@@ -179,13 +202,13 @@ impl Follower {
                     if self.node.draining() {
                         return Err(admission::stopping_status());
                     }
-                    let WirePage { events, to_upcast, caught_up, next_position } =
+                    let WirePage { events, to_upcast, caught_up, overtaken, next_position } =
                         self.page().await?;
-                    self.to_upcast = to_upcast;
+                    (self.to_upcast, self.is_overtaken) = (to_upcast, overtaken);
                     if caught_up {
                         self.next = Step::TellCaughtUp { next_position };
                     }
-                    if !events.is_empty() {
+                    if overtaken || !events.is_empty() {
                         self.is_caught_up = false;
                         return Ok(Some(self.batch(events)));
                     }
@@ -210,8 +233,13 @@ impl Follower {
         }
     }
 
-    fn batch(&self, events: Vec<v1::Event>) -> Message {
-        Message::Events(v1::EventBatch { events, filter_failures: self.selector.take_failures() })
+    fn batch(&mut self, events: Vec<v1::Event>) -> Message {
+        let overtaken = std::mem::take(&mut self.is_overtaken);
+        Message::Events(v1::EventBatch {
+            events,
+            filter_failures: self.selector.take_failures(),
+            overtaken,
+        })
     }
 
     /// Reads a page: new events in memory directly, everything else on another thread. In the second case it also
@@ -219,22 +247,18 @@ impl Follower {
     async fn page(&mut self) -> Result<WirePage, Status> {
         let reading = match self.source.take().expect("every page puts the source back") {
             SourceState::ReadsAhead(reading) => reading,
-            SourceState::Idle(mut source) => {
-                let reader = self.member.reader();
+            SourceState::Idle(mut cursor) => {
+                let (reader, source) = (self.member.reader(), &cursor.source);
                 if !source.selector().is_costly() && source.is_short_and_in_memory(&reader) {
-                    let page = WirePage::read(
-                        &mut source,
-                        &reader,
-                        limits::LIVE_PAGE_EVENTS_MAX,
-                        self.upcasts.is_some(),
-                    );
-                    self.source = Some(SourceState::Idle(source));
-                    return page;
+                    let page =
+                        cursor.read(&reader, limits::LIVE_PAGE_EVENTS_MAX, self.upcasts.is_some());
+                    self.source = Some(SourceState::Idle(cursor));
+                    return page.map_err(wire::read_failed);
                 }
                 if !source.is_in_memory(&reader) {
                     wait_for_memory(&self.node, &self.member).await?;
                 }
-                self.read_elsewhere(source)
+                self.read_elsewhere(cursor)
             }
         };
         let (source, page) = match reading.await {
@@ -254,15 +278,14 @@ impl Follower {
     }
 
     /// Starts to read a page on another thread.
-    fn read_elsewhere(&self, mut source: Source) -> JoinHandle<(Source, Result<WirePage, Status>)> {
+    fn read_elsewhere(&self, mut cursor: Cursor) -> JoinHandle<(Cursor, Result<WirePage, Status>)> {
         let member = Arc::clone(&self.member);
         let upcast = self.upcasts.is_some();
         tokio::spawn(async move {
             let reader = member.reader();
             let read = move || {
-                let page =
-                    WirePage::read(&mut source, &reader, limits::READ_PAGE_EVENTS_MAX, upcast);
-                (source, page)
+                let page = cursor.read(&reader, limits::READ_PAGE_EVENTS_MAX, upcast);
+                (cursor, page.map_err(wire::read_failed))
             };
             member.offload().run(read).await
         })
@@ -278,24 +301,32 @@ async fn wait_for_memory(node: &Node, member: &Member) -> Result<(), Status> {
     }
 }
 
-impl WirePage {
+impl Cursor {
     fn read(
-        source: &mut Source,
+        &mut self,
         reader: &StateReader,
         events_max: usize,
         upcast: bool,
-    ) -> Result<Self, Status> {
-        let page = source
-            .page(reader, events_max, limits::READ_PAGE_BYTES_MAX)
-            .map_err(wire::read_failed)?;
+    ) -> Result<WirePage, ReadError> {
+        let Self { source, overtaking } = self;
+        let (position, version) = (source.next_position(), source.next_version());
+        let page = source.page(reader, events_max, limits::READ_PAGE_BYTES_MAX)?;
+        let selector = source.selector();
+        let overtaken = match selector.stream().zip(version) {
+            Some((stream, version)) => overtaking.check_stream(reader, stream, version)?,
+            None => {
+                overtaking.check_store(reader, position, &|it| !selector.rules_out_stream(it))?
+            }
+        };
         let (events, to_upcast) = if upcast {
             (Vec::new(), page.events)
         } else {
             (page.events.iter().map(wire::event).collect(), Vec::new())
         };
-        Ok(Self {
+        Ok(WirePage {
             events,
             to_upcast,
+            overtaken,
             caught_up: page.caught_up,
             next_position: source.next_position(),
         })

@@ -234,7 +234,8 @@ impl Member {
         };
         let (all, quorum) = (voters.len(), voters.len() / 2 + 1);
         self.raft().trigger().heartbeat().await.map_err(|_fatal| MembershipError::NotLeader)?;
-        let wait = self.raft().wait(Some(self.answer_age_max()));
+        // The refusal must arrive within the attempt of a client.
+        let wait = self.raft().wait(Some(limits::LEADER_WAIT));
         let is_decided = |it: &RaftMetrics<TypeConfig>| {
             count_answers(it) >= quorum || it.state != ServerState::Leader
         };

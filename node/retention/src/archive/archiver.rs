@@ -80,9 +80,13 @@ impl Archiver {
 
     /// Fails if the archive URL is a folder without archives, although the store has some.
     pub async fn check_mounted(&self, member: &Member) -> Result<(), ArchiveError> {
+        if self.repository()?.is_local() { self.check_location(member).await } else { Ok(()) }
+    }
+
+    /// Fails if the store has archives, and the location has none of them.
+    pub(super) async fn check_location(&self, member: &Member) -> Result<(), ArchiveError> {
         let repository = self.repository()?;
-        let own = repository.folder(&member.identity().cluster_id);
-        if !repository.is_local() || own.has_archives().await? {
+        if repository.folder(&member.identity().cluster_id).has_archives().await? {
             return Ok(());
         }
         let reader = member.reader();

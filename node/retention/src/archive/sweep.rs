@@ -17,11 +17,14 @@ use super::format::decode_directory;
 use super::{ArchiveError, Archiver, Damage};
 
 impl Archiver {
-    /// Fails if the store has archives, but no URL at which it could take them over.
+    /// Fails if the store has archives, but its URL is missing or does not lead to them.
     pub async fn check_take_over(&self, member: &Member) -> Result<(), ArchiveError> {
         let reader = member.reader();
         let uses_archives = member.offload().run(move || reader.uses_archives()).await?;
-        if uses_archives { self.check_configured() } else { Ok(()) }
+        if !uses_archives {
+            return Ok(());
+        }
+        self.within(Instant::now() + ARCHIVE_CALL_TIMEOUT, self.check_location(member)).await
     }
 
     /// Makes this incarnation the only one that deletes objects. Does nothing without an archive URL.

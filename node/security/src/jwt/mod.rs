@@ -57,6 +57,12 @@ pub fn peek(token: &str) -> Result<Peek, TokenError> {
     Ok(Peek { is_capability: jws.is_capability(), key_id, algorithm, link: jws.link()? })
 }
 
+/// The audiences of a token of any kind, without verifying it. None if it is malformed.
+pub fn audiences(token: &str) -> Vec<String> {
+    let Ok(jws) = Jws::parse(token) else { return Vec::new() };
+    jws.payload.list("aud").iter().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
 /// Checks signature, issuer, audience and times. It does not check revocations.
 pub fn verify(
     token: &str,

@@ -134,6 +134,9 @@ async fn restored_store_has_all_events_and_continues() {
     assert_eq!(restored.from_cluster_id, old_cluster_id);
     let again = restore(&new.nodes[0], &target.url(), "successor", point).await.expect("the same");
     assert_eq!(again, restored, "a repeated request gets the same answer");
+    let other =
+        restore(&new.nodes[0], &target.url(), "successor", None).await.expect_err("another backup");
+    assert!(other.message().contains(&format!("selects {}", second.id)), "{other}");
     let refused = restore(&new.nodes[0], &target.url(), "another", None)
         .await
         .expect_err("the node is initialised");

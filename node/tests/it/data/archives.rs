@@ -96,7 +96,7 @@ async fn archives_are_read_and_restored_after_failover() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_stream_gets_several_archives() {
     let folder = TempDir::new().unwrap();
-    let (_store, client) = one_node(&[&setting(folder.path())]).await;
+    let (store, client) = one_node(&[&setting(folder.path())]).await;
     for _ in 0..11 {
         append(&client, "a", vec![event("Large", &"1".repeat(900_000))]).await;
     }
@@ -106,6 +106,12 @@ async fn large_stream_gets_several_archives() {
     assert_eq!(sizes, [("a", 5), ("a", 5), ("a", 1), ("b", 1)]);
     assert!(read(&client, "a", "").await.unwrap().iter().map(|it| it.version).eq(0..11));
     assert!(list(&client, "a").await.iter().all(|it| it.compressed_bytes < it.original_bytes));
+
+    let mut reading = client
+        .read_archive(v1::ReadArchiveRequest { stream_id: "a".to_owned(), ..Default::default() });
+    reading.try_next().await.unwrap();
+    reckon(&store.nodes[0], &["archive", "delete", "a", "--all"]);
+    assert_eq!(reason(reading.try_collect::<Vec<_>>().await), Some(Reason::ArchiveNotFound));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -298,6 +304,10 @@ async fn absent_folder_is_not_created_again() {
         let request = v1::ScavengeRequest { streams: streams.clone(), dry_run, ..below(1) };
         assert_eq!(reason(client.scavenge(request).try_next().await), Some(Reason::ArchiveFailed));
     }
+    assert!(
+        reckon_fails(&store.nodes[0], &["backup", "take-over", "--timeout", "1s"])
+            .contains("mounted")
+    );
     fs::remove_dir_all(&folder).unwrap();
     fs::rename(away.path(), &folder).unwrap();
     assert_eq!(archive(&client, 2).await.unwrap()[0].events, 1);

@@ -14,6 +14,10 @@ use reckon_api::client::{Client, Expect};
 use reckon_api::v1;
 
 /// Appends events to a stream at any version.
-async fn append(client: &Client, stream: &str, events: Vec<v1::NewEvent>) -> v1::AppendResponse {
+pub async fn append(
+    client: &Client,
+    stream: &str,
+    events: Vec<v1::NewEvent>,
+) -> v1::AppendResponse {
     client.append_to(stream, Expect::Any, events).await.expect("an append")
 }

@@ -1,9 +1,12 @@
 //! Answers say that they lack removed events, and only then.
 
+use futures::{StreamExt as _, TryStreamExt as _};
+use reckon_api::client::Followed;
+use reckon_api::v1;
 use reckon_testkit::{one_node, reckon, reckon_fails};
 
 use super::{below, scavenge};
-use crate::client_calls::append;
+use crate::client_calls::{append, event, selects};
 use crate::command_table::check_commands;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -124,4 +127,42 @@ async fn commands_report_what_they_did_not_find() {
             ("subscription replay s --all", "1 parked events were removed"),
         ],
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removal_that_overtakes_a_read_is_reported() {
+    // More than the node and the connection keep for a client that does not read.
+    const EVENTS: u64 = 24;
+    let (store, client) = one_node(&[]).await;
+    for _ in 0..EVENTS {
+        crate::data::append(&client, "long", vec![event("Large", &"1".repeat(900_000))]).await;
+    }
+    append(&client, &["other", "other"]).await;
+    for (stream, before, is_overtaken) in [("other", 1, false), ("long", EVENTS - 1, true)] {
+        // A client that does not read delays the other calls of its connection.
+        let connect = || store.nodes[0].connect();
+        let kind = Some(v1::filter_term::Kind::StreamPrefix("long".to_owned()));
+        let filter = Some(v1::Filter { terms: vec![v1::FilterTerm { negate: false, kind }] });
+        let mut reading = connect()
+            .read_all(v1::ReadAllRequest { filter: filter.clone(), ..Default::default() })
+            .await
+            .unwrap();
+        let selector = selects(v1::selector::Kind::Stream("long".to_owned()));
+        let mut followers = [(selector, None), (None, filter)].map(|(selector, filter)| {
+            connect().follow(v1::FollowRequest { selector, filter, ..Default::default() })
+        });
+        for following in &mut followers {
+            following.next().await.unwrap().unwrap();
+        }
+        reckon(&store.nodes[0], &["stream", "truncate", stream, "--before", &before.to_string()]);
+        let events: Vec<_> = (&mut reading).try_collect().await.unwrap();
+        assert_eq!(
+            (reading.is_overtaken(), (events.len() as u64) < EVENTS),
+            (is_overtaken, is_overtaken)
+        );
+        for following in &mut followers {
+            while let Followed::Events(_) = following.next().await.unwrap().unwrap() {}
+            assert_eq!(following.take_overtaken(), is_overtaken, "{stream}");
+        }
+    }
 }

@@ -17,6 +17,7 @@ use crate::store::controller::Context;
 use crate::store::observe::Observation;
 use crate::store::plan::Shape;
 use crate::store::resources::{Inputs, LABEL_STORE, Names, Objects, wanted_size};
+use crate::store::security::sidecars;
 
 /// The name of the action in errors.
 const APPLY: &str = "Apply";
@@ -173,6 +174,7 @@ pub(super) async fn delete_owned(
         delete_own::<Service>(context, seen, action, service).await?;
     }
     delete_own::<ConfigMap>(context, seen, action, &Names::configuration(&name)).await?;
+    Box::pin(sidecars::withdraw(&context.client, &seen.store)).await;
     let authority = pods::authority_name(&name);
     let mut secrets = vec![Names::security(&name), authority.clone()];
     for holder in &seen.store.spec.tls.client_certificates {

@@ -163,7 +163,7 @@ pub(super) fn pod_view(
         created_at: pod.metadata.creation_timestamp.as_ref().map(|time| time.0),
         image: pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image.clone()),
         orphan: pod.owner_references().is_empty(),
-        scheduled: pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()),
+        machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         revision: revision::of_pod(pod, set),
         role_label: pod.labels().get(LABEL_ROLE).cloned(),
         start_problem: start_problem(pod),

@@ -226,7 +226,6 @@ pub struct SetView {
 
 /// A pod of a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is reported on its own")]
 pub struct PodView {
     pub name: String,
     pub uid: String,
@@ -240,8 +239,8 @@ pub struct PodView {
     pub image: Option<String>,
     /// The pod has no owner, so Kubernetes does not delete it together with a `StatefulSet`.
     pub orphan: bool,
-    /// The pod is scheduled to a machine.
-    pub scheduled: bool,
+    /// The Kubernetes node to which the pod is scheduled.
+    pub machine: Option<String>,
     /// The revision of its template.
     pub revision: Option<String>,
     /// The value of its role label.

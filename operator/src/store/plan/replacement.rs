@@ -72,7 +72,7 @@ impl<'a> Store<'a> {
         let claim_is_gone = match self.observed.claim(pod.ordinal) {
             None => true,
             // A pod that is not scheduled does not block the deletion of its claim.
-            Some(claim) => claim.deleting && pod.scheduled,
+            Some(claim) => claim.deleting && pod.machine.is_some(),
         };
         let age = pod.created_at.map(|created_at| self.observed.now.duration_since(created_at));
         let old_enough = age.is_none_or(|age| age >= CLAIM_LIST_DELAY);

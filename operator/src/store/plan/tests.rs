@@ -94,7 +94,7 @@ fn pod(ordinal: i32, node: Option<NodeView>) -> PodView {
         created_at: None,
         image: Some("node:1".to_owned()),
         orphan: false,
-        scheduled: true,
+        machine: Some("machine".to_owned()),
         revision: Some("new".to_owned()),
         role_label: None,
         start_problem: None,

@@ -23,7 +23,7 @@ use super::observe::{self, ANNOTATION_SETTINGS, Stored, annotation, read, read_s
 use super::plan::{self, Answer, Plan};
 use super::report::Report;
 use super::settings::Stage;
-use super::{Files, read_text};
+use super::{Files, read_text, sidecars};
 use crate::failpoint;
 use crate::ownership::{Foreign, check_ownership, is_controlled, is_own};
 use crate::requests::{self, Namespaced};
@@ -81,6 +81,7 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
 
     write_secret(client, store, &ca_name, authority, &plan.keyring.to_files()).await?;
     let trusted = plan.keyring.trusted();
+    let sidecar_namespaces = Box::pin(sidecars::publish(client, store, &trusted)).await;
     let controlled = published.as_ref().filter(|it| is_controlled(&it.metadata, store));
     if let Some(foreign) = foreign_map {
         plan.problems.push(format!("{foreign}."));
@@ -113,7 +114,7 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
             plan.problems.insert(0, problem);
         }
     }
-    Ok(Report::new(store, &observed, &plan))
+    Ok(Report::new(store, &observed, &plan).with_sidecars(sidecar_namespaces))
 }
 
 /// Replaces only the cluster's signing keys in the policy of a paused store. With outdated keys, the nodes would refuse

@@ -13,6 +13,7 @@ mod plan;
 mod policy;
 mod report;
 mod settings;
+pub mod sidecars;
 #[cfg(test)]
 mod tests;
 

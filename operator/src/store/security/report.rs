@@ -61,6 +61,8 @@ impl Report {
                 before.and_then(|it| it.rotated_ca.clone())
             },
             sinks,
+            authorities: Some(plan.keyring.trusted()),
+            sidecar_namespaces: Vec::new(),
             client_certificates: store.spec.tls.client_certificates.clone(),
         };
         if let Some(before) = before {
@@ -68,6 +70,13 @@ impl Report {
         }
         let is_loading = answers.iter().any(|it| it.digest != plan.digest && it.error.is_empty());
         Self { status: Some(status), finding: judge(store, observed, plan), is_loading }
+    }
+
+    pub(super) fn with_sidecars(mut self, namespaces: Vec<String>) -> Self {
+        if let Some(status) = &mut self.status {
+            status.sidecar_namespaces = namespaces;
+        }
+        self
     }
 
     /// The report for a plain store that cannot get its files.

@@ -226,7 +226,7 @@ fn answer<T: Send + 'static>(
         Some(act) => panic!("a read cannot {act:?}"),
     };
     for event in events.into_iter().take(broken_after.unwrap_or(usize::MAX)) {
-        messages.push(Ok(wrap(v1::EventBatch { events: vec![event], filter_failures: None })));
+        messages.push(Ok(wrap(v1::EventBatch { events: vec![event], ..Default::default() })));
     }
     if broken_after.is_some() {
         messages.push(Err(status));

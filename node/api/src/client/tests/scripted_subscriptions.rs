@@ -206,7 +206,7 @@ impl Subscriptions for Scripted {
                 .map(|event| {
                     wrap(Message::Events(v1::EventBatch {
                         events: vec![event],
-                        filter_failures: None,
+                        ..Default::default()
                     }))
                 })
                 .chain([Err(status)])
@@ -231,7 +231,7 @@ impl Subscriptions for Scripted {
                     Some(last) => {
                         next = if by_version { last.version } else { last.position } + 1;
                         caught_up = false;
-                        Message::Events(v1::EventBatch { events, filter_failures: None })
+                        Message::Events(v1::EventBatch { events, ..Default::default() })
                     }
                     None if !caught_up => {
                         caught_up = true;

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::output::Output;
-use crate::output::words::id_or_dash;
+use crate::output::words::{id_or_dash, role_name};
 
 #[derive(Debug, Serialize)]
 struct PrintedMembers<'a> {
@@ -29,13 +29,7 @@ struct PrintedMember<'a> {
 }
 
 pub const fn member_role(member: &v1::Member) -> &'static str {
-    if member.leader {
-        "leader"
-    } else if member.voter {
-        "voter"
-    } else {
-        "learner"
-    }
+    role_name(member.leader, member.voter)
 }
 
 pub fn print_members(answer: &v1::MembersResponse, output: &mut Output) -> Result<(), Failure> {

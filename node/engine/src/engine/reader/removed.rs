@@ -77,6 +77,25 @@ impl StateReader {
         self.lacks_events_from(NOTICES_STREAM, position, since_us)
     }
 
+    /// Whether a removal since [`Self::removals`] returned `since` may have taken events at or after a position from a
+    /// stream for which `is_selected` returns true.
+    pub fn was_removed_from(
+        &self,
+        since: u64,
+        position: u64,
+        is_selected: &dyn Fn(&str) -> bool,
+    ) -> Result<bool, ReadError> {
+        self.was_removed_since(since, &mut |StreamSummary { stream_id, .. }| {
+            Ok(is_selected(stream_id)
+                && match self.head(stream_id)? {
+                    Some(head) if head.status != StreamStatus::Live => {
+                        head.last_position >= position
+                    }
+                    _ => self.lacks_events_from(stream_id, position, 0)?,
+                })
+        })
+    }
+
     /// Whether a stream exists, and its removed events may reach a position and a time.
     pub fn lacks_events_from(
         &self,

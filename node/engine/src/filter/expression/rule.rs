@@ -29,6 +29,11 @@ impl Rule {
         })
     }
 
+    /// Whether the result may depend on a field of the event.
+    pub fn reads(&self, field: &str) -> bool {
+        self.0.compiled.variables.contains(field)
+    }
+
     /// The estimated size of the compiled rule.
     pub fn memory_bytes(&self) -> usize {
         self.0.memory_bytes()

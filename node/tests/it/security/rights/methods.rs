@@ -118,7 +118,7 @@ fn methods() -> Vec<Method> {
     let pool = DescriptorPool::decode(v1::FILE_DESCRIPTOR_SET).unwrap();
     let option = pool.get_extension_by_name("reckon.v1.right").unwrap();
     let mut found = Vec::new();
-    for service in pool.services() {
+    for service in pool.services().filter(|service| service.name() != "Registry") {
         for method in service.methods() {
             let name = format!("{}/{}", service.name(), method.name());
             let right = method.options().get_extension(&option).as_str().unwrap().to_owned();

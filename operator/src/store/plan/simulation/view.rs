@@ -59,7 +59,7 @@ impl World {
                     created_at: None,
                     image: Some(image(pod.minor)),
                     orphan: false,
-                    scheduled: pod.up,
+                    machine: pod.up.then(|| "machine".to_owned()),
                     revision: Some(pod.revision.to_string()),
                     role_label: pod.label.map(str::to_owned),
                     start_problem: None,

@@ -45,6 +45,7 @@ fn leaderless(observed: &mut Observed, seconds: i64) {
         role: MemberRole::Follower,
         ready: false,
         volume_id: Some(member.volume_id),
+        kubernetes_node: None,
         version: None,
         away_since: None,
     });

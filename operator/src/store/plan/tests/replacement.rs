@@ -41,7 +41,7 @@ fn lost_member_is_removed_before_claim_and_pod() {
     observed.claims[2].deleting = true;
     let plan = check(&observed, &["RestartPod"], reason::WAITING_FOR_PODS);
     assert!(matches!(&plan.actions[0], Action::RestartPod { pod, .. } if *pod == name(2)));
-    observed.pods[2].scheduled = false;
+    observed.pods[2].machine = None;
     check(&observed, &[], reason::WAITING_FOR_PODS);
     // A pod without a claim never starts. The next pod gets a claim.
     observed.claims.pop();

@@ -1,0 +1,111 @@
+//! The answer of a node on its way to the client. Only its status is read.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use http::{HeaderMap, Response};
+use hyper::body::{Frame, Incoming};
+use reckon_api::Reason;
+use tonic::Status;
+use tonic::body::Body;
+
+/// Whose token a call has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TokenOwner {
+    /// Also if the call has none.
+    Caller,
+    Sidecar,
+}
+
+/// Passes on an answer. If the connection to the node breaks, the answer ends with a retryable status.
+pub fn convert(mut response: Response<Incoming>, owner: TokenOwner) -> Response<Body> {
+    adapt_status(response.headers_mut(), owner);
+    response.map(|frames| Body::new(Answer { frames: Some(frames), owner }))
+}
+
+/// The status of a call that the node may have received.
+pub fn broken(error: &hyper::Error) -> Status {
+    Reason::OutcomeUnknown
+        .plain(format!("the connection from the proxy to the store broke: {error}"))
+}
+
+struct Answer {
+    /// `None`: the connection broke, and the status is sent.
+    frames: Option<Incoming>,
+    owner: TokenOwner,
+}
+
+impl hyper::body::Body for Answer {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let Some(frames) = &mut self.frames else { return Poll::Ready(None) };
+        let next = ready!(Pin::new(frames).poll_frame(context)).map(|frame| match frame {
+            Ok(mut frame) => {
+                if let Some(trailers) = frame.trailers_mut() {
+                    adapt_status(trailers, self.owner);
+                }
+                Ok(frame)
+            }
+            Err(error) => {
+                self.frames = None;
+                let mut trailers = HeaderMap::new();
+                broken(&error).add_header(&mut trailers).map(|()| Frame::trailers(trailers))
+            }
+        });
+        Poll::Ready(next)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.frames.as_ref().is_none_or(hyper::body::Body::is_end_stream)
+    }
+}
+
+/// Replaces the refusals that the client of a proxy would misread.
+fn adapt_status(headers: &mut HeaderMap, owner: TokenOwner) {
+    if !headers.contains_key(Status::GRPC_STATUS_DETAILS) {
+        return;
+    }
+    let Some(status) = Status::from_header_map(headers) else { return };
+    let adapted = match Reason::of(&status) {
+        // The client would connect to the leader that the refusal names.
+        Some(Reason::NotLeader) => Reason::NotLeader.plain("the leader has changed; retry"),
+        // A node ends an open call when its token expires. The next call gets the renewed token.
+        Some(Reason::Expired) if owner == TokenOwner::Sidecar => Reason::OutcomeUnknown.plain(
+            format!("the store refused the token of the sidecar; retry: {}", status.message()),
+        ),
+        _ => return,
+    };
+    // It fails only for a message that is no valid header. The status of the node then stays.
+    let _ = adapted.add_header(headers);
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic_types::StatusExt as _;
+
+    use super::*;
+
+    #[test]
+    fn only_misleading_refusals_are_replaced() {
+        for (sent, owner, expected, names_leader) in [
+            (Reason::NotLeader, TokenOwner::Caller, Reason::NotLeader, false),
+            (Reason::Expired, TokenOwner::Sidecar, Reason::OutcomeUnknown, false),
+            (Reason::Expired, TokenOwner::Caller, Reason::Expired, true),
+            (Reason::Revoked, TokenOwner::Sidecar, Reason::Revoked, true),
+        ] {
+            let mut headers = HeaderMap::new();
+            sent.status("at a:1", [("leader", "a:1")]).add_header(&mut headers).unwrap();
+            adapt_status(&mut headers, owner);
+            let status = Status::from_header_map(&headers).unwrap();
+            assert_eq!((Reason::of(&status), status.code()), (Some(expected), expected.code()));
+            let values = status.get_details_error_info().unwrap().metadata;
+            assert_eq!(values.contains_key("leader"), names_leader, "{sent:?}");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The stores of a gateway, by their names.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use parking_lot::RwLock;
+use reckon_api::connect::tls::Tls;
+use reckon_api::{Reason, v1};
+use tonic::Status;
+
+use crate::limits::NAME_BYTES_MAX;
+use crate::link::Link;
+use crate::target::{Target, unreachable};
+
+/// The current stores. Cheap to clone: clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Directory {
+    stores: Arc<RwLock<BTreeMap<String, Arc<Listed>>>>,
+}
+
+/// A store, as its source describes it.
+#[derive(Debug, Clone)]
+pub struct Entry {
+    /// What is known without asking the store: its name, its creation, its configuration, and the Kubernetes nodes of
+    /// its members.
+    pub known: v1::Store,
+    /// How to connect, or why calls are refused.
+    pub access: Result<Access, Status>,
+    /// A list of stores sends only tokens with this audience to the store. `None`: all tokens.
+    pub audience: Option<String>,
+    /// The store may accept callers without credentials.
+    pub is_open: bool,
+}
+
+/// How the gateway connects to a store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Access {
+    pub endpoints: Vec<String>,
+    pub trust: Trust,
+    /// The name in the certificates of the nodes. `None`: the host of the endpoint.
+    pub server_name: Option<String>,
+}
+
+/// The authorities that the certificates of a store's nodes must come from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Trust {
+    /// The gateway connects without TLS.
+    PlainText,
+    System,
+    File(PathBuf),
+    Pem(String),
+}
+
+#[derive(Debug)]
+pub struct Listed {
+    pub entry: Entry,
+    /// For the calls of the registry. The links of clients share its target.
+    pub link: Result<Arc<Link>, Status>,
+}
+
+impl Directory {
+    /// Replaces all stores. A store with the same access keeps its connections.
+    pub fn replace(&self, entries: impl IntoIterator<Item = Entry>) {
+        let list = |entry: Entry| {
+            let name = entry.known.name.clone();
+            let link = entry.access.as_ref().map_err(Status::clone).and_then(|access| {
+                let before = self.find(&name).ok();
+                match before.filter(|it| it.entry.access.as_ref().is_ok_and(|it| it == access)) {
+                    Some(before) => before.link.clone(),
+                    None => match access.target(&name) {
+                        Ok(target) => Ok(Link::new(Arc::new(target))),
+                        Err(cause) => Err(unreachable(&name, &cause)),
+                    },
+                }
+            });
+            (name, Arc::new(Listed { entry, link }))
+        };
+        let stores = entries.into_iter().map(list).collect();
+        *self.stores.write() = stores;
+    }
+
+    pub(crate) fn find(&self, name: &str) -> Result<Arc<Listed>, Status> {
+        self.stores.read().get(name).cloned().ok_or_else(|| {
+            let name: String = name.chars().take(NAME_BYTES_MAX).collect();
+            let message = format!(
+                "the gateway has no store `{name}`; on Kubernetes, names are <store>.<namespace>"
+            );
+            Reason::StoreNotFound.status(message, [("store", name)])
+        })
+    }
+
+    /// All stores, in the order of their names.
+    pub(crate) fn all(&self) -> Vec<Arc<Listed>> {
+        self.stores.read().values().cloned().collect()
+    }
+}
+
+impl Access {
+    /// Reads the authorities, and checks the endpoints.
+    pub(crate) fn target(&self, name: &str) -> Result<Target, String> {
+        let tls = match &self.trust {
+            Trust::PlainText => None,
+            Trust::System => Some(Ok(Tls::system())),
+            Trust::File(path) => Some(Tls::from_file(path)),
+            Trust::Pem(pem) => Some(Tls::new(pem.as_bytes())),
+        };
+        let named = tls.map(|tls| match &self.server_name {
+            Some(name) => tls?.with_server_name(name),
+            None => tls,
+        });
+        let tls = named.transpose().map_err(|error| error.to_string())?;
+        Target::new(name, &self.endpoints, tls).map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,99 @@
+//! The proxy for one store. It accepts plain text on loopback, and adds TLS and a token.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::{Arc, OnceLock};
+
+use http::header::AUTHORIZATION;
+use http::{Request, Response};
+use reckon_api::client::Credentials;
+use reckon_api::proxy::STORE_HEADER;
+use tokio::net::TcpListener;
+use tonic::Status;
+use tonic::body::Body;
+
+use crate::answer::TokenOwner;
+use crate::link::Link;
+use crate::server::{Proxy, serve};
+use crate::target::{Target, unreachable};
+
+/// The store of a sidecar.
+#[derive(Debug, Clone)]
+pub struct Upstream {
+    pub target: Arc<Target>,
+    /// The token for calls that have none, and the name of the store if the target is a gateway.
+    pub credentials: Credentials,
+}
+
+/// A sidecar that listens, but does not serve yet.
+#[derive(Debug)]
+pub struct Sidecar {
+    listeners: Vec<TcpListener>,
+}
+
+impl Sidecar {
+    /// Listens on loopback only, because each caller gets the rights of the token.
+    pub fn listen(port: u16) -> io::Result<Self> {
+        let mut listeners = vec![reckon_api::listen((Ipv4Addr::LOCALHOST, port).into())?];
+        match reckon_api::listen((Ipv6Addr::LOCALHOST, port).into()) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
+            // The system may lack IPv6.
+            other => listeners.extend(other.ok()),
+        }
+        Ok(Self { listeners })
+    }
+
+    /// Serves until `stop` completes. Until `open` succeeds, each call tries it, and is refused with its error.
+    pub async fn run<O>(self, store: &str, open: O, stop: impl Future<Output = ()>)
+    where
+        O: Fn() -> Result<Upstream, String> + Send + Sync + 'static,
+    {
+        let forwarder = Forwarder { store: store.to_owned(), open, upstream: OnceLock::new() };
+        serve(forwarder, &self.listeners, None, stop).await;
+    }
+}
+
+struct Forwarder<O> {
+    store: String,
+    open: O,
+    upstream: OnceLock<Upstream>,
+}
+
+impl<O: Fn() -> Result<Upstream, String>> Forwarder<O> {
+    async fn authenticate(
+        &self,
+        request: &mut Request<Body>,
+    ) -> Result<(&Upstream, TokenOwner), Status> {
+        let upstream = if let Some(upstream) = self.upstream.get() {
+            upstream
+        } else {
+            let opened = (self.open)().map_err(|cause| unreachable(&self.store, &cause))?;
+            self.upstream.get_or_init(|| opened)
+        };
+        if let Some(name) = upstream.credentials.gateway_store() {
+            request.headers_mut().insert(STORE_HEADER, name.clone());
+        }
+        let token =
+            upstream.credentials.token().filter(|_| !request.headers().contains_key(AUTHORIZATION));
+        let Some(token) = token else { return Ok((upstream, TokenOwner::Caller)) };
+        let header =
+            token.header().await.map_err(|error| unreachable(&self.store, &error.to_string()))?;
+        request.headers_mut().insert(AUTHORIZATION, header);
+        Ok((upstream, TokenOwner::Sidecar))
+    }
+}
+
+impl<O: Fn() -> Result<Upstream, String> + Send + Sync + 'static> Proxy for Forwarder<O> {
+    type Links = OnceLock<Arc<Link>>;
+
+    async fn answer(&self, link: &Self::Links, mut request: Request<Body>) -> Response<Body> {
+        match self.authenticate(&mut request).await {
+            Ok((upstream, owner)) => {
+                link.get_or_init(|| Link::new(Arc::clone(&upstream.target)))
+                    .pass(request, owner)
+                    .await
+            }
+            Err(refusal) => refusal.into_http(),
+        }
+    }
+}

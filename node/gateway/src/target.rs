@@ -1,0 +1,170 @@
+//! The addresses of a store, and connections to its nodes.
+
+use std::error::Error;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use http::uri::Scheme;
+use http::{Request, Response, Uri};
+use hyper::body::Incoming;
+use hyper::client::conn::TrySendError;
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use reckon_api::Reason;
+use reckon_api::client::{OptionsError, endpoint_uri};
+use reckon_api::connect::tls::Tls;
+use reckon_api::connect::{Connector, Resolver, Stream};
+use reckon_api::proxy::LEADER_SERVICE;
+use tokio::time::timeout;
+use tonic::body::Body;
+use tonic::{Code, Status};
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
+use tower::Service as _;
+
+use crate::limits;
+
+type Problem = Box<dyn Error + Send + Sync>;
+
+/// A store to which calls are passed. The proxy connects only to these addresses, never to one that a call or an
+/// answer names.
+#[derive(Debug)]
+pub struct Target {
+    name: String,
+    addresses: Vec<Uri>,
+    tls: Option<Tls>,
+    connector: Connector,
+    /// The index of the address that has last led to the leader.
+    preferred: AtomicUsize,
+}
+
+/// A connection to a node. It closes when its last clone is dropped and its last call has ended.
+#[derive(Debug, Clone)]
+pub struct Node {
+    sender: SendRequest<Body>,
+    origin: Uri,
+}
+
+/// How well a node serves calls, the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fitness {
+    /// It can still tell the caller why.
+    Unready,
+    Follower,
+    /// Also a ready node whose version does not report whether it leads.
+    Leader,
+}
+
+impl Target {
+    /// Creates a target without connecting. An endpoint can stand for several nodes, such as a Service.
+    pub fn new(name: &str, endpoints: &[String], tls: Option<Tls>) -> Result<Self, OptionsError> {
+        if endpoints.is_empty() {
+            return Err(OptionsError::NoEndpoint);
+        }
+        Ok(Self {
+            name: name.to_owned(),
+            addresses: endpoints.iter().map(|it| endpoint_uri(it)).collect::<Result<_, _>>()?,
+            tls,
+            connector: Connector::new(Resolver::system(), limits::STEP_TIMEOUT),
+            preferred: AtomicUsize::new(0),
+        })
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Connects to the leader, or else to the best other node.
+    pub(crate) async fn connect(&self) -> Result<(Node, Fitness), Status> {
+        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.addresses.len());
+        let (mut best, mut problems) = (None::<(Node, Fitness)>, Vec::new());
+        for index in (first..first + count).map(|turn| turn % count) {
+            match self.connect_to(&self.addresses[index]).await {
+                Ok(found @ (_, Fitness::Leader)) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return Ok(found);
+                }
+                Ok(found) => best = best.filter(|best| best.1 >= found.1).or(Some(found)),
+                Err(problem) => problems.push(problem.to_string()),
+            }
+        }
+        problems.dedup();
+        best.ok_or_else(|| unreachable(&self.name, &problems.join("; ")))
+    }
+
+    async fn connect_to(&self, address: &Uri) -> Result<(Node, Fitness), Problem> {
+        let stream = self.connector.clone().call(address.clone()).await?.into_inner();
+        let mut origin = address.clone().into_parts();
+        let stream: Box<dyn Stream> = match &self.tls {
+            None => Box::new(stream),
+            Some(tls) => {
+                origin.scheme = Some(Scheme::HTTPS);
+                let securing = tls.handshake(address.host().unwrap_or_default(), stream);
+                let secured = timeout(limits::STEP_TIMEOUT, securing).await;
+                Box::new(secured.map_err(|_| "the TLS handshake timed out")??)
+            }
+        };
+        let handshake = Builder::new(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .keep_alive_interval(limits::NODE_PING_INTERVAL)
+            .keep_alive_timeout(limits::NODE_PING_INTERVAL)
+            .max_header_list_size(limits::HEADERS_BYTES_MAX)
+            .initial_stream_window_size(limits::CALL_WINDOW_BYTES)
+            .initial_connection_window_size(limits::ANSWERS_WINDOW_BYTES)
+            .handshake(TokioIo::new(stream));
+        let (sender, connection) = handshake.await?;
+        // Each call reports an error of the connection.
+        tokio::spawn(connection);
+        let node = Node { sender, origin: Uri::from_parts(origin)? };
+        let fitness = node.fitness().await?;
+        Ok((node, fitness))
+    }
+}
+
+impl Node {
+    pub fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    /// Sends a call. The error contains the request if none of it was sent.
+    pub async fn send(
+        mut self,
+        mut request: Request<Body>,
+    ) -> Result<Response<Incoming>, Box<TrySendError<Request<Body>>>> {
+        let mut uri = self.origin.into_parts();
+        uri.path_and_query = request.uri().path_and_query().cloned().or(uri.path_and_query);
+        *request.uri_mut() = Uri::from_parts(uri).expect("it has a scheme, a host and a path");
+        self.sender.try_send_request(request).await.map_err(Box::new)
+    }
+
+    /// Asks the node by health checks, which need no credentials.
+    pub async fn fitness(&self) -> Result<Fitness, Problem> {
+        let if_ready = match self.serves(LEADER_SERVICE).await {
+            Ok(true) => return Ok(Fitness::Leader),
+            Ok(false) => Fitness::Follower,
+            Err(status) if Reason::of(&status).is_some() => return Ok(Fitness::Unready),
+            Err(status) if status.code() == Code::NotFound => Fitness::Leader,
+            Err(status) => {
+                let address = self.origin.authority().map_or("", |it| it.as_str());
+                return Err(format!("{address} fails a health check: {}", status.message()).into());
+            }
+        };
+        Ok(if self.serves("").await.unwrap_or(false) { if_ready } else { Fitness::Unready })
+    }
+
+    async fn serves(&self, service: &str) -> Result<bool, Status> {
+        let mut sender = self.sender.clone();
+        let channel = tower::service_fn(move |request| sender.send_request(request));
+        let mut health = HealthClient::with_origin(channel, self.origin.clone());
+        let checking = health.check(HealthCheckRequest { service: service.to_owned() });
+        let answer = timeout(limits::STEP_TIMEOUT, checking).await;
+        let answer = answer.map_err(|_| Status::unavailable("no answer in time"))??;
+        Ok(answer.get_ref().status() == ServingStatus::Serving)
+    }
+}
+
+/// The refusal of a call that was not sent.
+pub fn unreachable(store: &str, cause: &str) -> Status {
+    let message = format!("the store {store} cannot be reached: {cause}");
+    Reason::StoreUnreachable.status(message, [("store", store)])
+}
