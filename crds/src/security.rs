@@ -273,6 +273,9 @@ pub struct SecurityStatus {
     /// The subscriptions whose sinks have their grant on the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sinks: Vec<String>,
+    /// Whether the nodes have loaded the mode `Required`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requires_credentials: bool,
     /// The certificates of the store's CA, as PEM. A gateway trusts them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorities: Option<String>,

@@ -79,8 +79,9 @@ pub async fn run(
 fn entry(store: &EventStore, serves_open_stores: bool) -> Entry {
     let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
     let status = store.status.clone().unwrap_or_default();
-    let is_open =
-        status.security.as_ref().is_none_or(|security| security.mode != AccessMode::Required);
+    let security = status.security.as_ref();
+    let is_open = security.is_none_or(|it| !it.requires_credentials);
+    let is_closing = security.is_some_and(|it| it.mode == AccessMode::Required);
     let place = |member: &MemberStatus| v1::StoreMember {
         node_id: member.node_id,
         kubernetes_node: member.kubernetes_node.clone().unwrap_or_default(),
@@ -96,13 +97,16 @@ fn entry(store: &EventStore, serves_open_stores: bool) -> Entry {
         configuration: configuration.to_string(),
         ..v1::Store::default()
     };
-    let access = if status.cluster_id.is_some() && is_open && !serves_open_stores {
+    let access = if !is_open || serves_open_stores {
+        access(&name, &namespace, &status)
+    } else if is_closing || status.cluster_id.is_none() {
+        Err(Reason::StoreUnreachable
+            .plain(format!("the nodes of {} do not require credentials yet", known.name)))
+    } else {
         Err(Reason::StoreNotFound.plain(format!(
             "the gateway does not serve {}, because its spec.access.mode is not Required",
             known.name
         )))
-    } else {
-        access(&name, &namespace, &status)
     };
     let is_open = is_open && access.is_ok();
     Entry { known, access, audience: Some(pods::audience(&namespace, &name)), is_open }
@@ -130,15 +134,19 @@ mod tests {
 
     #[test]
     fn only_started_and_secured_stores_are_served() {
-        let status = |mode: &str| {
-            let security = json!({"tls": true, "members": "Required", "plainText": "Refused", "mode": mode, "authorities": "pem"});
+        let status = |mode: &str, is_loaded: bool| {
+            let security = json!({
+                "tls": true, "members": "Required", "plainText": "Refused", "authorities": "pem",
+                "mode": mode, "requiresCredentials": is_loaded,
+            });
             json!({"clusterID": "c", "security": security})
         };
         let pem = || Ok(Trust::Pem("pem".to_owned()));
         for (status, open_stores, expected) in [
-            (status("Required"), false, pem()),
-            (status("Optional"), false, Err(Reason::StoreNotFound)),
-            (status("Optional"), true, pem()),
+            (status("Required", true), false, pem()),
+            (status("Required", false), false, Err(Reason::StoreUnreachable)),
+            (status("Optional", false), false, Err(Reason::StoreNotFound)),
+            (status("Optional", false), true, pem()),
             (json!({"clusterID": "c"}), false, Err(Reason::StoreNotFound)),
             (json!({"clusterID": "c"}), true, Ok(Trust::PlainText)),
             (json!(null), true, Err(Reason::StoreUnreachable)),

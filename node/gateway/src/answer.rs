@@ -9,6 +9,7 @@ use hyper::body::{Frame, Incoming};
 use reckon_api::Reason;
 use tonic::Status;
 use tonic::body::Body;
+use tonic::metadata::MetadataMap;
 
 /// Whose token a call has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +69,14 @@ impl hyper::body::Body for Answer {
 
 /// Replaces the refusals that the client of a proxy would misread.
 fn adapt_status(headers: &mut HeaderMap, owner: TokenOwner) {
-    if !headers.contains_key(Status::GRPC_STATUS_DETAILS) {
+    let Some(details) = headers.get(Status::GRPC_STATUS_DETAILS) else { return };
+    let details = MetadataMap::from_headers(
+        [(Status::GRPC_STATUS_DETAILS, details.clone())].into_iter().collect(),
+    );
+    if details.get_bin(Status::GRPC_STATUS_DETAILS.as_str()).is_none_or(|it| it.to_bytes().is_err())
+    {
+        // tonic would panic when it reads them.
+        headers.remove(Status::GRPC_STATUS_DETAILS);
         return;
     }
     let Some(status) = Status::from_header_map(headers) else { return };
@@ -90,6 +98,14 @@ mod tests {
     use tonic_types::StatusExt as _;
 
     use super::*;
+
+    #[test]
+    fn malformed_details_are_removed() {
+        let mut headers = Status::internal("").into_http::<()>().into_parts().0.headers;
+        headers.insert(Status::GRPC_STATUS_DETAILS, "?".parse().unwrap());
+        adapt_status(&mut headers, TokenOwner::Caller);
+        assert_eq!(Status::from_header_map(&headers).unwrap().code(), tonic::Code::Internal);
+    }
 
     #[test]
     fn only_misleading_refusals_are_replaced() {

@@ -13,14 +13,14 @@ pub const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 /// That interval doubles up to this value while no address leads to the leader.
 pub const REVIEW_INTERVAL_MAX: Duration = Duration::from_secs(16);
-/// A connection to a node with open calls is pinged after this time without data, and closed after the same time again.
+/// A connection to a node is pinged after this time without data, and closed after the same time again.
 pub const NODE_PING_INTERVAL: Duration = Duration::from_secs(2);
 /// The same for all connections of clients.
 pub const CLIENT_PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Open connections of clients.
 pub const CONNECTIONS_MAX: usize = 10_000;
-/// Time from accepting a connection to the end of its TLS handshake.
+/// Time from accepting a connection to its first bytes of HTTP/2.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Concurrent calls on one connection of a client. A node allows as many.
 pub const CALLS_MAX: u32 = 1024;

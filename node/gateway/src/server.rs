@@ -1,6 +1,7 @@
 //! Accepts the connections of clients, and serves HTTP/2 on them.
 
 use std::convert::Infallible;
+use std::io;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
@@ -11,6 +12,7 @@ use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use reckon_api::connect::Stream;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -74,22 +76,27 @@ async fn accept(listeners: &[TcpListener]) -> TcpStream {
     }
 }
 
+/// Starts TLS, and waits for the first bytes of HTTP/2. hyper has no timeout until then.
+async fn open(stream: TcpStream, tls: Option<TlsAcceptor>) -> io::Result<impl Stream> {
+    stream.set_nodelay(true)?;
+    let stream: Box<dyn Stream> = match tls {
+        None => Box::new(stream),
+        Some(tls) => Box::new(tls.accept(stream).await?),
+    };
+    let mut buffered = BufReader::with_capacity(1, stream);
+    buffered.fill_buf().await?;
+    Ok(buffered)
+}
+
 async fn serve_connection<P: Proxy>(
     proxy: Arc<P>,
     stream: TcpStream,
     tls: Option<TlsAcceptor>,
     stopping: CancellationToken,
 ) {
-    // An error means that the connection is closed, which a read reports.
-    let _ = stream.set_nodelay(true);
-    let stream: Box<dyn Stream> = match tls {
-        None => Box::new(stream),
-        Some(tls) => match timeout(limits::HANDSHAKE_TIMEOUT, tls.accept(stream)).await {
-            Ok(Ok(secured)) => Box::new(secured),
-            failed => {
-                return tracing::debug!(error = ?failed.map(Result::err), "a TLS handshake failed");
-            }
-        },
+    let stream = match timeout(limits::HANDSHAKE_TIMEOUT, open(stream, tls)).await {
+        Ok(Ok(stream)) => stream,
+        failed => return tracing::debug!(error = ?failed.map(Result::err), "a handshake failed"),
     };
     let shared = Arc::new((proxy, P::Links::default()));
     let service = service_fn(move |request: Request<Incoming>| {

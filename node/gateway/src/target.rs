@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use futures::TryFutureExt as _;
 use http::uri::Scheme;
 use http::{Request, Response, Uri};
 use hyper::body::Incoming;
@@ -22,6 +23,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 use tower::Service as _;
 
+use crate::answer::{self, TokenOwner};
 use crate::limits;
 
 type Problem = Box<dyn Error + Send + Sync>;
@@ -108,6 +110,8 @@ impl Target {
             .timer(TokioTimer::new())
             .keep_alive_interval(limits::NODE_PING_INTERVAL)
             .keep_alive_timeout(limits::NODE_PING_INTERVAL)
+            // hyper also counts a connection as idle if its last call has outlived its sender.
+            .keep_alive_while_idle(true)
             .max_header_list_size(limits::HEADERS_BYTES_MAX)
             .initial_stream_window_size(limits::CALL_WINDOW_BYTES)
             .initial_connection_window_size(limits::ANSWERS_WINDOW_BYTES)
@@ -154,7 +158,11 @@ impl Node {
 
     async fn serves(&self, service: &str) -> Result<bool, Status> {
         let mut sender = self.sender.clone();
-        let channel = tower::service_fn(move |request| sender.send_request(request));
+        let channel = tower::service_fn(move |request| {
+            sender
+                .send_request(request)
+                .map_ok(|response| answer::convert(response, TokenOwner::Caller))
+        });
         let mut health = HealthClient::with_origin(channel, self.origin.clone());
         let checking = health.check(HealthCheckRequest { service: service.to_owned() });
         let answer = timeout(limits::STEP_TIMEOUT, checking).await;

@@ -3,10 +3,10 @@
 use reckon_engine::engine::{ReadError, StateReader};
 
 /// The removals that a read has examined.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Overtaking {
-    /// The number of removals at the last check. `None`: earlier removals do not matter.
-    removals: Option<u64>,
+    /// The number of removals at the last check.
+    removals: u64,
     /// In a read of one stream: its first version at the last check.
     first_version: u64,
 }
@@ -15,12 +15,7 @@ impl Overtaking {
     /// Begins before the first page. `stream`: the only selected one. May read files, like the checks.
     pub fn begin(reader: &StateReader, stream: Option<&str>) -> Result<Self, ReadError> {
         let first_version = stream.map(|stream| first_version(reader, stream)).transpose()?;
-        Ok(Self { removals: Some(reader.removals()?), first_version: first_version.unwrap_or(0) })
-    }
-
-    /// Skips the removals until now, for a reader that had all selected events until now.
-    pub const fn skip_earlier(&mut self) {
-        self.removals = None;
+        Ok(Self { removals: reader.removals()?, first_version: first_version.unwrap_or(0) })
     }
 
     /// After a page that began at a position: whether selected events from there on may have been removed.
@@ -30,9 +25,8 @@ impl Overtaking {
         position: u64,
         is_selected: &dyn Fn(&str) -> bool,
     ) -> Result<bool, ReadError> {
-        let now = reader.removals()?;
-        let since = self.removals.replace(now).filter(|since| *since < now);
-        since.map_or(Ok(false), |since| reader.was_removed_from(since, position, is_selected))
+        let since = std::mem::replace(&mut self.removals, reader.removals()?);
+        Ok(since < self.removals && reader.was_removed_from(since, position, is_selected)?)
     }
 
     /// The same after a page of one stream that began at a version.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
 use location::register_location;
+use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
 use reckon_backup as backup;
 use reckon_backup::{
@@ -45,6 +46,8 @@ pub struct BackupsService {
     metrics: Metrics,
     archiver: Archiver,
     jobs: Arc<Semaphore>,
+    /// The request with which this process has last fetched a backup, without `activate`.
+    fetched_for: Arc<Mutex<Option<v1::RestoreRequest>>>,
 }
 
 serve!(Backups for BackupsService, control);
@@ -52,7 +55,7 @@ serve!(Backups for BackupsService, control);
 impl BackupsService {
     pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics, archiver: Archiver) -> Self {
         let jobs = Arc::new(Semaphore::new(limits::BACKUP_JOBS_MAX));
-        Self { node, forwarder, metrics, archiver, jobs }
+        Self { node, forwarder, metrics, archiver, jobs, fetched_for: Arc::default() }
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
@@ -234,6 +237,7 @@ impl BackupsService {
             return Err(invalid("cluster_id", "must not be empty"));
         }
         self.node.check_not_fenced().or_status()?;
+        let asked = Some(v1::RestoreRequest { activate: false, ..request.clone() });
         let point = match request.point {
             None => Point::Latest,
             Some(v1::restore_request::Point::Position(position)) => Point::Position(position),
@@ -243,7 +247,7 @@ impl BackupsService {
         if let Some(member) = self.node.member() {
             let restored = self.describe_restored(&member, &request.cluster_id).await?;
             let repetition = Repetition::new(&member, &restored, request.from_cluster_id, point);
-            if !repetition.names_its_backup() {
+            if *self.fetched_for.lock() != asked && !repetition.names_its_backup() {
                 let comparing =
                     self.run_job(request.url, told, |repository, _| repetition.check(repository));
                 comparing.await??;
@@ -269,6 +273,7 @@ impl BackupsService {
             Ok((id, manifest, checkpoint))
         });
         let (backup_id, manifest, checkpoint) = fetched.await?;
+        *self.fetched_for.lock() = asked;
         let Manifest { cluster_id, position, last_event_us, epoch, .. } = manifest;
         let origin = Origin { cluster_id, backup_id, position, last_event_us };
         let restored = Restored { checkpoint, epoch, origin, activated: request.activate };

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use futures::{FutureExt as _, stream};
+use futures::stream;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::FollowerObserved;
@@ -184,14 +184,7 @@ impl Follower {
                     self.next = Step::Read;
                     return Ok(Some(Message::Header(header)));
                 }
-                Step::Wait if self.registered.notified().now_or_never().is_some() => {
-                    self.next = Step::Read;
-                }
                 Step::Wait => {
-                    // The next selected event ends the wait at once, so no removal until then can overtake the stream.
-                    if let Some(SourceState::Idle(cursor)) = &mut self.source {
-                        cursor.overtaking.skip_earlier();
-                    }
                     tokio::select! {
                         biased;
                         () = self.node.wait_for_drain() => return Err(admission::stopping_status()),

@@ -81,7 +81,6 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
 
     write_secret(client, store, &ca_name, authority, &plan.keyring.to_files()).await?;
     let trusted = plan.keyring.trusted();
-    let sidecar_namespaces = Box::pin(sidecars::publish(client, store, &trusted)).await;
     let controlled = published.as_ref().filter(|it| is_controlled(&it.metadata, store));
     if let Some(foreign) = foreign_map {
         plan.problems.push(format!("{foreign}."));
@@ -103,6 +102,8 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
     }
     write_secret(client, store, &files_name, mounted.as_ref(), &plan.files).await?;
     Box::pin(annotate(client, seen, &plan)).await;
+    let sidecar_namespaces =
+        Box::pin(sidecars::publish(client, store, &plan.keyring.trusted())).await;
     Box::pin(write_client_secrets(client, store, &mut plan, observed.now)).await?;
     let dropped_public = observed.files.contains_key(files::PUBLIC)
         && store.metadata.generation != seen.observed.status.observed_generation;

@@ -4,6 +4,9 @@ use reckon_security::authority::Validity;
 
 pub const DAY_S: u64 = 86_400;
 
+/// How long a reconcile waits for the namespaces of sidecars, where the webhooks of other teams can delay a write.
+pub const SIDECAR_WRITE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+
 /// The lifetime of an authority.
 const AUTHORITY_LIFETIME_S: u64 = 3_650 * DAY_S;
 

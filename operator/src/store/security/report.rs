@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use reckon_crds::{EventStore, EventStoreStatus, MemberTls, SecurityStatus, condition};
+use reckon_crds::{AccessMode, EventStore, EventStoreStatus, MemberTls, SecurityStatus, condition};
 
 use super::limits::FEATURE_LEVEL_OF_TLS;
 use super::plan::{Answer, Observed, Plan};
@@ -61,6 +61,8 @@ impl Report {
                 before.and_then(|it| it.rotated_ca.clone())
             },
             sinks,
+            requires_credentials: plan.settings.mode == AccessMode::Required
+                && (is_granted || before.is_some_and(|it| it.requires_credentials)),
             authorities: Some(plan.keyring.trusted()),
             sidecar_namespaces: Vec::new(),
             client_certificates: store.spec.tls.client_certificates.clone(),

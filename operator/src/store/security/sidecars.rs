@@ -4,13 +4,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::join_all;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{Client, ResourceExt as _};
 use reckon_crds::{EventStore, pods};
 use reckon_security::files::AUTHORITIES;
+use tokio::time::timeout;
 use tracing::debug;
 
+use super::limits::SIDECAR_WRITE_TIMEOUT;
 use crate::requests;
 use crate::store::observe::{Error, bounded};
 use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY};
@@ -18,28 +21,29 @@ use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY};
 /// Writes the `ConfigMap` in each namespace with a grant, and deletes it in the others. Returns the namespaces that may
 /// have it. A namespace that is missing or not managed must not stop the store, so the next reconcile repeats a failure.
 pub async fn publish(client: &Client, store: &EventStore, authorities: &str) -> Vec<String> {
-    let (wanted, recorded) = (granted_namespaces(store), recorded_namespaces(store));
-    let mut published = Vec::new();
-    for namespace in wanted.union(&recorded) {
-        let content = wanted.contains(namespace).then_some(authorities);
-        let written = Box::pin(write(client, store, namespace, content)).await;
-        if let Err(error) = &written {
-            debug!(%error, namespace, "the CA for sidecars was not updated");
-        }
-        if written.unwrap_or_else(|_| recorded.contains(namespace)) {
-            published.push(namespace.clone());
-        }
-    }
-    published
+    write_all(client, store, Some(authorities)).await
 }
 
-/// Deletes the `ConfigMap`s of a deleted store. One that stays has no secret, so a failure does not delay the deletion.
+/// Deletes the `ConfigMap`s of a deleted store. One that stays has no secret, so a failure does not stop the deletion.
 pub async fn withdraw(client: &Client, store: &EventStore) {
-    for namespace in granted_namespaces(store).union(&recorded_namespaces(store)) {
-        if let Err(error) = Box::pin(write(client, store, namespace, None)).await {
-            debug!(%error, namespace, "the CA for sidecars was not deleted");
-        }
-    }
+    write_all(client, store, None).await;
+}
+
+async fn write_all(client: &Client, store: &EventStore, authorities: Option<&str>) -> Vec<String> {
+    let (wanted, recorded) = (&granted_namespaces(store), &recorded_namespaces(store));
+    let update = |namespace: String| async move {
+        let content = authorities.filter(|_| wanted.contains(&namespace));
+        let may_exist =
+            match timeout(SIDECAR_WRITE_TIMEOUT, write(client, store, &namespace, content)).await {
+                Ok(Ok(exists)) => exists,
+                failed => {
+                    debug!(?failed, namespace, "the CA for sidecars was not updated");
+                    failed.is_err() || recorded.contains(&namespace)
+                }
+            };
+        may_exist.then_some(namespace)
+    };
+    join_all((wanted | recorded).into_iter().map(update)).await.into_iter().flatten().collect()
 }
 
 fn granted_namespaces(store: &EventStore) -> BTreeSet<String> {
