@@ -1917,6 +1917,9 @@ spec:
                     - Allowed
                     - Refused
                     type: string
+                  requiresCredentials:
+                    description: Whether the nodes have loaded the mode `Required`.
+                    type: boolean
                   rotatedCA:
                     description: The value of `spec.tls.rotateCA` whose rollover is complete.
                     nullable: true
