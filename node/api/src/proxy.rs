@@ -1,4 +1,4 @@
-//! The names on which clients, nodes, gateways and sidecars agree.
+//! The headers and names on which clients, nodes, gateways and sidecars agree.
 
 /// The header with which a call to a gateway selects its store.
 pub const STORE_HEADER: &str = "reckon-store";
@@ -6,6 +6,10 @@ pub const STORE_HEADER: &str = "reckon-store";
 /// The header of calls that a gateway or sidecar has passed on. Their answers name no leader, because the client must
 /// not connect to it.
 pub const PROXY_HEADER: &str = "reckon-proxy";
+
+/// The header of a `ReadAll` or `Follow` that continues a broken call. Deletions since its start then count as
+/// `overtaken` too.
+pub const RESUMED_HEADER: &str = "reckon-resumed";
 
 /// The name in `grpc.health.v1` that only a ready leader serves.
 pub const LEADER_SERVICE: &str = "leader";

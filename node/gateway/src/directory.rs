@@ -1,6 +1,6 @@
 //! The stores of a gateway, by their names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tonic::Status;
 
 use crate::limits::NAME_BYTES_MAX;
 use crate::link::Link;
-use crate::target::{Target, unreachable};
+use crate::target::{Connections, Target, unreachable};
 
 /// The current stores. Cheap to clone: clones share them.
 #[derive(Debug, Clone, Default)]
@@ -57,27 +57,25 @@ pub struct Listed {
     pub entry: Entry,
     /// For the calls of the registry. The links of clients share its target.
     pub link: Result<Arc<Link>, Status>,
+    connections: Connections,
 }
 
 impl Directory {
-    /// Replaces all stores. A store with the same access keeps its connections.
+    /// Replaces all stores. The open calls of a store end if it is removed, refused, or has other endpoints: its name
+    /// may then stand for another store.
     pub fn replace(&self, entries: impl IntoIterator<Item = Entry>) {
-        let list = |entry: Entry| {
+        let mut stores = self.stores.write();
+        let mut before = std::mem::take(&mut *stores);
+        for entry in entries {
             let name = entry.known.name.clone();
-            let link = entry.access.as_ref().map_err(Status::clone).and_then(|access| {
-                let before = self.find(&name).ok();
-                match before.filter(|it| it.entry.access.as_ref().is_ok_and(|it| it == access)) {
-                    Some(before) => before.link.clone(),
-                    None => match access.target(&name) {
-                        Ok(target) => Ok(Link::new(Arc::new(target))),
-                        Err(cause) => Err(unreachable(&name, &cause)),
-                    },
-                }
-            });
-            (name, Arc::new(Listed { entry, link }))
-        };
-        let stores = entries.into_iter().map(list).collect();
-        *self.stores.write() = stores;
+            let is_same =
+                before.get(&name).is_some_and(|it| it.entry.endpoints() == entry.endpoints());
+            let continued = is_same.then(|| before.remove(&name)).flatten();
+            stores.insert(name, Arc::new(Listed::new(entry, continued.as_deref())));
+        }
+        for ended in before.values() {
+            ended.connections.close();
+        }
     }
 
     pub(crate) fn find(&self, name: &str) -> Result<Arc<Listed>, Status> {
@@ -93,6 +91,30 @@ impl Directory {
     /// All stores, in the order of their names.
     pub(crate) fn all(&self) -> Vec<Arc<Listed>> {
         self.stores.read().values().cloned().collect()
+    }
+}
+
+impl Entry {
+    fn endpoints(&self) -> Option<BTreeSet<&String>> {
+        self.access.as_ref().ok().map(|access| access.endpoints.iter().collect())
+    }
+}
+
+impl Listed {
+    /// `before`: the same store until now. With the same access, later calls also use its connections.
+    fn new(entry: Entry, before: Option<&Self>) -> Self {
+        let connections = before.map(|it| it.connections.clone()).unwrap_or_default();
+        let link = entry.access.as_ref().map_err(Status::clone).and_then(|access| {
+            if let Some(same) =
+                before.filter(|it| it.entry.access.as_ref().is_ok_and(|it| it == access))
+            {
+                return same.link.clone();
+            }
+            let name = &entry.known.name;
+            let target = access.target(name).map_err(|cause| unreachable(name, &cause))?;
+            Ok(Link::new(Arc::new(target.with_connections(connections.clone()))))
+        });
+        Self { entry, link, connections }
     }
 }
 

@@ -37,7 +37,7 @@ pub struct GatewayOptions {
     #[arg(long, value_name = "FILE")]
     serve_key: Option<PathBuf>,
     /// A call to the host STORE.DOMAIN goes to that store. Can be repeated.
-    #[arg(long = "domain", value_name = "DOMAIN")]
+    #[arg(long = "domain", value_name = "DOMAIN", value_parser = host_suffix)]
     domains: Vec<String>,
 }
 
@@ -75,10 +75,7 @@ impl Gateway {
         let (_reporter, health) = tonic_health::server::health_reporter();
         let registry = RegistryServer::new(Registry::new(directory.clone()));
         let own_services = Routes::new(registry).add_service(health).prepare();
-        let suffix =
-            |domain: &String| format!(".{}", domain.trim_matches(['*', '.']).to_ascii_lowercase());
-        let gateway =
-            Self { directory, suffixes: domains.iter().map(suffix).collect(), own_services };
+        let gateway = Self { directory, suffixes: domains, own_services };
         tracing::info!(%address, "the gateway has started");
         serve(gateway, &[listener], Some(tls), stop).await;
         Ok(())
@@ -113,6 +110,15 @@ impl Proxy for Gateway {
             Err(refusal) => refusal.into_http(),
         }
     }
+}
+
+fn host_suffix(domain: &str) -> Result<String, &'static str> {
+    let domain = domain.trim_matches(['*', '.']).to_ascii_lowercase();
+    let is_name = !domain.is_empty()
+        && domain.bytes().all(|it| it.is_ascii_alphanumeric() || b"-.".contains(&it));
+    is_name
+        .then(|| format!(".{domain}"))
+        .ok_or("expected a DNS name without scheme and port, such as events.example.com")
 }
 
 /// The link of one client to a store. It is replaced when the access to the store has changed.

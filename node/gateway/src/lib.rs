@@ -21,3 +21,6 @@ pub use file::{FileError, follow_file};
 pub use gateway::{Gateway, GatewayOptions, StartError};
 pub use sidecar::{Sidecar, Upstream};
 pub use target::Target;
+
+/// The header with the binary form of a capability token.
+const BINARY_TOKEN_HEADER: &str = "reckon-token-bin";

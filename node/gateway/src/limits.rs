@@ -41,6 +41,8 @@ pub const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 pub const NAME_BYTES_MAX: usize = 127;
 /// Time for a store to answer the registry.
 pub const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(4);
+/// After this time without an answer to its leader, a voter does not count for the readiness of a store.
+pub const MEMBER_SILENCE_MS: u64 = 3_000;
 /// Stores that the registry asks at once for one call.
 pub const DESCRIBING_MAX: usize = 32;
 /// How often a watch of the registry asks the stores.

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Response, Status};
 
+use crate::BINARY_TOKEN_HEADER;
 use crate::answer::TokenOwner;
 use crate::directory::{Directory, Listed};
 use crate::limits;
@@ -32,17 +33,17 @@ impl Registry {
         Self { directory }
     }
 
-    fn listing<T>(&self, request: &Request<T>, kubernetes_node: &str) -> Listing {
-        let token = token_of(request);
+    fn listing<T>(&self, request: &Request<T>, kubernetes_node: &str) -> Result<Listing, Status> {
+        let token = token_of(request)?;
         let text =
             token.as_ref().and_then(|header| header.to_str().ok()?.split_whitespace().nth(1));
-        Listing {
+        Ok(Listing {
             directory: self.directory.clone(),
             audiences: text.map(reckon_security::jwt::audiences).unwrap_or_default(),
             token,
             kubernetes_node: kubernetes_node.to_owned(),
             refusing: BTreeSet::new(),
-        }
+        })
     }
 }
 
@@ -54,7 +55,7 @@ impl v1::registry_server::Registry for Registry {
         &self,
         request: Request<v1::ListStoresRequest>,
     ) -> Result<Response<v1::ListStoresResponse>, Status> {
-        self.listing(&request, &request.get_ref().kubernetes_node).list().await.map(Response::new)
+        self.listing(&request, &request.get_ref().kubernetes_node)?.list().await.map(Response::new)
     }
 
     async fn describe(
@@ -62,7 +63,7 @@ impl v1::registry_server::Registry for Registry {
         request: Request<v1::DescribeStoreRequest>,
     ) -> Result<Response<v1::DescribeStoreResponse>, Status> {
         let listed = self.directory.find(&request.get_ref().name)?;
-        let store = Some(ask(listed, token_of(&request)).await?);
+        let store = Some(ask(listed, token_of(&request)?).await?);
         Ok(Response::new(v1::DescribeStoreResponse { store }))
     }
 
@@ -70,7 +71,7 @@ impl v1::registry_server::Registry for Registry {
         &self,
         request: Request<v1::WatchStoresRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let listing = self.listing(&request, &request.get_ref().kubernetes_node);
+        let listing = self.listing(&request, &request.get_ref().kubernetes_node)?;
         let lists = stream::try_unfold((listing, None), |(mut listing, sent)| async move {
             let list = match sent {
                 Some(sent) => listing.next_list(&sent).await?,
@@ -107,7 +108,9 @@ impl Listing {
                 Err(status) => {
                     let is_hidden = match status.code() {
                         Code::PermissionDenied | Code::NotFound => true,
-                        Code::Unauthenticated => !is_named,
+                        Code::Unauthenticated => {
+                            !is_named && Reason::of(&status) != Some(Reason::TlsRequired)
+                        }
                         _ => false,
                     };
                     if is_hidden {
@@ -159,8 +162,13 @@ impl Listing {
     }
 }
 
-fn token_of<T>(request: &Request<T>) -> Option<AsciiMetadataValue> {
-    request.metadata().get(AUTHORIZATION).cloned()
+/// Refuses a binary token, which would otherwise count as none.
+fn token_of<T>(request: &Request<T>) -> Result<Option<AsciiMetadataValue>, Status> {
+    if request.metadata().contains_key(BINARY_TOKEN_HEADER) {
+        let message = format!("the registry needs the text form of a token in `{AUTHORIZATION}`");
+        return Err(Reason::InvalidArgument.status(message, [("field", BINARY_TOKEN_HEADER)]));
+    }
+    Ok(request.metadata().get(AUTHORIZATION).cloned())
 }
 
 /// Asks a node of a store for its status, which needs no quorum.
@@ -190,11 +198,18 @@ fn complete(known: &v1::Store, status: v1::StatusResponse) -> v1::Store {
         let v1::Member { node_id, name, voter, leader, .. } = member;
         v1::StoreMember { node_id, name, voter, leader, kubernetes_node }
     };
+    let members = status.membership.unwrap_or_default().members;
+    // Only a leader knows the ages. It stays the leader after it has lost its quorum.
+    let voters = || members.iter().filter(|member| member.voter);
+    let answers =
+        |it: &&v1::Member| it.last_ack_age_ms.is_some_and(|age| age < limits::MEMBER_SILENCE_MS);
+    let has_quorum = status.leader_id != status.node_id
+        || voters().filter(answers).count() > voters().count() / 2;
     v1::Store {
         cluster_id: status.cluster_id,
         version: status.version,
-        ready: status.ready && status.leader_id != 0,
-        members: status.membership.unwrap_or_default().members.into_iter().map(describe).collect(),
+        ready: status.ready && status.leader_id != 0 && has_quorum,
+        members: members.into_iter().map(describe).collect(),
         ..known.clone()
     }
 }

@@ -6,12 +6,14 @@ use std::sync::{Arc, OnceLock};
 
 use http::header::AUTHORIZATION;
 use http::{Request, Response};
+use reckon_api::Reason;
 use reckon_api::client::Credentials;
 use reckon_api::proxy::STORE_HEADER;
 use tokio::net::TcpListener;
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::BINARY_TOKEN_HEADER;
 use crate::answer::TokenOwner;
 use crate::link::Link;
 use crate::server::{Proxy, serve};
@@ -70,11 +72,18 @@ impl<O: Fn() -> Result<Upstream, String>> Forwarder<O> {
             let opened = (self.open)().map_err(|cause| unreachable(&self.store, &cause))?;
             self.upstream.get_or_init(|| opened)
         };
-        if let Some(name) = upstream.credentials.gateway_store() {
-            request.headers_mut().insert(STORE_HEADER, name.clone());
+        let headers = request.headers_mut();
+        if let Some(name) = upstream.credentials.gateway_store()
+            && headers.insert(STORE_HEADER, name.clone()).is_some_and(|named| named != name)
+        {
+            let message = format!(
+                "the header `{STORE_HEADER}` names another store than that of this sidecar"
+            );
+            return Err(Reason::StoreNotFound.plain(message));
         }
-        let token =
-            upstream.credentials.token().filter(|_| !request.headers().contains_key(AUTHORIZATION));
+        let has_token =
+            headers.contains_key(AUTHORIZATION) || headers.contains_key(BINARY_TOKEN_HEADER);
+        let token = upstream.credentials.token().filter(|_| !has_token);
         let Some(token) = token else { return Ok((upstream, TokenOwner::Caller)) };
         let header =
             token.header().await.map_err(|error| unreachable(&self.store, &error.to_string()))?;

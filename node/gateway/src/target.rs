@@ -9,13 +9,15 @@ use http::{Request, Response, Uri};
 use hyper::body::Incoming;
 use hyper::client::conn::TrySendError;
 use hyper::client::conn::http2::{Builder, SendRequest};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper::rt::Executor;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use reckon_api::Reason;
 use reckon_api::client::{OptionsError, endpoint_uri};
 use reckon_api::connect::tls::Tls;
 use reckon_api::connect::{Connector, Resolver, Stream};
 use reckon_api::proxy::LEADER_SERVICE;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::{Code, Status};
 use tonic_health::pb::HealthCheckRequest;
@@ -38,6 +40,24 @@ pub struct Target {
     connector: Connector,
     /// The index of the address that has last led to the leader.
     preferred: AtomicUsize,
+    connections: Connections,
+}
+
+/// Runs the tasks of the connections to a store, until they are closed. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Connections(CancellationToken);
+
+impl Connections {
+    /// Ends all open calls.
+    pub fn close(&self) {
+        self.0.cancel();
+    }
+}
+
+impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Connections {
+    fn execute(&self, task: F) {
+        tokio::spawn(self.0.clone().run_until_cancelled_owned(task));
+    }
 }
 
 /// A connection to a node. It closes when its last clone is dropped and its last call has ended.
@@ -69,7 +89,12 @@ impl Target {
             tls,
             connector: Connector::new(Resolver::system(), limits::STEP_TIMEOUT),
             preferred: AtomicUsize::new(0),
+            connections: Connections::default(),
         })
+    }
+
+    pub(crate) fn with_connections(self, connections: Connections) -> Self {
+        Self { connections, ..self }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -106,7 +131,7 @@ impl Target {
                 Box::new(secured.map_err(|_| "the TLS handshake timed out")??)
             }
         };
-        let handshake = Builder::new(TokioExecutor::new())
+        let handshake = Builder::new(self.connections.clone())
             .timer(TokioTimer::new())
             .keep_alive_interval(limits::NODE_PING_INTERVAL)
             .keep_alive_timeout(limits::NODE_PING_INTERVAL)
@@ -118,7 +143,7 @@ impl Target {
             .handshake(TokioIo::new(stream));
         let (sender, connection) = handshake.await?;
         // Each call reports an error of the connection.
-        tokio::spawn(connection);
+        self.connections.execute(connection);
         let node = Node { sender, origin: Uri::from_parts(origin)? };
         let fitness = node.fitness().await?;
         Ok((node, fitness))

@@ -1,6 +1,6 @@
 //! Notices that a removal has overtaken a long read, whose answer would otherwise have a silent gap.
 
-use reckon_engine::engine::{ReadError, StateReader};
+use reckon_engine::engine::{NOTICES_STREAM, ReadError, StateReader};
 
 /// The removals that a read has examined.
 #[derive(Debug)]
@@ -16,6 +16,14 @@ impl Overtaking {
     pub fn begin(reader: &StateReader, stream: Option<&str>) -> Result<Self, ReadError> {
         let first_version = stream.map(|stream| first_version(reader, stream)).transpose()?;
         Ok(Self { removals: reader.removals()?, first_version: first_version.unwrap_or(0) })
+    }
+
+    /// Begins for a call that continues a broken one at a position. A notice comes after the events that it removes.
+    pub fn resume(reader: &StateReader, position: u64) -> Result<Self, ReadError> {
+        Ok(Self {
+            removals: reader.first_version_from(NOTICES_STREAM, position)?,
+            first_version: 0,
+        })
     }
 
     /// After a page that began at a position: whether selected events from there on may have been removed.

@@ -13,7 +13,7 @@ use reckon_member::raft::Member;
 use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
 
-use crate::archive::Archiver;
+use crate::archive::{Archiver, streams_with_copy};
 
 /// Which data a search finds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -147,8 +147,7 @@ impl<'a> Search<'a> {
                     let mut copies = BTreeSet::new();
                     // A truncation leaves the last events of a copy, and an interrupted restore the first ones.
                     for event in page.first().into_iter().chain(page.last()) {
-                        let copy = reader.event(event.event().event_id)?;
-                        copies.extend(copy.map(|copy| copy.stream_id().to_owned()));
+                        copies.extend(streams_with_copy(reader, event)?);
                     }
                     Ok((first_wanted(reader, &page, wanted, |_| true)?.is_some(), copies))
                 });

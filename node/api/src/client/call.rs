@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Response, Status};
 
 use super::backoff::Backoff;
@@ -11,6 +12,7 @@ use super::endpoints::Target;
 use super::error::Error;
 use super::telling::Telling;
 use super::{Client, Shared};
+use crate::proxy::RESUMED_HEADER;
 use crate::{CLIENT_CONNECTIONS, Reason};
 
 /// No attempt starts with less time than this, because it would fail anyway.
@@ -178,6 +180,15 @@ pub(super) use calls;
 pub(super) fn timed<M>(message: M, timeout: Duration) -> Request<M> {
     let mut request = Request::new(message);
     request.set_timeout(timeout);
+    request
+}
+
+/// Creates the request of a read, which may continue a broken call.
+pub(super) fn read_request<M>(message: M, is_resumed: bool) -> Request<M> {
+    let mut request = Request::new(message);
+    if is_resumed {
+        request.metadata_mut().insert(RESUMED_HEADER, MetadataValue::from_static("1"));
+    }
     request
 }
 

@@ -6,6 +6,7 @@
 
 use tonic::{Response, Status, Streaming};
 
+use super::call::read_request;
 use super::channel::NodeChannel;
 use super::error::Error;
 use super::reopen::{Reopen, Reopened};
@@ -25,7 +26,8 @@ impl Client {
             *kind = selector::Kind::All(true);
         }
         let unreported = Unreported::default();
-        let follow = Follow { request, caught_up: false, unreported: unreported.clone() };
+        let follow =
+            Follow { request, has_begun: false, caught_up: false, unreported: unreported.clone() };
         let mut following = Reopened::new(self.clone(), follow);
         following.unreported = unreported;
         following
@@ -71,6 +73,8 @@ impl Following {
 #[derive(Debug, Clone)]
 struct Follow {
     request: v1::FollowRequest,
+    /// A header has arrived.
+    has_begun: bool,
     /// `CaughtUp` was sent, and no event has arrived since.
     caught_up: bool,
     unreported: Unreported,
@@ -105,12 +109,16 @@ impl Reopen for Follow {
     }
 
     async fn send(channel: NodeChannel, follow: Self) -> Result<Streaming<Self::Message>, Status> {
-        subscriptions(channel).follow(follow.request).await.map(Response::into_inner)
+        subscriptions(channel)
+            .follow(read_request(follow.request, follow.has_begun))
+            .await
+            .map(Response::into_inner)
     }
 
     fn handle_message(&mut self, message: Self::Message) -> Option<Followed> {
         match message.message? {
             Message::Header(header) => {
+                self.has_begun = true;
                 self.resume_at_position(header.from_position);
                 if header.left_out.is_some() {
                     self.unreported.lock().left_out = header.left_out;

@@ -11,7 +11,7 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 use tonic::{Request, Streaming};
 
-use super::call::within;
+use super::call::{read_request, within};
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
@@ -31,7 +31,7 @@ impl Client {
     }
 
     async fn open<R: Readable>(&self, request: R) -> Result<Reading<R::Header>, Error> {
-        let (header, source) = self.first_message(&request).await?;
+        let (header, source) = self.first_message(&request, false).await?;
         let unreported = Unreported::default();
         let state = State {
             client: self.clone(),
@@ -59,6 +59,7 @@ impl Client {
     async fn first_message<R: Readable>(
         &self,
         request: &R,
+        is_resumed: bool,
     ) -> Result<(R::Header, OpenCall<R>), Error> {
         self.until_answered(|target, timeout| {
             let request = request.clone();
@@ -66,7 +67,7 @@ impl Client {
                 let opened = async {
                     // The request has no deadline, because it would apply to the whole stream.
                     let mut messages =
-                        R::send(target.channel.clone(), Request::new(request)).await?;
+                        R::send(target.channel.clone(), read_request(request, is_resumed)).await?;
                     let first = messages.message().await?;
                     Ok((first, messages))
                 };
@@ -170,8 +171,6 @@ struct Bound {
     end: u64,
     /// The node on which the read began had applied all positions below this one.
     next_position: u64,
-    /// A read of all streams may lack removed events.
-    lacks_events: bool,
 }
 
 impl<R: Readable> State<R> {
@@ -180,8 +179,7 @@ impl<R: Readable> State<R> {
         loop {
             let Some(source) = &mut self.source else {
                 let Some(request) = self.remaining_request() else { return Ok(None) };
-                let (header, source) = self.client.first_message(&request).await?;
-                self.unreported.lock().overtaken |= R::bound(&header).lacks_events;
+                let (_, source) = self.client.first_message(&request, true).await?;
                 self.source = Some(source);
                 continue;
             };
@@ -324,7 +322,6 @@ impl Readable for v1::ReadRequest {
         Bound {
             end: u64::try_from(header.last_version).map_or(0, |last| last.saturating_add(1)),
             next_position: header.next_position,
-            lacks_events: false,
         }
     }
 
@@ -355,8 +352,7 @@ impl Readable for v1::ReadAllRequest {
     }
 
     fn bound(header: &Self::Header) -> Bound {
-        let v1::ReadAllHeader { next_position, removed } = *header;
-        Bound { end: next_position, next_position, lacks_events: removed.is_some() }
+        Bound { end: header.next_position, next_position: header.next_position }
     }
 
     fn order_key(event: &v1::Event) -> u64 {

@@ -62,8 +62,8 @@ pub struct Aggregate {
 #[derive(Debug, clap::Args)]
 struct Fold {
     /// The state to begin with: a JSON object, @FILE for the content of a file, or - for standard input.
-    #[arg(long, value_name = "JSON|@FILE|-", default_value = "", hide_default_value = true)]
-    initial: String,
+    #[arg(long, value_name = "JSON|@FILE|-")]
+    initial: Option<String>,
     /// Begin with the last event.
     #[arg(long)]
     right: bool,
@@ -76,6 +76,15 @@ struct Fold {
     /// Consider only snapshots with this schema version.
     #[arg(long, value_name = "N", requires = "from_snapshot")]
     schema_version: Option<u32>,
+}
+
+/// An empty input is usually the output of a command that has failed.
+fn initial_state(argument: &str) -> Result<Vec<u8>, Failure> {
+    let state = json("initial", &content(argument, true)?)?;
+    if state.is_empty() {
+        return Err(Failure::usage("--initial is empty: it must be a JSON object, such as {}"));
+    }
+    Ok(state)
 }
 
 impl Aggregate {
@@ -105,7 +114,12 @@ impl Aggregate {
         let request = v1::AggregateRequest {
             events,
             direction: direction.into(),
-            initial_state: json("initial", &content(&initial, true)?)?.into(),
+            initial_state: initial
+                .as_deref()
+                .map(initial_state)
+                .transpose()?
+                .unwrap_or_default()
+                .into(),
             tagged,
             from_snapshot,
             snapshot_schema_version: schema_version,

@@ -23,7 +23,7 @@ The list of stores:
       audience: reckon://shop/orders
 
 Examples:
-  reckon gateway --stores stores.yaml --serve-certificate gateway.pem --domain events.example.com")]
+  reckon gateway --stores stores.yaml --serve-certificate gateway.pem --domain example.com")]
 pub struct Gateway {
     /// The list of stores, as YAML or JSON. The file may be replaced at any time.
     #[arg(long, value_name = "FILE")]

@@ -4,6 +4,7 @@ use reckon_api::v1;
 use reckon_engine::filter::{Rule, Transform};
 use regex_syntax::ast::parse::Parser;
 use regex_syntax::ast::{self, AssertionKind, Ast, ClassSetBinaryOp, ClassSetItem, Span, Visitor};
+use serde_json::Value;
 
 use super::json_schema::parse;
 use super::shape::Shape;
@@ -22,6 +23,9 @@ const CHANGEABLE_FIELDS: [&str; 6] = [
 /// The fields that an event gets only after its validation.
 const ASSIGNED_FIELDS: [&str; 3] = ["version", "position", "epoch_us"];
 
+const DEFINITIONS: [&str; 2] = ["$defs", "definitions"];
+const ANNOTATIONS: [&str; 5] = ["$schema", "$id", "$comment", "title", "description"];
+
 /// Blocks. A sentence for each such step, rule and pattern.
 pub fn describe_doubts(definition: &v1::SchemaDefinition) -> Vec<String> {
     let mut doubts: Vec<_> = definition.upcasts.iter().filter_map(doubt_step).collect();
@@ -30,6 +34,7 @@ pub fn describe_doubts(definition: &v1::SchemaDefinition) -> Vec<String> {
         && let Ok(shape) = Shape::of(&schema)
     {
         doubts.extend(shape.patterns.keys().filter_map(|pattern| doubt_pattern(pattern)));
+        doubts.extend(doubt_root(&schema));
     }
     doubts
 }
@@ -49,6 +54,20 @@ fn doubt_rule(text: &str) -> Option<String> {
     let rule = Rule::compile(text).ok()?;
     let field = ASSIGNED_FIELDS.into_iter().find(|field| rule.reads(field))?;
     Some(format!("a rule reads event.{field}, which is always 0 before the event is stored"))
+}
+
+/// Generators write a file with several models in this form.
+fn doubt_root(schema: &Value) -> Option<String> {
+    let keywords = schema.as_object()?;
+    let is_inert = |name: &String| {
+        DEFINITIONS.contains(&name.as_str()) || ANNOTATIONS.contains(&name.as_str())
+    };
+    let defines = DEFINITIONS.into_iter().find(|name| keywords.contains_key(*name))?;
+    keywords.keys().all(is_inert).then(|| {
+        format!(
+            "the JSON Schema has only {defines}, so it accepts all JSON: add a $ref to one of them"
+        )
+    })
 }
 
 fn doubt_pattern(pattern: &str) -> Option<String> {
@@ -109,6 +128,12 @@ mod tests {
         ] {
             assert_eq!(doubt_pattern(pattern).as_deref().and_then(|it| it.split('`').nth(1)), part);
         }
+    }
+
+    #[test]
+    fn unused_definitions_get_a_notice() {
+        assert!(doubt_root(&serde_json::json!({"title": "T", "$defs": {}})).is_some());
+        assert_eq!(doubt_root(&serde_json::json!({"$ref": "#/$defs/a", "$defs": {}})), None);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use reckon_requests::leading::Leading;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{admission, wire};
 use reckon_retention::archive::ArchiveError;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use super::restored::Restored;
@@ -25,7 +25,13 @@ impl ArchivesService {
         let v1::DeleteArchivesRequest { stream_id, before_version } = request;
         let Leading { member, deadline, .. } = leading;
         self.archiver.check_configured().or_status()?;
-        self.check_not_copy(&member)?;
+        if let Err(refusal) = self.check_not_copy(&member) {
+            // A moved store whose objects are lost can be taken over only without its index. A copy never sweeps.
+            let located = timeout_at(deadline, self.archiver.check_location(&member)).await;
+            if !matches!(located, Ok(Err(ArchiveError::NoLocation))) {
+                return Err(refusal);
+            }
+        }
         let deleted = self
             .archiver
             .delete(&member, &stream_id, before_version, deadline)

@@ -7,6 +7,7 @@ use reckon_engine::engine::keys::KeyLookUp as _;
 use reckon_engine::engine::{Direction, ReadError, RecordedEvent, StateReader, StreamRead};
 use reckon_engine::event::{EventDraft, KeyId, encode_record};
 use reckon_requests::wire;
+use reckon_retention::archive::replacement_id;
 use tonic::Status;
 use uuid::Uuid;
 
@@ -97,12 +98,6 @@ fn is_late(
     let last = reader.without_decryption().read_stream(&read)?.events.pop();
     let last_us = last.and_then(|last| last.event().occurred_at_us);
     Ok(archived.event().occurred_at_us.is_none() && last_us > Some(archived.epoch_us.cast_signed()))
-}
-
-/// The same id in each run, so that a restore can be repeated.
-fn replacement_id(archived: &RecordedEvent) -> Uuid {
-    let (event_id, stream_id) = (archived.event().event_id, archived.stream_id());
-    reckon_api::foreign_event_id(&format!("{event_id}/{stream_id}/{}", archived.version))
 }
 
 /// Encrypts the data again with its key, because a ciphertext is bound to the id.

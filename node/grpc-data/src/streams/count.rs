@@ -14,6 +14,7 @@ use tonic::{Request, Status};
 
 use super::StreamsService;
 use super::scan::Scan;
+use crate::overtaking::Overtaking;
 
 /// The parameters that `Count` and `Any` have in common.
 struct Asked {
@@ -33,6 +34,19 @@ struct Begun {
     removed: Option<v1::RemovedEvents>,
     /// The number of events, if the engine can return it without a scan.
     known: Option<u64>,
+    overtaking: Overtaking,
+}
+
+impl Begun {
+    /// After the scan: also reports the removals during it.
+    async fn removed(self, deadline: Instant) -> Result<Option<v1::RemovedEvents>, Status> {
+        let Self { member, scan, removed, mut overtaking, .. } = self;
+        let Some(first) = scan.first().filter(|_| removed.is_none()) else { return Ok(removed) };
+        let checking = admission::read_state(&member, deadline, move |reader| {
+            scan.is_overtaken(reader, first, &mut overtaking)
+        });
+        Ok(checking.await?.then(v1::RemovedEvents::default))
+    }
 }
 
 impl StreamsService {
@@ -77,6 +91,7 @@ impl StreamsService {
             cursor = counted.next;
         }
         let filter_failures = begun.scan.take_failures();
+        let removed = begun.removed(deadline).await?;
         Ok(v1::CountResponse { events, removed, next_position, filter_failures })
     }
 
@@ -112,8 +127,8 @@ impl StreamsService {
             position = found.position;
             cursor = found.next;
         }
-        let Begun { next_position, removed, .. } = begun;
-        let filter_failures = begun.scan.take_failures();
+        let (next_position, filter_failures) = (begun.next_position, begun.scan.take_failures());
+        let removed = begun.removed(deadline).await?;
         Ok(v1::AnyResponse {
             any: position.is_some(),
             position,
@@ -127,8 +142,9 @@ impl StreamsService {
         let filter = self.admission.compile_filter(asked.filter).await?;
         let (slot, member) = self.admission.admit_read(asked.consistency, deadline).await?;
         let Asked { positions, times, include_system, .. } = asked;
-        let (scan, next_position, removed, known) =
+        let (scan, next_position, removed, known, overtaking) =
             admission::read_state(&member, deadline, move |reader| {
+                let overtaking = Overtaking::begin(reader, None)?;
                 let totals = reader.totals();
                 let everything = filter.is_none()
                     && positions == Positions::default()
@@ -138,10 +154,24 @@ impl StreamsService {
                 scan.include_system = include_system;
                 scan.filter = filter;
                 let removed = scan.removed(reader, Start::First, None)?;
-                Ok((scan, totals.next_position, removed, everything.then_some(totals.events)))
+                Ok((
+                    scan,
+                    totals.next_position,
+                    removed,
+                    everything.then_some(totals.events),
+                    overtaking,
+                ))
             })
             .await?;
-        Ok(Begun { _slot: slot, member, scan: Arc::new(scan), next_position, removed, known })
+        Ok(Begun {
+            _slot: slot,
+            member,
+            scan: Arc::new(scan),
+            next_position,
+            removed,
+            known,
+            overtaking,
+        })
     }
 
     pub(super) async fn has_events(

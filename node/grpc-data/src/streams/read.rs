@@ -1,10 +1,11 @@
 //! `Read` and `ReadAll`.
 
 use parking_lot::Mutex;
+use reckon_api::proxy::RESUMED_HEADER;
 use reckon_api::v1;
 use reckon_base::metrics::{ReadKind, ReadObserved};
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::{Page, RecordedEvent};
+use reckon_engine::engine::{Page, RecordedEvent, StateReader};
 use reckon_requests::answer::Pages;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire::Positions;
@@ -81,6 +82,7 @@ impl StreamsService {
         request: Request<v1::ReadAllRequest>,
     ) -> Result<Pages<v1::ReadAllResponse>, Status> {
         let deadline = self.admission.deadline(&request);
+        let is_resumed = request.metadata().contains_key(RESUMED_HEADER);
         let request = request.into_inner();
         let direction = wire::direction(request.direction)?;
         let start = wire::start(request.from, direction)?;
@@ -97,18 +99,22 @@ impl StreamsService {
         let limit = wire::limit(request.limit);
         let opened = admission::read_state(&member, deadline, move |reader| {
             let next_position = reader.next_position();
-            let overtaking = Mutex::new(Overtaking::begin(reader, None)?);
+            let mut overtaking = Overtaking::begin(reader, None)?;
             let mut scan = Scan::new(reader, next_position, Positions::default(), times)?;
             scan.direction = direction;
             scan.include_system = request.include_system;
             scan.filter = filter;
-            let first = first_page(scan.begin(reader, start)?, limit, |from, events_max| {
-                scan.page(reader, from, events_max).map(&convert)
+            let from = scan.begin(reader, start)?;
+            if let Some(from) = from.filter(|_| is_resumed) {
+                overtaking = Overtaking::resume(reader, scan.unread_from(from))?;
+            }
+            let first = first_page(from, limit, |from, events_max| {
+                watched_page(&scan, &mut overtaking, reader, from, events_max, &convert)
             });
             let limited_at = first.as_ref().ok().and_then(|first| first.limited_at(limit));
             let removed = scan.removed(reader, start, limited_at)?;
             let header = v1::ReadAllHeader { removed, next_position };
-            Ok(first.map(|first| (header, scan, overtaking, convert, first)))
+            Ok(first.map(|first| (header, scan, Mutex::new(overtaking), convert, first)))
         });
         let (observed, (header, scan, overtaking, convert, first)) =
             continue_read(observed, opened.await.flatten())?;
@@ -117,9 +123,7 @@ impl StreamsService {
             limit,
             filter: scan.filter.clone(),
             read: move |reader: &_, from, events_max| {
-                let page = convert(scan.page(reader, from, events_max)?);
-                let overtaken = scan.is_overtaken(reader, from, &mut overtaking.lock());
-                Ok(SentPage { overtaken: overtaken.map_err(wire::read_failed)?, ..page })
+                watched_page(&scan, &mut overtaking.lock(), reader, from, events_max, &convert)
             },
         };
         let header = v1::read_all_response::Message::Header(header);
@@ -128,6 +132,20 @@ impl StreamsService {
             wrap(v1::read_all_response::Message::Events(events))
         }))
     }
+}
+
+/// Reads a page of all streams, and notes whether a removal has overtaken the read.
+fn watched_page(
+    scan: &Scan,
+    overtaking: &mut Overtaking,
+    reader: &StateReader,
+    from: u64,
+    events_max: usize,
+    convert: impl Fn(Page) -> SentPage,
+) -> Result<SentPage, Status> {
+    let page = convert(scan.page(reader, from, events_max)?);
+    let overtaken = scan.is_overtaken(reader, from, overtaking).map_err(wire::read_failed)?;
+    Ok(SentPage { overtaken, ..page })
 }
 
 /// Returns a function that upcasts a page, if the read requests that. If it shortens the page, the next one begins at

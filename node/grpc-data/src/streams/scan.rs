@@ -88,9 +88,12 @@ impl Scan {
         from: u64,
         overtaking: &mut Overtaking,
     ) -> Result<bool, ReadError> {
-        let unread_from =
-            if self.direction == Direction::Forward { Some(from) } else { self.first() };
-        overtaking.check_store(reader, unread_from.unwrap_or(0), &|it| self.may_select(it))
+        overtaking.check_store(reader, self.unread_from(from), &|it| self.may_select(it))
+    }
+
+    /// The lowest position that the scan has not read when it is at `position`.
+    pub fn unread_from(&self, position: u64) -> u64 {
+        if self.direction == Direction::Forward { position } else { self.first().unwrap_or(0) }
     }
 
     fn may_select(&self, stream_id: &str) -> bool {

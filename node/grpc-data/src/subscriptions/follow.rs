@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use futures::stream;
+use reckon_api::proxy::RESUMED_HEADER;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::FollowerObserved;
@@ -36,6 +37,7 @@ impl SubscriptionsService {
         request: Request<v1::FollowRequest>,
     ) -> Result<Pages<v1::FollowResponse>, Status> {
         let deadline = self.admission.deadline(&request);
+        let is_resumed = request.metadata().contains_key(RESUMED_HEADER);
         let request = request.into_inner();
         let slot = self.admission.count_refusal(self.followers.enter())?;
         let from = wire::start(request.from, Direction::Forward)?;
@@ -59,10 +61,13 @@ impl SubscriptionsService {
         let start = begin(from, &selector);
         let selecting = Arc::clone(&selector);
         let opened = admission::read_state(&member, deadline, move |reader| {
-            let overtaking = Overtaking::begin(reader, selecting.stream())?;
+            let mut overtaking = Overtaking::begin(reader, selecting.stream())?;
             let left_out = left_out(reader, &selecting, start)?;
             let mut source = Source::new(selecting, start);
             let from_position = source.begin(reader)?;
+            if is_resumed {
+                overtaking = Overtaking::resume(reader, from_position)?;
+            }
             let from_version = source.next_version();
             Ok((
                 Cursor { source, overtaking },

@@ -84,7 +84,7 @@ impl Archiver {
     }
 
     /// Fails if the store has archives, and the location has none of them.
-    pub(super) async fn check_location(&self, member: &Member) -> Result<(), ArchiveError> {
+    pub async fn check_location(&self, member: &Member) -> Result<(), ArchiveError> {
         let repository = self.repository()?;
         if repository.folder(&member.identity().cluster_id).has_archives().await? {
             return Ok(());

@@ -6,6 +6,7 @@
 
 mod archiver;
 mod batch;
+mod copies;
 mod error;
 mod format;
 mod sweep;
@@ -14,5 +15,6 @@ mod tests;
 
 pub use archiver::Archiver;
 pub use batch::{Added, Batch, Packed};
+pub use copies::{replacement_id, streams_with_copy};
 pub use error::ArchiveError;
 pub use format::{Damage, Events};

@@ -253,6 +253,22 @@ async fn restore_renames_events_whose_id_is_taken() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renamed_copy_is_named_instead_of_unrelated_event() {
+    let (folder, keys) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    fs::write(keys.path().join("1"), "5a".repeat(32)).unwrap();
+    let keys = format!("encryption.master_keys_dir={}", keys.path().display());
+    let (store, client) = one_node(&[&setting(folder.path()), &keys]).await;
+    let event_id = Some(uuid::Uuid::from_u128(1).to_string());
+    let with_id = |data| vec![v1::NewEvent { event_id: event_id.clone(), ..event("T", data) }];
+    append(&client, "a", with_id("1")).await;
+    archive(&client, 1).await.unwrap();
+    append(&client, "unrelated", with_id("2")).await;
+    restore(&client, "renamed").await.unwrap();
+    let named = reckon(&store.nodes[0], &["key", "encrypt", "--stream", "a", "--output", "json"]);
+    assert!(named.contains("renamed") && !named.contains("unrelated"), "{named}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_report_gaps_order_and_deletions() {
     let folder = TempDir::new().unwrap();
     let (store, client) = one_node(&[&setting(folder.path())]).await;

@@ -11,4 +11,5 @@ mod lost_quorum;
 mod members;
 mod operations;
 mod page;
+mod proxies;
 mod security;

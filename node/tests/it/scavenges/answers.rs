@@ -166,3 +166,31 @@ async fn removal_that_overtakes_a_read_is_reported() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletion_during_a_broken_connection_is_reported() {
+    let (mut store, client) = one_node(&[]).await;
+    for _ in 0..24 {
+        crate::data::append(&client, "long", vec![event("Large", &"1".repeat(900_000))]).await;
+    }
+    let mut reading =
+        store.nodes[0].connect().read_all(v1::ReadAllRequest::default()).await.unwrap();
+    let mut followers =
+        [selects(v1::selector::Kind::Stream("long".to_owned())), None].map(|selector| {
+            store.nodes[0].connect().follow(v1::FollowRequest { selector, ..Default::default() })
+        });
+    for following in &mut followers {
+        following.next().await.unwrap().unwrap();
+    }
+    store.nodes[0].kill();
+    store.nodes[0].start();
+    reckon(&store.nodes[0], &["stream", "delete", "long", "--timeout", "1m"]);
+    while reading.try_next().await.unwrap().is_some() {}
+    assert!(reading.is_overtaken());
+    for following in &mut followers {
+        while let Followed::Events(_) = following.next().await.unwrap().unwrap() {}
+        assert!(following.take_overtaken());
+    }
+    let empty = reckon_fails(&store.nodes[0], &["aggregate", "--prefix", "a", "--initial", ""]);
+    assert!(empty.contains("--initial is empty"), "{empty}");
+}

@@ -3,6 +3,6 @@
 mod consumer;
 mod proxies;
 mod rights;
-mod store;
+pub mod store;
 mod tls;
 mod tokens;

@@ -16,7 +16,9 @@ use tokio::process::{Child, Command};
 use tonic::transport::Endpoint;
 use uuid::Uuid;
 
-use super::store::{STORE, SecureStore, account_claims, days, member_pem, now};
+use super::store::{
+    STORE, SecureStore, account_claims, connect, days, member_pem, now, with_token,
+};
 use crate::client_calls::event;
 
 const ACCOUNT: &str = "shop/checkout";
@@ -25,6 +27,8 @@ const POLICY: &str = "grants: [{to: {serviceAccount: shop/checkout}, can: ['*']}
 /// A proxy, which runs in a folder with its files.
 struct Proxy {
     address: String,
+    port: u16,
+    unused_port: u16,
     _process: Child,
     _ports: Ports,
 }
@@ -37,8 +41,11 @@ impl Proxy {
         let mut command = Command::new(command_line());
         command.args(arguments.split(' ')).current_dir(folder).env("RECKON_LOG_LEVEL", "error");
         let process = command.kill_on_drop(true).spawn().unwrap();
+        let [port, unused_port, _] = ports.numbers;
         Self {
-            address: format!("127.0.0.1:{}", ports.numbers[0]),
+            address: format!("127.0.0.1:{port}"),
+            port,
+            unused_port,
             _process: process,
             _ports: ports,
         }
@@ -197,7 +204,16 @@ async fn gateway_separates_stores_and_clients() {
 
     let mut lists = client.watch_stores(v1::WatchStoresRequest::default());
     assert_eq!(lists.try_next().await.unwrap().unwrap().stores.len(), 1);
-    drop(orders);
+    let channel = connect(gateway.port, &orders.tls());
+    let mut request = with_token(v1::WatchRequest::default(), &orders.token(ACCOUNT));
+    request.metadata_mut().insert("reckon-store", "orders".parse().unwrap());
+    let watching =
+        v1::streams_client::StreamsClient::new(channel).watch(request).await.unwrap().into_inner();
+    let moved =
+        json!({"name": "orders", "endpoints": [format!("127.0.0.1:{}", gateway.unused_port)]});
+    replace(folder.path(), "stores.json", json!({ "stores": [moved] }).to_string());
+    let ended = watching.try_collect::<Vec<_>>().await.unwrap_err();
+    assert_eq!(Reason::of(&ended), Some(Reason::OutcomeUnknown), "{ended}");
     let changed = tokio::time::timeout(Duration::from_secs(40), lists.try_next())
         .await
         .unwrap()

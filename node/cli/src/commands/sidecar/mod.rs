@@ -31,7 +31,7 @@ reckon.dev/store-client, Kubernetes 1.36 and newer add the sidecar; for older ve
 
 Examples:
   reckon sidecar orders.shop --print --image registry.example.com/reckon/node:1
-  reckon sidecar -e store-1:7430,store-2:7430,store-3:7430 --ca-file ca.crt --token-file checkout.token")]
+  reckon sidecar -e store-1:7430,store-2:7430 --ca-file ca.crt --token-file checkout.token")]
 pub struct Sidecar {
     /// In a pod: the `EventStore`, whose CA and token are mounted. Otherwise use --endpoint and the credentials.
     #[arg(value_name = "STORE.NAMESPACE")]
@@ -45,7 +45,7 @@ pub struct Sidecar {
     /// The image in these lines.
     #[arg(long, default_value = IMAGE_DEFAULT, requires = "print")]
     image: String,
-    /// Only wait until a sidecar accepts connections on the port.
+    /// Only wait until a sidecar accepts connections on the port, at most for 30 s.
     #[arg(long, conflicts_with = "store")]
     wait: bool,
     /// The log level: error, warn, info, debug or trace.

@@ -63,6 +63,16 @@ impl Status {
         print_status(&answers, &agreement, output)?;
         output.flush()?;
         Failure::unless_answered(&answers)?;
+        let mut stores: Vec<_> = nodes(&answers).map(|node| node.cluster_id.as_str()).collect();
+        stores.retain(|id| !id.is_empty());
+        if let Some(other) = stores.iter().find(|id| **id != stores[0]) {
+            let first = stores[0];
+            let message = format!("the endpoints belong to different stores, {first} and {other}");
+            if self.wait.is_some() {
+                return Err(Failure::usage(message));
+            }
+            output.notice(&message)?;
+        }
         if !has_member && nodes(&answers).any(|node| node.fence.is_some()) {
             let message = "all members that answer are fenced".to_owned();
             return Err(Failure::refused(Reason::Fenced, message));
