@@ -6,7 +6,8 @@ use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::keys::KeyCommand;
 use reckon_member::incarnation::{self, Declared};
-use reckon_member::keys;
+use reckon_member::keys::reports::Report;
+use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
 use reckon_member::raft::{Member, wire as peer_wire};
 use reckon_requests::leading::until;
@@ -56,6 +57,39 @@ impl BackupsService {
         // Otherwise the store would be accepted once it has sealed more often than the backup.
         incarnation::settle(&self.node, member, Declared::Copy).await.or_status()?;
         Err(job_error_status(&newer))
+    }
+
+    /// Refuses a registered location that has lost the folder of this store. A new folder would hide the backups on a
+    /// volume that is not mounted: erasures would miss them, and their master keys would count as unused.
+    pub(super) async fn check_still_there(&self, member: &Member, url: &str) -> Result<(), Status> {
+        if !member.reader().keys().locations().contains(url) {
+            return Ok(());
+        }
+        let cluster_id = member.identity().cluster_id.clone();
+        let examining =
+            self.run_job(url.to_owned(), watch::Sender::default(), |repository, _job| async move {
+                Ok((repository.folder(&cluster_id).check_owner().await?, repository.is_local()))
+            });
+        let (is_there, is_local) = examining.await?;
+        // Each member may have its own folder at a `file://` location.
+        let may_have_it = |other: &Report| {
+            let copy = other.answer.as_ref().and_then(|answer| answer.copies.get(url));
+            copy.is_none_or(|copy| copy.present)
+        };
+        if is_there
+            || (is_local
+                && reports::collect(&self.node, member, false)
+                    .await
+                    .iter()
+                    .skip(1)
+                    .any(may_have_it))
+        {
+            return Ok(());
+        }
+        Err(Reason::BackupNotFound.plain(
+            "the location had backups with keys of this store, and has no folder of it now; check whether its volume \
+             is mounted. If these backups are deleted, use `reckon key forget-location` first",
+        ))
     }
 
     pub(super) async fn take_location(&self, url: String) -> Result<(), Status> {

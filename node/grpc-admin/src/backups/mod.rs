@@ -157,6 +157,7 @@ impl BackupsService {
         let begun = Instant::now();
         let created_us = (self.node.environment().clock)();
         let created = async {
+            self.check_still_there(&member, &request.url).await?;
             // Before the seal, so that a refused request does not cause one. Before the registration, because a
             // location that cannot be written would make every erasure fail.
             let lineage = self.own_lineage(&member, &request.url, true).await?;
