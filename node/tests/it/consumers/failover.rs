@@ -106,13 +106,15 @@ async fn key_order_survives_leader_failures() {
     }
     // One more consumer handles the remaining events.
     let mut last = TestConsumer::connect(&client, "mail").await;
-    last.wait_until(|_| true).await;
+    // The lag can fall only after the last acknowledgement has arrived, so it must be checked during the wait.
+    let mut settled = std::pin::pin!(eventually("all events are settled", || async {
+        (health(&client).await[0].lag_events == 0).then_some(())
+    }));
     loop {
-        let health = health(&client).await;
-        if health[0].lag_events == 0 {
-            break;
-        }
-        let delivery = last.next().await;
+        let delivery = tokio::select! {
+            () = &mut settled => break,
+            delivery = last.next() => delivery,
+        };
         let event = delivery.event.as_ref().unwrap();
         handled.lock().entry(event.stream_id.clone()).or_default().push(event.version);
         last.ack(&delivery);
