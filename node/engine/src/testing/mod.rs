@@ -91,6 +91,8 @@ struct State {
     capacity: Option<u64>,
     frozen: bool,
     plan: Option<FaultPlan>,
+    /// Outlives the plan that a later one replaces.
+    has_failed: bool,
     changes: u64,
     recording: Option<Recording>,
     mark: u64,
@@ -130,12 +132,14 @@ impl FaultyVolume {
 
     /// Cancels the plan of [`Self::fail`]. Returns the number of calls that have failed.
     pub fn heal(&self) -> u64 {
-        self.state.lock().plan.take().map_or(0, |plan| plan.refused)
+        let mut state = self.state.lock();
+        state.has_failed = false;
+        state.plan.take().map_or(0, |plan| plan.refused)
     }
 
-    /// Whether a call has failed because of [`Self::fail`].
+    /// Whether a call has failed because of [`Self::fail`], since the last crash or [`Self::heal`].
     pub fn has_failed(&self) -> bool {
-        self.state.lock().plan.is_some_and(|plan| plan.refused > 0)
+        self.state.lock().has_failed
     }
 
     /// Sets the maximum total size of all files. `None`: no limit.
@@ -216,7 +220,7 @@ fn parent(path: &str) -> &str {
 
 impl State {
     fn image(&self) -> Image {
-        let state = Self { recording: None, plan: None, ..self.clone() };
+        let state = Self { recording: None, plan: None, has_failed: false, ..self.clone() };
         Image { state, mark: self.mark }
     }
 
@@ -242,6 +246,7 @@ impl State {
                     plan.after -= 1;
                 } else if plan.refused < plan.times {
                     plan.refused += 1;
+                    self.has_failed = true;
                     return Err(plan.fault.into());
                 }
                 Ok(())
