@@ -18,8 +18,9 @@ pub use reckon_delivery::{self as delivery, links};
 pub use reckon_engine::{compaction, encryption, engine, event, filter, open_files, storage};
 pub use reckon_health as health;
 pub use reckon_log as log;
-pub use reckon_member::{formation, keys, node, raft, recovery, shutdown};
+pub use reckon_member::{formation, keys, node, recovery, shutdown};
 pub use reckon_net::{discovery, port};
+pub use reckon_raft as raft;
 pub use reckon_retention::{archive, scavenge};
 
 /// The security folder and TLS, the identity of callers, revocations and the audit log.

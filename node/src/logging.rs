@@ -13,15 +13,16 @@ const QUIET: &str = "openraft=warn,hickory_resolver=warn,hickory_net=warn,hickor
 /// The name under which `logging.level` addresses all crates of the node.
 const NODE: &str = "reckon_node";
 
-/// Where each crate is below [`NODE`]. So `reckon_node::raft` also selects `reckon_member::raft`. A module that is not
+/// Where each crate is below [`NODE`]. So `reckon_node::raft` also selects `reckon_raft`. A module that is not
 /// below the place of its crate names its target in each log line.
-const MODULES: [(&str, &str); 12] = [
+const MODULES: [(&str, &str); 13] = [
     ("", "reckon_base"),
     ("", "reckon_net"),
     ("", "reckon_data"),
     ("", "reckon_member"),
     ("", "reckon_retention"),
     ("::log", "reckon_log"),
+    ("::raft", "reckon_raft"),
     ("::backup", "reckon_backup"),
     ("::health", "reckon_health"),
     ("::delivery", "reckon_delivery"),
@@ -107,7 +108,7 @@ mod tests {
         let level = "error,reckon_node::raft=debug,reckon_node::security=info,reckon_node::log=trace,reckon_node=warn";
         let subscriber = tracing_subscriber::registry().with(filter(level).unwrap());
         tracing::subscriber::with_default(subscriber, || {
-            assert!(tracing::enabled!(target: "reckon_member::raft::proposer", Level::DEBUG));
+            assert!(tracing::enabled!(target: "reckon_raft::proposer", Level::DEBUG));
             assert!(tracing::enabled!(target: "reckon_log::writer", Level::TRACE));
             assert!(tracing::enabled!(target: "reckon_net::security::reload", Level::INFO));
             assert!(tracing::enabled!(target: "reckon_grpc_data::streams", Level::WARN));

@@ -10,7 +10,7 @@ use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
 use reckon_engine::engine::{SubscriptionState, Subscriptions};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::sync::{Mutex, oneshot};
 use tokio_util::sync::CancellationToken;
 

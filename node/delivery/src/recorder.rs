@@ -7,7 +7,7 @@ use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
 use reckon_engine::engine::{Advance, Command, SubscriptionCommand};
-use reckon_member::raft::proposer::{ProposeError, Proposer};
+use reckon_raft::proposer::{ProposeError, Proposer};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 /// A report, and the channel for its result.

@@ -13,11 +13,11 @@ use reckon_engine::storage::{Fence, LogPosition, SetAside};
 use reckon_health::memory::MemoryMonitor;
 use reckon_member::formation;
 use reckon_member::node::Node;
-use reckon_member::raft::feature_level::LevelError;
-use reckon_member::raft::membership::MembershipError;
-use reckon_member::raft::proposer::ProposeError;
-use reckon_member::raft::{Member, PeerNode, wire};
 use reckon_member::recovery::holdings;
+use reckon_raft::feature_level::LevelError;
+use reckon_raft::membership::MembershipError;
+use reckon_raft::proposer::ProposeError;
+use reckon_raft::{Member, PeerNode, wire};
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{
     Forwarder, MEMBERSHIP_TIMEOUT, Route, deadline_exceeded, membership_log_id, was_forwarded,

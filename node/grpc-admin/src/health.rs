@@ -9,7 +9,7 @@ use reckon_health::judgement::CHECKS;
 use reckon_health::settings::{SettingsError, probe_type};
 use reckon_health::{Health, judgement};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::answer::{Answer, Pages, Unread};
 use reckon_requests::forward::{MEMBERSHIP_TIMEOUT, deadline_exceeded};
 use reckon_requests::in_flight::InFlight;

@@ -11,8 +11,8 @@ use reckon_api::v1::{self, CheckKind, ConsistencyResult};
 use reckon_base::limits;
 use reckon_base::metrics::HealthMetrics;
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
-use reckon_member::raft::network::Connections;
+use reckon_raft::Member;
+use reckon_raft::network::Connections;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 

@@ -4,7 +4,7 @@
 //! system, and passes the pressure to the member's [`MemoryGate`]: the leader, reads and background work follow it
 //! there.
 //!
-//! [`MemoryGate`]: reckon_member::raft::intake::MemoryGate
+//! [`MemoryGate`]: reckon_raft::intake::MemoryGate
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use reckon_api::v1;
 use reckon_base::environment::Environment;
 use reckon_base::limits;
 use reckon_engine::storage::Identity;
-use reckon_member::raft::network::Connections;
+use reckon_raft::network::Connections;
 use tokio::time::{Instant, timeout};
 
 use crate::roster::Outcome;

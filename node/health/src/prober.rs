@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use reckon_api::v1::{self, HealthState};
 use reckon_base::metrics::HealthMetrics;
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
-use reckon_member::raft::network::Connections;
+use reckon_raft::Member;
+use reckon_raft::network::Connections;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

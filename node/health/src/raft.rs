@@ -7,7 +7,7 @@ use openraft::ServerState;
 use reckon_base::limits;
 use reckon_base::metrics::{Metrics, RaftRole, RaftView};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 
 use crate::http::Probes;
 

@@ -1,6 +1,6 @@
 //! The Raft log: entries and votes in preallocated files, with one synchronous writer and one cache.
 //!
-//! The log does not depend on peers, on metrics or on `reckon-member`, which uses it. [`types`] and [`runtime`] contain
+//! The log does not depend on peers, on metrics or on `reckon-raft`, which uses it. [`types`] and [`runtime`] contain
 //! what openraft is instantiated with, for both crates. The other parts, in the order in which an entry passes them:
 //!
 //! - `storage`: the interface for openraft. `append` adds entries to the cache and the index, and queues them.

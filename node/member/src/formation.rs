@@ -18,9 +18,9 @@ use tonic::{Request, Status};
 use v1::cluster_client::ClusterClient;
 
 use crate::node::{FIRST_NODE_ID, Node, NodeError};
-use crate::raft::Member;
-use crate::raft::network::{Connections, InvalidAddress};
-use crate::raft::proposer::ProposeError;
+use reckon_raft::Member;
+use reckon_raft::network::{Connections, InvalidAddress};
+use reckon_raft::proposer::ProposeError;
 
 /// Why a store was not opened to clients.
 #[derive(Debug, thiserror::Error)]

@@ -9,8 +9,8 @@ use tokio::time::timeout;
 
 use crate::keys::{KeyError, random};
 use crate::node::Node;
-use crate::raft::proposer::ProposeError;
-use crate::raft::{Member, wire};
+use reckon_raft::proposer::ProposeError;
+use reckon_raft::{Member, wire};
 
 /// What a caller knows about the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! A node as a member of a store: its identity, consensus, formation, recovery, master keys and shutdown.
+//! A node as a member of a store: its identity, formation, recovery, master keys and shutdown.
 //!
 //! This crate does not depend on delivery or on gRPC services.
 
@@ -6,6 +6,5 @@ pub mod formation;
 pub mod incarnation;
 pub mod keys;
 pub mod node;
-pub mod raft;
 pub mod recovery;
 pub mod shutdown;

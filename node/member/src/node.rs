@@ -26,12 +26,12 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 
 use crate::keys::LocalKeys;
-use crate::raft::member::StartError;
-use crate::raft::network::Connections;
-use crate::raft::{Member, PeerNode, member, read_index, restored};
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::holdings::{Holdings, HoldingsError};
-use crate::recovery::new_epoch;
+use reckon_raft::member::StartError;
+use reckon_raft::network::Connections;
+use reckon_raft::new_epoch;
+use reckon_raft::{Member, PeerNode, member, read_index, restored};
 
 /// The settings of a node.
 #[derive(Debug, Clone)]

@@ -11,7 +11,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use crate::node::Node;
-use crate::raft::{Member, checkpointer};
+use reckon_raft::{Member, checkpointer};
 
 /// The signals that end a node. They are installed first: the first process of a container has no default action, so a
 /// signal during a long replay would otherwise be lost.

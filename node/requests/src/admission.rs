@@ -9,7 +9,7 @@ use reckon_base::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
 use reckon_engine::engine::{ReadError, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tonic::{Request, Status};

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use reckon_api::Reason;
 use reckon_base::limits;
 use reckon_engine::engine::{self, AppendCondition, ConditionScan, Query};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::time::Instant;
 use tonic::Status;
 

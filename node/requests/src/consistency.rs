@@ -1,9 +1,9 @@
 //! Waits until this node has applied the state that a read requires.
 
 use reckon_api::{Reason, v1};
-use reckon_member::raft::read_index::RequestError;
-use reckon_member::raft::reads::ReadIndexError;
-use reckon_member::raft::{Member, read_index};
+use reckon_raft::read_index::RequestError;
+use reckon_raft::reads::ReadIndexError;
+use reckon_raft::{Member, read_index};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -35,7 +35,7 @@ pub async fn ensure(
 async fn wait_for_applied(
     member: &Member,
     deadline: Instant,
-    enough: impl Fn(&reckon_member::raft::state_machine::Applied) -> bool,
+    enough: impl Fn(&reckon_raft::state_machine::Applied) -> bool,
 ) -> Result<(), Status> {
     let mut progress = member.applied();
     match tokio::time::timeout_at(deadline, progress.wait_for(|now| enough(now))).await {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use reckon_api::{Reason, v1};
 use reckon_engine::engine::Outcome;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};

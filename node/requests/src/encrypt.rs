@@ -13,7 +13,7 @@ use reckon_engine::engine::keys::{Key, Keys};
 use reckon_engine::engine::{Command, SnapshotCommand};
 use reckon_member::keys::{self, KeyError};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::time::Instant;
 use tonic::Status;
 

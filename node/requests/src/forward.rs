@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use reckon_api::{Reason, v1};
 use reckon_base::environment::Dial;
-use reckon_member::raft::Member;
-use reckon_member::raft::network::Connections;
+use reckon_raft::Member;
+use reckon_raft::network::Connections;
 use tokio::time::Instant;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::transport::Channel;

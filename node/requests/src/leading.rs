@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckon_api::Reason;
 use reckon_engine::engine::FeatureLevel;
 use reckon_member::keys::KeyError;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};

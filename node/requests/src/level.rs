@@ -1,8 +1,8 @@
 //! Refuses calls until the store has the feature level that they need.
 
 use reckon_engine::engine::FeatureLevel;
-use reckon_member::raft::Member;
-use reckon_member::raft::proposer::ProposeError;
+use reckon_raft::Member;
+use reckon_raft::proposer::ProposeError;
 use tokio::time::Instant;
 use tonic::Status;
 

@@ -32,8 +32,8 @@ include!(concat!(env!("OUT_DIR"), "/serve.rs"));
 
 use reckon_api::Reason;
 use reckon_engine::engine::Outcome;
-use reckon_member::raft::intake::Full;
-use reckon_member::raft::proposer::ProposeError;
+use reckon_raft::intake::Full;
+use reckon_raft::proposer::ProposeError;
 use tonic::Status;
 
 /// Converts the proposer's answer for the caller of a gRPC method.

@@ -16,8 +16,8 @@ use reckon_engine::engine::{Command, Outcome, Refusal, with_schema_revision};
 use reckon_engine::event::RecordView;
 use reckon_member::keys::LocalKeys;
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
-use reckon_member::raft::proposer::ProposeError;
+use reckon_raft::Member;
+use reckon_raft::proposer::ProposeError;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 

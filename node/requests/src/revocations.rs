@@ -16,8 +16,8 @@ use reckon_engine::engine::{
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_log::LogStore;
 use reckon_member::node::Node;
-use reckon_member::raft::{Member, snapshot};
-use reckon_member::recovery::new_epoch;
+use reckon_raft::new_epoch;
+use reckon_raft::{Member, snapshot};
 use reckon_security::jwt::{Link, TokenError};
 use reckon_security::revocation::{Change, Revocations as Set};
 use tokio::sync::{Mutex, watch};

@@ -7,7 +7,7 @@ use reckon_base::metrics::UpcastMetrics;
 use reckon_data::schemas::Registry;
 use reckon_data::schemas::upcast::{Converted, Upcaster};
 use reckon_engine::engine::{FeatureLevel, RecordedEvent};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::time::Instant;
 use tonic::Status;
 

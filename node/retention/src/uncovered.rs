@@ -9,7 +9,7 @@ use reckon_engine::encryption::KeyId;
 use reckon_engine::engine::keys::{KeyLookUp as _, RuleTarget};
 use reckon_engine::engine::links::LINK_STREAM_PREFIX;
 use reckon_engine::engine::{Listing, ReadError, RecordedEvent, StateReader, StreamRead};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use reckon_base::limits;
 use reckon_engine::engine::{Advance, Parked, Progress, RecordedEvent};
-use reckon_member::raft::proposer::ProposeError;
+use reckon_raft::proposer::ProposeError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

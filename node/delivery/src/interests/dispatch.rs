@@ -2,7 +2,7 @@
 
 use reckon_base::limits;
 use reckon_engine::engine::StateReader;
-use reckon_member::raft::state_machine::Applied;
+use reckon_raft::state_machine::Applied;
 use tokio::sync::watch;
 
 use super::Interests;

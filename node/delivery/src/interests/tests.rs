@@ -10,7 +10,7 @@ use reckon_engine::engine::{
     Command, Expectation, LogPosition, SharedEngine, StateReader, StreamAppend, encode_group,
 };
 use reckon_engine::event::{EventDraft, encode_record};
-use reckon_member::raft::state_machine::Applied;
+use reckon_raft::state_machine::Applied;
 use tokio::sync::watch;
 use uuid::Uuid;
 

@@ -8,9 +8,9 @@ use reckon_base::limits;
 use reckon_base::metrics::LinkMetrics;
 use reckon_engine::engine::links::{LinkCommand, LinkOutcome, LinkRun};
 use reckon_engine::engine::{Command, Outcome, ReadError, Refusal};
-use reckon_member::raft::Member;
-use reckon_member::raft::intake::Full;
-use reckon_member::raft::proposer::ProposeError;
+use reckon_raft::Member;
+use reckon_raft::intake::Full;
+use reckon_raft::proposer::ProposeError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 

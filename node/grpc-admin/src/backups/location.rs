@@ -9,7 +9,7 @@ use reckon_member::incarnation::{self, Declared};
 use reckon_member::keys::reports::Report;
 use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
-use reckon_member::raft::{Member, wire as peer_wire};
+use reckon_raft::{Member, wire as peer_wire};
 use reckon_requests::leading::until;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{consistency, level};

@@ -22,7 +22,7 @@ use reckon_base::metrics::Metrics;
 use reckon_engine::engine::{Command, Outcome};
 use reckon_engine::storage::{Origin, Pin};
 use reckon_member::node::{Node, NodeError, Restored};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Forwarder, Route};

@@ -2,7 +2,7 @@
 
 use reckon_api::{Reason, v1};
 use reckon_backup::{BackupError, Point, Repository, choose};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tonic::Status;
 
 /// A request to a node that has restored a backup already.

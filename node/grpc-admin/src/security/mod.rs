@@ -10,7 +10,7 @@ use author::Author;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::admission::Admission;
 use reckon_requests::callers::{Caller, Callers};
 use reckon_requests::forward::deadline_exceeded;

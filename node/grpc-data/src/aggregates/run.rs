@@ -9,7 +9,7 @@ use reckon_base::metrics::Metrics;
 use reckon_data::aggregate::{Aggregate, StreamSet};
 use reckon_data::schemas::upcast::{Converted, Upcaster};
 use reckon_engine::engine::{Direction, Page, RecordedEvent, Snapshot, StateReader};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::{admission, wire};
 use tokio::time::Instant;
 use tonic::Status;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reckon_api::v1;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::leading::Leading;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{admission, wire};

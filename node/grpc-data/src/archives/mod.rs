@@ -13,7 +13,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::supervise::supervise;
 use reckon_engine::engine::FeatureLevel;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::admission::Admission;
 use reckon_requests::answer::Pages;
 use reckon_requests::in_flight::InFlight;

@@ -4,7 +4,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, ReadError, StateReader};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::answer::{Answer, Pages, Unread};
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{admission, wire};

@@ -2,7 +2,7 @@
 
 use reckon_api::Reason;
 use reckon_engine::engine::archives::{Archive, Indexed};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::{admission, wire};
 use tokio::time::Instant;
 use tonic::Status;

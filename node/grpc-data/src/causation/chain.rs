@@ -6,7 +6,7 @@ use prost::Message as _;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::{ReadError, StateReader};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::{admission, wire};
 use tokio::time::Instant;
 use tonic::Status;

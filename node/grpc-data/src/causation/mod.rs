@@ -10,7 +10,7 @@ use reckon_base::metrics::ReadKind;
 use reckon_data::causation::{Explorer, Start};
 use reckon_engine::engine::{AllRead, Page, ReadError, RecordedEvent, Referrers, StateReader};
 use reckon_engine::event::is_system_stream;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::admission::Admission;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::{admission, serve, wire};

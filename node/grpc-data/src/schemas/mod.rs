@@ -10,7 +10,7 @@ use reckon_api::v1;
 use reckon_data::schemas::Registry;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::schemas::Schemas;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::admission::Admission;
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::leading::Router;

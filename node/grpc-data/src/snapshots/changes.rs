@@ -5,7 +5,7 @@ use reckon_api::text::is_blank;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, Outcome};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::decide::{Arrival, Decision, Effect};
 use reckon_requests::{admission, wire};
 use tokio::sync::{MutexGuard, RwLockReadGuard};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::wire::{Positions, Start, Times};
 use reckon_requests::{admission, wire};
 use tokio::sync::OwnedSemaphorePermit;

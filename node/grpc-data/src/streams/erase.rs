@@ -7,7 +7,7 @@ use reckon_engine::engine::keys::{KeyLookUp as _, Keys, RuleTarget};
 use reckon_member::keys::status::{LocationProblem, check_location};
 use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::admission::read_state;
 use reckon_requests::leading::{Leading, until};
 use reckon_requests::{leader_handlers, wire};

@@ -9,7 +9,7 @@ use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
 use reckon_engine::engine::{Listing, StateReader, StreamPage};
 use reckon_engine::filter::StreamNameFilter;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::callers::Caller;
 use reckon_requests::{admission, wire};
 use reckon_security::right::{Action, Resource};

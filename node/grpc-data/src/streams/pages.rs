@@ -7,7 +7,7 @@ use reckon_base::limits;
 use reckon_base::metrics::ReadObserved;
 use reckon_engine::engine::{Page, StateReader};
 use reckon_engine::filter::Filter;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::answer::{Answer, Pages, Unread};
 use reckon_requests::wire;
 use tokio::sync::OwnedSemaphorePermit;

@@ -10,7 +10,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, NoticeScope};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::answer::{Answer, Pages, Unread};
 use reckon_requests::{admission, consistency, level, wire};
 use tokio::sync::OwnedSemaphorePermit;

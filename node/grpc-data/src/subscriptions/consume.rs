@@ -9,7 +9,7 @@ use reckon_api::{Reason, v1};
 use reckon_delivery::dispatch::{ConsumerId, Delivery, Demand};
 use reckon_delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order, Sent};
 use reckon_engine::engine::RecordedEvent;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Leader, Route, deadline_exceeded};

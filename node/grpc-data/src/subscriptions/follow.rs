@@ -17,7 +17,7 @@ use reckon_delivery::source::{Source, Start};
 use reckon_engine::engine::{Direction, ReadError, RecordedEvent, Select as _, StateReader};
 use reckon_engine::filter::selector::{Selector, SelectorKind};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::answer::Pages;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::{admission, consistency, wire};

@@ -18,7 +18,7 @@ use reckon_base::supervise::supervise;
 use reckon_delivery::emitters::Emitters;
 use reckon_delivery::interests::Interests;
 use reckon_delivery::monitor;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use reckon_requests::admission::Admission;
 use reckon_requests::in_flight::InFlight;
 use reckon_requests::leading::Router;

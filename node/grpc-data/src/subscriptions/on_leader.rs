@@ -4,7 +4,7 @@
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_base::limits;
 use reckon_engine::engine::{Command, Outcome, SubscriptionCommand};
-use reckon_member::raft::proposer::{ProposeError, Proposer};
+use reckon_raft::proposer::{ProposeError, Proposer};
 use reckon_requests::forward::deadline_exceeded;
 pub(super) use reckon_requests::leading::Leading;
 use reckon_requests::outcome_or_status;

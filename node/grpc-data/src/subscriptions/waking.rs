@@ -6,7 +6,7 @@ use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
 use reckon_delivery::interests::{Interests, dispatch};
 use reckon_member::node::Node;
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 
 /// Starts the dispatcher and returns the registry of the waiting tasks. The dispatcher begins when the node is a
 /// member.

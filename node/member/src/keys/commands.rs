@@ -10,8 +10,8 @@ use tokio::time::sleep;
 
 use super::require_master;
 use crate::node::Node;
-use crate::raft::Member;
-use crate::raft::proposer::ProposeError;
+use reckon_raft::Member;
+use reckon_raft::proposer::ProposeError;
 
 /// The pause before keys are wrapped again with a new master key.
 const OUTDATED_PAUSE: Duration = Duration::from_millis(5);

@@ -21,7 +21,7 @@ use url::Url;
 use super::used_masters;
 use crate::incarnation::{self, Declared};
 use crate::node::Node;
-use crate::raft::Member;
+use reckon_raft::Member;
 
 /// The last update of a location.
 #[derive(Debug)]

@@ -28,7 +28,7 @@ pub use rotation::require_master;
 use tokio::sync::Notify;
 
 use crate::node::Node;
-use crate::raft::Member;
+use reckon_raft::Member;
 
 /// The state that the services and tasks of one node share. It is not replicated.
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::copies::is_local;
 use crate::node::Node;
-use crate::raft::{Member, PeerNode, wire};
+use reckon_raft::{Member, PeerNode, wire};
 
 /// The report of one member.
 #[derive(Debug)]

@@ -11,8 +11,8 @@ use super::reports::Report;
 use super::{KeyError, propose, reports};
 use crate::incarnation::{self, Declared};
 use crate::node::Node;
-use crate::raft::Member;
-use crate::raft::proposer::ProposeError;
+use reckon_raft::Member;
+use reckon_raft::proposer::ProposeError;
 
 /// Returns the master key of the store. Sets it first if the store has none.
 pub async fn require_master(node: &Node, member: &Member) -> Result<MasterKey, KeyError> {

@@ -5,10 +5,10 @@ use reckon_api::v1;
 use reckon_engine::storage::FORMAT_VERSION;
 
 use super::Node;
-use crate::raft::Member;
-use crate::raft::seals::Seal;
 use crate::recovery::fenced_member::FencedMember;
-use crate::recovery::new_epoch;
+use reckon_raft::Member;
+use reckon_raft::new_epoch;
+use reckon_raft::seals::Seal;
 
 impl Node {
     /// The status of this node and its store, with sizes. Reads the sizes of files.

@@ -10,11 +10,12 @@ use reckon_engine::storage::{Fence, Identity, LogPosition, Recovery, SetAside};
 
 use super::contradiction::Contradiction;
 use super::fenced_member::FencedMember;
+use super::sole_voter;
 use super::sole_voter::NewerState;
 use super::stale_volume::StaleVolume;
-use super::{new_epoch, sole_voter};
 use crate::node::{Node, NodeError};
-use crate::raft::Member;
+use reckon_raft::Member;
+use reckon_raft::new_epoch;
 
 /// Why a request about a fenced member, or about set-aside folders, was not executed.
 #[derive(Debug, thiserror::Error)]

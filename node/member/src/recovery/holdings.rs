@@ -10,8 +10,8 @@ use reckon_log::LogStore;
 use reckon_log::types::Group;
 use ring::digest;
 
-use super::new_epoch;
-use crate::raft::snapshot;
+use reckon_raft::new_epoch;
+use reckon_raft::snapshot;
 
 /// SHA-256 of the commands of an entry.
 pub type GroupDigest = [u8; digest::SHA256_OUTPUT_LEN];

@@ -7,7 +7,6 @@ pub mod contradiction;
 pub mod fenced_member;
 mod fencing;
 pub mod holdings;
-pub mod new_epoch;
 pub mod sole_voter;
 pub mod stale_volume;
 

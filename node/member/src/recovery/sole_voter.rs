@@ -12,10 +12,11 @@ use reckon_api::v1;
 use reckon_base::limits;
 use tokio::time::timeout;
 
+use super::stale_volume;
 use super::stale_volume::StaleVolume;
-use super::{new_epoch, stale_volume};
 use crate::node::Node;
-use crate::raft::Member;
+use reckon_raft::Member;
+use reckon_raft::new_epoch;
 
 /// What other members have that this one lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

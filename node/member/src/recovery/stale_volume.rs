@@ -18,8 +18,8 @@ use reckon_engine::storage::Store;
 use reckon_log::LogStore;
 use reckon_log::types::{TypeConfig, Vote};
 
-use super::new_epoch;
-use crate::raft::membership::is_sole_voter;
+use reckon_raft::membership::is_sole_voter;
+use reckon_raft::new_epoch;
 
 /// The evidence that a member runs on a stale volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -14,7 +14,7 @@ use reckon_engine::engine::archives::{
     Archive, ArchiveCommand, ArchiveObject, ArchiveOutcome, Frame, JournalEntry,
 };
 use reckon_engine::engine::{Command, Outcome};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;

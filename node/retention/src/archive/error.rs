@@ -3,7 +3,7 @@
 use reckon_backup::BackupError;
 use reckon_engine::engine::ReadError;
 use reckon_engine::engine::archives::ArchiveObject;
-use reckon_member::raft::proposer::ProposeError;
+use reckon_raft::proposer::ProposeError;
 
 use super::Damage;
 

@@ -9,7 +9,7 @@ use reckon_engine::engine::archives::{
 use reckon_engine::engine::{
     Command, CutOutcome, Incarnation, Outcome, Scavenge, StateReader, StreamCut,
 };
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::time::{Instant, timeout_at};
 
 use super::archiver::journal;

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::{AllRead, Direction, StateReader};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::time::{Instant, timeout};
 
 /// A time that retention rules may use.

@@ -14,7 +14,7 @@ use reckon_base::limits;
 use reckon_base::metrics::{ScavengeCause, ScavengeMetrics, Tally};
 use reckon_engine::engine::links::LINK_STREAM_PREFIX;
 use reckon_engine::engine::{FeatureLevel, NOTICES_STREAM};
-use reckon_member::raft::Member;
+use reckon_raft::Member;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 

@@ -13,8 +13,8 @@ use reckon_engine::engine::{
     Command, CutOutcome, Listing, Outcome, ReadError, Refusal, Scavenge, StateReader, StreamPage,
     StreamState,
 };
-use reckon_member::raft::Member;
-use reckon_member::raft::proposer::ProposeError;
+use reckon_raft::Member;
+use reckon_raft::proposer::ProposeError;
 use tokio::time::Instant;
 
 use super::cut::{Cut, Kept, Versions};

@@ -16,7 +16,7 @@ use reckon_engine::storage::{Identity, LogPosition, Store};
 use reckon_log::types::{Entry, Membership, Payload, PeerNode, Vote};
 use reckon_log::{LogStore, entry};
 
-use crate::raft::snapshot::{log_id, log_position};
+use crate::snapshot::{log_id, log_position};
 
 /// Returns the epoch that follows `epoch`.
 pub const fn next_epoch(epoch: u64) -> u64 {

@@ -12,8 +12,8 @@ use reckon_log::files::Space;
 use uuid::Uuid;
 
 use super::*;
-use crate::raft::intake;
-use crate::raft::sends::wait_until_space_is_needed;
+use crate::intake;
+use crate::sends::wait_until_space_is_needed;
 
 #[test]
 fn quiet_store_is_reclaimed_once() {

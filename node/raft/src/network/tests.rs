@@ -8,7 +8,7 @@ use reckon_engine::storage::Options;
 use uuid::Uuid;
 
 use super::*;
-use crate::raft::intake;
+use crate::intake;
 
 /// Counts the dialled connections, which reach no peer.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! Consensus: the peer network, the proposer, reads and membership.
+//! Consensus: the peer network, the proposer, reads, membership, seals and the transfer of checkpoints.
 //!
 //! Uses the engine only to apply groups. Does not depend on the services.
 
@@ -14,6 +14,7 @@ pub mod intake;
 pub mod member;
 pub mod membership;
 pub mod network;
+pub mod new_epoch;
 pub mod offers;
 pub mod prefetcher;
 pub mod proposer;

@@ -44,7 +44,7 @@ use super::state_machine::{Applied, SharedEngine, StateMachine};
 use super::{
     RaftCore, checkpointer, feature_level, intake, membership, proposer, restored, snapshot,
 };
-use crate::recovery::new_epoch;
+use crate::new_epoch;
 
 /// The settings of a member.
 #[derive(Debug, Clone)]
