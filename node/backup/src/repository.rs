@@ -95,6 +95,19 @@ impl Repository {
         Ok(Self { objects, prefix, is_local })
     }
 
+    /// Whether two URLs name the same repository, however they are spelled. Reads the file system.
+    pub fn is_same_location(one: &str, other: &str) -> bool {
+        let place = |url: &str| {
+            let url = Url::parse(url).ok()?;
+            let (scheme, prefix) = ObjectStoreScheme::parse(&url).ok()?;
+            if scheme == ObjectStoreScheme::Local {
+                return Some((scheme, String::new(), real_path(&url.to_file_path().ok()?)));
+            }
+            Some((scheme, url.authority().to_owned(), PathBuf::from(prefix.as_ref())))
+        };
+        one == other || place(one).is_some_and(|one| Some(one) == place(other))
+    }
+
     /// A repository in any object store.
     pub fn of(objects: Arc<dyn ObjectStore>) -> Self {
         Self { objects, prefix: Path::from("backups"), is_local: false }
@@ -307,19 +320,21 @@ pub(super) async fn get(
 
 /// Backups inside the data folder would be lost together with it, and could overwrite its files.
 fn check_folder(folder: &FilePath, own_folder: &FilePath) -> Result<(), BackupError> {
-    let real = |path: &FilePath| -> PathBuf {
-        let there = path.ancestors().find_map(|known| Some((known, known.canonicalize().ok()?)));
-        match there {
-            Some((known, real)) => {
-                path.strip_prefix(known).map_or_else(|_| real.clone(), |rest| real.join(rest))
-            }
-            None => path.to_owned(),
-        }
-    };
-    if real(folder).starts_with(real(own_folder)) {
+    if real_path(folder).starts_with(real_path(own_folder)) {
         return Err(BackupError::Url("it must not be within the node's data folder".to_owned()));
     }
     Ok(())
+}
+
+/// The path without symbolic links, as far as it exists.
+fn real_path(path: &FilePath) -> PathBuf {
+    let there = path.ancestors().find_map(|known| Some((known, known.canonicalize().ok()?)));
+    match there {
+        Some((known, real)) => {
+            path.strip_prefix(known).map_or_else(|_| real.clone(), |rest| real.join(rest))
+        }
+        None => path.to_owned(),
+    }
 }
 
 /// Connects to a remote object store with the settings from the environment.

@@ -49,10 +49,9 @@ leader_handlers! {
     status(KeyStatusRequest) -> KeyStatusResponse => this.describe(&leading).await;
     forget_location(ForgetLocationRequest) -> ForgetLocationResponse => {
         wire::check_key_location(&request.url)?;
-        // Backups may have named the folder with a final slash and without.
-        let other = request.url.strip_suffix('/').map_or_else(|| format!("{}/", request.url), str::to_owned);
         let mut changed = false;
-        for url in [request.url, other] {
+        let spellings = crate::backups::location::spellings(&leading.member, &request.url).await;
+        for url in spellings.into_iter().chain([request.url]) {
             changed |= this.change(&leading, KeyCommand::ForgetLocation(url)).await?;
         }
         Ok(v1::ForgetLocationResponse { changed })

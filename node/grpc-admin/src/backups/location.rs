@@ -1,12 +1,11 @@
 //! Checks that a backup location belongs to this store, and registers it with the leader, so that erasures reach it.
 
 use reckon_api::{Reason, v1};
-use reckon_backup::{Lineage, manifest};
+use reckon_backup::{Lineage, Repository, manifest};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::keys::KeyCommand;
 use reckon_member::incarnation::{self, Declared};
-use reckon_member::keys::reports::Report;
 use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
 use reckon_raft::{Member, wire as peer_wire};
@@ -62,34 +61,43 @@ impl BackupsService {
     /// Refuses a registered location that has lost the folder of this store. A new folder would hide the backups on a
     /// volume that is not mounted: erasures would miss them, and their master keys would count as unused.
     pub(super) async fn check_still_there(&self, member: &Member, url: &str) -> Result<(), Status> {
-        if !member.reader().keys().locations().contains(url) {
-            return Ok(());
+        if self.node.is_read_replica() && keys::is_local(url) {
+            return Err(Reason::InvalidArgument.status(
+                "a read replica makes no backups to a `file://` location, because erasures do not wait for it; \
+                 use a voter",
+                [("field", "url")],
+            ));
         }
+        let Some(known) = spellings(member, url).await.pop() else { return Ok(()) };
         let cluster_id = member.identity().cluster_id.clone();
         let examining =
             self.run_job(url.to_owned(), watch::Sender::default(), |repository, _job| async move {
-                Ok((repository.folder(&cluster_id).check_owner().await?, repository.is_local()))
+                repository.folder(&cluster_id).check_owner().await
             });
-        let (is_there, is_local) = examining.await?;
-        // Each member may have its own folder at a `file://` location.
-        let may_have_it = |other: &Report| {
-            let copy = other.answer.as_ref().and_then(|answer| answer.copies.get(url));
-            copy.is_none_or(|copy| copy.present)
-        };
-        if is_there
-            || (is_local
-                && reports::collect(&self.node, member, false)
-                    .await
-                    .iter()
-                    .skip(1)
-                    .any(may_have_it))
-        {
+        if examining.await? || (keys::is_local(url) && self.has_other_folder(member, &known).await) {
             return Ok(());
         }
         Err(Reason::BackupNotFound.plain(
-            "the location had backups with keys of this store, and has no folder of it now; check whether its volume \
-             is mounted. If these backups are deleted, use `reckon key forget-location` first",
+            "the location had backups with keys of this store, and no member that answers finds its folder now; check \
+             whether its volume is mounted. If these backups are deleted, use `reckon key forget-location` first",
         ))
+    }
+
+    /// Whether another member finds its own folder at a `file://` location now.
+    async fn has_other_folder(&self, member: &Member, url: &str) -> bool {
+        let (give_up, mut again) = (Instant::now() + limits::KEY_CALL_TIMEOUT, true);
+        loop {
+            let reports = reports::collect(&self.node, member, std::mem::take(&mut again)).await;
+            let others = reports.iter().skip(1).filter(|it| !it.is_read_replica);
+            let mut copies = others.filter_map(|it| Some(it.answer.as_ref()?.copies.get(url)));
+            if copies.clone().flatten().any(|copy| copy.present) {
+                return true;
+            }
+            if copies.all(|copy| copy.is_some()) || Instant::now() >= give_up {
+                return false;
+            }
+            tokio::time::sleep(limits::ERASURE_POLL_INTERVAL).await;
+        }
     }
 
     pub(super) async fn take_location(&self, url: String) -> Result<(), Status> {
@@ -115,6 +123,13 @@ impl BackupsService {
         self.archiver.take_over(&member, own).await.or_status()?;
         incarnation::settle(&self.node, &member, Declared::Successor).await.or_status().map(drop)
     }
+}
+
+/// The URLs under which a location is registered.
+pub(crate) async fn spellings(member: &Member, url: &str) -> Vec<String> {
+    let (known, url) = (member.reader().keys().locations().clone(), url.to_owned());
+    let is_same = move |known: &String| Repository::is_same_location(known, &url);
+    member.offload().run(move || known.into_iter().filter(is_same).collect()).await
 }
 
 /// Registers a backup location. Afterwards this member has applied every erasure that does not reach the location by

@@ -2,7 +2,7 @@
 //!
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
-mod location;
+pub(crate) mod location;
 mod repetition;
 
 use std::path::PathBuf;

@@ -43,7 +43,7 @@ impl Update {
 }
 
 /// Whether a location is a folder on the machines of the nodes.
-pub(super) fn is_local(url: &str) -> bool {
+pub fn is_local(url: &str) -> bool {
     Url::parse(url).is_ok_and(|url| url.scheme() == "file")
 }
 

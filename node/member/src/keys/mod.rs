@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) use commands::random;
 pub use commands::{KeyError, create, erase, propose};
+pub use copies::is_local;
 use parking_lot::Mutex;
 use reckon_backup::NewPlace;
 use reckon_base::metrics::Metrics;

@@ -177,8 +177,10 @@ async fn repeated_erasure_reaches_a_remounted_location() {
     let (node, (folder, url)) = (&store.nodes[0], back_up(&store.nodes[0]));
     let away = TempDir::new().unwrap();
     fs::rename(folder.path(), away.path()).unwrap();
-    let refused = reckon_fails(node, &["backup", "create", "--to", &url]);
-    assert!(refused.contains("whether its volume is mounted"), "{refused}");
+    for spelling in [url.clone(), format!("{url}/"), url.replace("file://", "file://localhost/.")] {
+        let refused = reckon_fails(node, &["backup", "create", "--to", &spelling]);
+        assert!(refused.contains("whether its volume is mounted"), "{spelling}: {refused}");
+    }
     reckon(node, &["key", "forget-location", &url]);
     reckon(node, &["backup", "create", "--to", &url]);
     client.erase_stream("user-1").await.unwrap();
