@@ -13,6 +13,8 @@ use crate::access::{ImagePullSecret, ServiceAccountMetadata, TrustedCertificates
 use crate::archive::ArchiveSpec;
 use crate::backup::{BackupSpec, RestoreFrom};
 use crate::definitions::{EncryptionSpec, LinkSpec, SchemaSpec};
+use crate::monitoring::MonitoringSpec;
+use crate::read_replicas::ReadReplicas;
 use crate::remediation::RemediationSpec;
 use crate::retention::RetentionSpec;
 use crate::schema;
@@ -92,6 +94,8 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
         .message("metadata.name must have at most 52 characters: pods, Services and labels are named after it"),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message("metadata.name must start with a letter and consist of lower-case letters, digits and '-': Services are named after it"),
+    validation = Rule::new("!has(self.spec.readReplicas) || size(self.metadata.name) <= 47")
+        .message("metadata.name must have at most 47 characters with spec.readReplicas: their StatefulSet is <name>-read"),
     validation = Rule::new("has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) && (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)")
         .message("spec.restoreFrom is immutable: only a new store can be restored"),
     validation = Rule::new("!has(oldSelf.spec.encryption) || has(self.spec.encryption)")
@@ -115,6 +119,10 @@ pub struct EventStoreSpec {
     )]
     pub replicas: i32,
 
+    /// Further pods that serve reads, behind the Service `<name>-read`. They do not count for the quorum or for `Ready`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_replicas: Option<ReadReplicas>,
+
     /// The container image of the nodes. Absent: the image that belongs to the operator's version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
@@ -132,6 +140,10 @@ pub struct EventStoreSpec {
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     #[schemars(schema_with = "schema::free_form")]
     pub config: serde_json::Map<String, serde_json::Value>,
+
+    /// The log level, and the export of spans and logs by OpenTelemetry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub monitoring: Option<MonitoringSpec>,
 
     /// Additional labels and annotations for the pods.
     #[serde(default, skip_serializing_if = "PodMetadata::is_empty")]

@@ -9,7 +9,9 @@ mod backup;
 mod definitions;
 mod duration;
 mod event_store;
+mod monitoring;
 pub mod pods;
+mod read_replicas;
 mod remediation;
 mod retention;
 mod schema;
@@ -32,6 +34,8 @@ pub use event_store::{
     NetworkAccess, PodMetadata, REPLICAS_DEFAULT, ReclaimPolicy, Resources, Scheduling, Services,
     Storage, THRESHOLD_PERCENT_DEFAULT, Updates,
 };
+pub use monitoring::{MonitoringSpec, OtlpProtocol, OtlpSpec};
+pub use read_replicas::{ReadReplicas, ReadReplicasStatus};
 pub use remediation::{
     Holding, Progress, QUORUM_LOSS_GRACE_DEFAULT, Remediation, RemediationKind, RemediationRecord,
     RemediationSpec,

@@ -15,6 +15,9 @@ pub const LABEL_STORE: &str = "reckon.dev/store";
 /// The label with the Raft role of a pod's node: `leader`, `follower`, `learner` or `none`.
 pub const LABEL_ROLE: &str = "reckon.dev/role";
 
+/// The label that tells voters (`node`) from read replicas (`read-replica`).
+pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
+
 /// The container of the pod that runs the node.
 pub const NODE_CONTAINER: &str = "node";
 
@@ -51,12 +54,12 @@ pub fn audience(namespace: &str, store: &str) -> String {
     format!("reckon://{namespace}/{store}")
 }
 
-/// The labels that all pods of a store have, and no other pod has.
+/// The labels that all pods of a store have, except its read replicas, and no other pod has.
 pub fn selector_labels(store: &str) -> BTreeMap<String, String> {
     [
         ("app.kubernetes.io/name", "reckon"),
         ("app.kubernetes.io/instance", store),
-        ("app.kubernetes.io/component", "node"),
+        (LABEL_COMPONENT, "node"),
         (LABEL_STORE, store),
     ]
     .into_iter()
@@ -64,9 +67,27 @@ pub fn selector_labels(store: &str) -> BTreeMap<String, String> {
     .collect()
 }
 
+/// The labels that select the read replicas of a store.
+pub fn read_replica_labels(store: &str) -> BTreeMap<String, String> {
+    let mut labels = selector_labels(store);
+    labels.insert(LABEL_COMPONENT.to_owned(), "read-replica".to_owned());
+    labels
+}
+
+/// The labels that select the pods of a store together with its read replicas.
+pub fn member_labels(store: &str) -> BTreeMap<String, String> {
+    let mut labels = selector_labels(store);
+    labels.remove(LABEL_COMPONENT);
+    labels
+}
+
 /// The labels of a store's pods as a selector text, for the scale subresource and for list requests.
 pub fn selector_text(store: &str) -> String {
-    let labels = selector_labels(store);
+    as_selector_text(&selector_labels(store))
+}
+
+/// Labels as a selector text.
+pub fn as_selector_text(labels: &BTreeMap<String, String>) -> String {
     labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
 }
 

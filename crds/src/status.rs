@@ -12,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::{BackupStatus, RestoreFrom};
+use crate::read_replicas::ReadReplicasStatus;
 use crate::remediation::{Progress, Remediation, RemediationRecord};
 use crate::retention::RetentionStatus;
 use crate::schema;
@@ -42,6 +43,8 @@ pub mod condition {
     pub const RETENTION_APPLIED: &str = "RetentionApplied";
     /// The pods have the URL in `spec.archive`. Absent without it. `Ready` does not depend on this condition.
     pub const ARCHIVE_CONFIGURED: &str = "ArchiveConfigured";
+    /// The specified read replicas serve reads. Absent without them. `Ready` does not depend on this condition.
+    pub const READ_REPLICAS_READY: &str = "ReadReplicasReady";
     /// The store has the specified encryption rules, schemas and links. Absent without any.
     pub const DEFINITIONS_APPLIED: &str = "DefinitionsApplied";
     /// All members require TLS and credentials, and have loaded the specified grants.
@@ -114,6 +117,10 @@ pub struct EventStoreStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["nodeID".into()]))]
     pub members: Vec<MemberStatus>,
+
+    /// The read replicas. Absent without them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_replicas: Option<ReadReplicasStatus>,
 
     /// The pod of the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,6 +6,7 @@
 pub mod command;
 pub mod config;
 pub mod logging;
+pub mod monitoring;
 pub mod serve;
 pub mod server;
 

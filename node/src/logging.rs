@@ -2,20 +2,23 @@
 
 use std::io::{self, IsTerminal as _};
 
-use tracing_subscriber::EnvFilter;
+use reckon_telemetry::{LogExport, log_level};
 use tracing_subscriber::filter::{LevelFilter, ParseError};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, Layer as _, fmt, reload};
 
 use crate::config::{LogFormat, LoggingConfig};
 
 /// Libraries that log details at `info`. A setting for the same library in `logging.level` overrides this one.
-const QUIET: &str = "openraft=warn,hickory_resolver=warn,hickory_net=warn,hickory_proto=warn,h2=info,hyper=info,tower=info";
+const QUIET: &str = "openraft=warn,opentelemetry=warn,hickory_resolver=warn,hickory_net=warn,hickory_proto=warn,h2=info,hyper=info,tower=info";
 
 /// The name under which `logging.level` addresses all crates of the node.
 const NODE: &str = "reckon_node";
 
 /// Where each crate is below [`NODE`]. So `reckon_node::raft` also selects `reckon_raft`. A module that is not
 /// below the place of its crate names its target in each log line.
-const MODULES: [(&str, &str); 13] = [
+const MODULES: [(&str, &str); 14] = [
     ("", "reckon_base"),
     ("", "reckon_net"),
     ("", "reckon_data"),
@@ -23,6 +26,7 @@ const MODULES: [(&str, &str); 13] = [
     ("", "reckon_retention"),
     ("::log", "reckon_log"),
     ("::raft", "reckon_raft"),
+    ("::telemetry", "reckon_telemetry"),
     ("::backup", "reckon_backup"),
     ("::health", "reckon_health"),
     ("::delivery", "reckon_delivery"),
@@ -49,15 +53,21 @@ pub enum LoggingError {
 
 /// Sets up logging for the whole process. May be called once.
 pub fn init(config: &LoggingConfig) -> Result<(), LoggingError> {
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter(&config.level)?)
-        .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal());
-    let set = match config.format {
-        LogFormat::Text => builder.try_init(),
-        LogFormat::Json => builder.json().flatten_event(true).try_init(),
+    let (levels, handle) = reload::Layer::new(filter(&config.level)?);
+    let lines = fmt::layer().with_writer(io::stderr).with_ansi(io::stderr().is_terminal());
+    let lines = match config.format {
+        LogFormat::Text => lines.boxed(),
+        LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
-    set.map_err(|_| LoggingError::Again)
+    let subscriber = tracing_subscriber::registry().with(levels).with(lines).with(LogExport);
+    subscriber.try_init().map_err(|_| LoggingError::Again)?;
+    let apply = move |level: &str| {
+        let new = filter(level).map_err(|error| error.to_string())?;
+        tracing::info!(to = level, "the log level changes");
+        handle.reload(new).map_err(|error| error.to_string())
+    };
+    log_level::install(config.level.clone(), Box::new(apply));
+    Ok(())
 }
 
 /// Converts `logging.level` to a filter.
@@ -99,7 +109,6 @@ fn for_all_crates(level: &str) -> String {
 #[cfg(test)]
 mod tests {
     use tracing::Level;
-    use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
 

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use clap::Parser as _;
 use reckon_node::command::{Cli, Command, check_local};
 use reckon_node::config::Config;
-use reckon_node::{keys, logging, serve};
+use reckon_node::{keys, logging, monitoring, serve};
 use reckon_security::secrets;
 use tikv_jemallocator::Jemalloc;
 
@@ -16,7 +16,7 @@ use tikv_jemallocator::Jemalloc;
 static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
-    match run() {
+    let code = match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let error = secrets::hide(&format!("{error:#}"));
@@ -27,7 +27,9 @@ fn main() -> ExitCode {
             }
             ExitCode::FAILURE
         }
-    }
+    };
+    reckon_telemetry::finish();
+    code
 }
 
 #[allow(clippy::print_stdout, reason = "two flags request output")]
@@ -58,6 +60,7 @@ fn run() -> anyhow::Result<()> {
         check_local(&config)?;
     }
     logging::init(&config.logging)?;
+    monitoring::start(&config).context("the thread for monitoring cannot start")?;
     if is_dev {
         keys::folder::provide_for_development(
             &mut config.encryption.master_keys_dir,

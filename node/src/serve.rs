@@ -28,7 +28,7 @@ use reckon_health::raft::NodeProbes;
 use reckon_log as log;
 use reckon_log::files::{Directory, Disk, Space};
 use reckon_member::node::Node;
-use reckon_member::{formation, node, shutdown};
+use reckon_member::{formation, node, read_replica, shutdown};
 use reckon_net::discovery::{self, Discovery};
 use reckon_net::port::Port;
 use reckon_net::security::acceptor::Side;
@@ -42,7 +42,7 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
-use crate::config::{Config, FormationMode, HealthConfig, ProbeType};
+use crate::config::{Config, FormationConfig, FormationMode, HealthConfig, ProbeType};
 use crate::{config, server};
 
 /// Runs a node in this process until SIGTERM or SIGINT. Returns an error if Raft fails. `release_memory` returns memory
@@ -115,9 +115,8 @@ async fn serve(
     let (store, disk) =
         open_volume(&config, memory_limit).await.context("the volume cannot be opened")?;
     let new_place = detect_copy(&config, &store);
-    let discovery = Arc::clone(&found.discovery);
     let options =
-        node_options(&config, &metrics, environment, security, discovery, disk, memory_limit);
+        node_options(&config, &metrics, environment, security, found.discovery, disk, memory_limit);
     let opening = Node::open(options, store, consensus.clone());
     let node = tokio::select! {
         opened = opening => opened.context("the node cannot start")?,
@@ -154,15 +153,7 @@ async fn serve(
         let running = supervise("discovery", metrics.clone(), move || task.clone().run());
         consensus.spawn(running);
     }
-    if config.formation.mode == FormationMode::Expect {
-        let form = formation::form(
-            node.clone(),
-            found.discovery,
-            config.formation.expect,
-            config.formation.cluster_id.clone(),
-        );
-        consensus.spawn(form);
-    }
+    start_formation(&config.formation, &node, &consensus);
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         volume_id = node.volume_id(),
@@ -189,6 +180,22 @@ async fn serve(
     // Raft has stopped, so a connection that is still open has nothing to send.
     let _ = tokio::time::timeout(limits::CONNECTIONS_CLOSE_TIMEOUT, rest).await;
     ended
+}
+
+/// Starts the tasks that change the membership without an operator.
+fn start_formation(formation: &FormationConfig, node: &Node, consensus: &Handle) {
+    let (discovery, cluster_id) =
+        (Arc::clone(&node.options().discovery), formation.cluster_id.clone());
+    match formation.mode {
+        FormationMode::Operator => {}
+        FormationMode::Expect => {
+            consensus.spawn(formation::form(node.clone(), discovery, formation.expect, cluster_id));
+        }
+        FormationMode::Replica => {
+            consensus.spawn(read_replica::follow(node.clone(), cluster_id));
+        }
+    }
+    consensus.spawn(read_replica::remove_silent(node.clone()));
 }
 
 fn log_server_end<E: Display>(server: &str, ended: Result<Result<(), E>, tokio::task::JoinError>) {
@@ -284,8 +291,10 @@ fn node_options(
         peer_address: config.advertised_peer(),
         expect: match config.formation.mode {
             FormationMode::Expect => config.formation.expect,
-            FormationMode::Operator => 0,
+            FormationMode::Operator | FormationMode::Replica => 0,
         },
+        replica_lag_max: (config.formation.mode == FormationMode::Replica)
+            .then(|| millis(config.replica.lag_ms_max)),
         discovery,
         member: member::Options {
             disk,
@@ -328,6 +337,7 @@ fn node_options(
                 voters_min: config.formation.expect as usize,
             },
             environment,
+            metrics: metrics.storage().clone(),
         },
         security,
         start_time_us,

@@ -34,7 +34,7 @@ groups:
           summary: '{{ $value }} members of store {{ $labels.store }} in {{ $labels.namespace }} do not answer the probes of another member'
           runbook: '`reckon health` shows which members cannot reach each other, and why. If only some members report failed probes, the network between the members is interrupted.'
       - alert: ReckonMembersMissing
-        expr: 'max by (namespace, store) (reckon_members{role="voter"}) - count by (namespace, store) (reckon_start_time_seconds) > 0'
+        expr: 'max by (namespace, store) (reckon_members{role="voter"}) - sum by (namespace, store) (reckon_raft_role{role!="learner"}) > 0'
         for: 5m
         labels:
           severity: warning

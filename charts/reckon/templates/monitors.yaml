@@ -22,7 +22,8 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: reckon
-      app.kubernetes.io/component: node
+    matchExpressions:
+      - { key: app.kubernetes.io/component, operator: In, values: [node, read-replica] }
   podMetricsEndpoints:
     - port: http
       path: /metrics

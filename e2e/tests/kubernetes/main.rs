@@ -19,6 +19,7 @@ mod manual;
 mod memory;
 mod operations;
 mod plugin;
+mod read_replicas;
 mod releases;
 mod remediation;
 mod scaling;
@@ -66,6 +67,7 @@ const TESTS: &[Test] = tests![
     Namespace: security::plain_store_is_secured_without_refused_appends,
     Namespace: sidecar::sidecar_survives_failover_and_rollover,
     Namespace: gateway::gateway_loses_nothing_and_separates_stores,
+    Namespace: read_replicas::read_replicas_serve_without_affecting_the_store,
     Namespace: operations::broken_image_stops_rollout_after_one_pod,
     Namespace: failures::killing_leaders_loses_no_acknowledged_event,
     Namespace: maintenance::member_with_lost_volume_is_replaced,

@@ -16,6 +16,7 @@ pub mod selector;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod text;
+pub mod trace;
 
 pub use client::Client;
 pub use event_id::{FOREIGN_ID_NAMESPACE, canonical_id, event_id, foreign_event_id};

@@ -8,6 +8,7 @@
 
 mod aggregates;
 mod archives;
+mod changes;
 mod connections;
 mod definition;
 mod discovery;
@@ -22,6 +23,7 @@ mod scavenges;
 mod schemas;
 mod security;
 mod snapshots;
+mod storage;
 mod subscriptions;
 mod upcasts;
 
@@ -30,6 +32,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub use aggregates::AggregateMetrics;
 pub use archives::ArchiveMetrics;
+pub use changes::ChangeMetrics;
 pub use connections::ConnectionMetrics;
 use definition::{Definition, Family};
 pub use discovery::{DiscoveryMetrics, Ignored};
@@ -49,6 +52,7 @@ pub use scavenges::{ScavengeCause, ScavengeMetrics, Tally};
 pub use schemas::SchemaMetrics;
 pub use security::SecurityMetrics;
 pub use snapshots::{SnapshotMetrics, SnapshotObserved, SnapshotOperation};
+pub use storage::StorageMetrics;
 pub use subscriptions::{Counters, FollowerObserved, SubscriptionMetrics, SubscriptionsView};
 use tonic::{Code, Status};
 pub use upcasts::UpcastMetrics;
@@ -143,7 +147,12 @@ const RAFT_LEADER_CHANGES: Definition = Definition::counter(
 const MEMBERS: Definition = Definition::gauge(
     "reckon_members",
     &["role"],
-    "Members of the store by role (voter or learner), according to this node's membership",
+    "Members of the store by role (voter or learner, which includes read replicas), according to this node's membership",
+);
+const REPLICA_LAG: Definition = Definition::gauge(
+    "reckon_read_replica_lag_seconds",
+    &[],
+    "The most time by which this read replica is behind the leader; +Inf until it has caught up, and 0 on other nodes",
 );
 const LOG_FSYNC_DURATION: Definition = Definition::histogram(
     "reckon_log_fsync_duration_seconds",
@@ -216,6 +225,7 @@ const ALL: &[&Definition] = &[
     &RAFT_APPLIED,
     &RAFT_LEADER_CHANGES,
     &MEMBERS,
+    &REPLICA_LAG,
     &LOG_FSYNC_DURATION,
     &LOG_BYTES,
     &DISK_BYTES,
@@ -324,6 +334,9 @@ struct Inner {
     backup_failures: CounterFamily<1>,
     task_restarts: CounterFamily<1>,
     aggregates: AggregateMetrics,
+    changes: ChangeMetrics,
+    storage: StorageMetrics,
+    replica_lag: Gauge,
     upcasts: UpcastMetrics,
     connections: ConnectionMetrics,
     discovery: DiscoveryMetrics,
@@ -388,6 +401,9 @@ impl Metrics {
             backup_failures: BACKUP_FAILURES.register(&registry),
             task_restarts: TASK_RESTARTS.register(&registry),
             aggregates: AggregateMetrics::new(&registry),
+            changes: ChangeMetrics::new(&registry),
+            storage: StorageMetrics::new(&registry),
+            replica_lag: REPLICA_LAG.register(&registry),
             upcasts: UpcastMetrics::new(&registry),
             connections: ConnectionMetrics::new(&registry),
             discovery: DiscoveryMetrics::new(&registry),
@@ -420,6 +436,7 @@ impl Metrics {
             &aggregates::ALL,
             &archives::ALL,
             &upcasts::ALL,
+            &changes::ALL,
             &connections::ALL,
             &discovery::ALL,
             &health::ALL,
@@ -431,6 +448,7 @@ impl Metrics {
             &schemas::ALL,
             &security::ALL,
             &snapshots::ALL,
+            &storage::ALL,
             &subscriptions::ALL,
             &process::ALL,
         ];
@@ -475,6 +493,7 @@ impl Metrics {
         for (role, number) in [("voter", view.voters), ("learner", view.learners)] {
             inner.members.with([role]).set(number as u64);
         }
+        inner.changes.count_members(view.voters, view.voters + view.learners);
         // A time without a leader does not count as a change: the next leader may be the same as before.
         if let Some(leader) = view.leader
             && inner.last_leader.lock().replace(leader) != Some(leader)
@@ -503,6 +522,21 @@ impl Metrics {
     /// Counts the restart of a background task that failed.
     pub fn count_restart(&self, task: &'static str) {
         self.0.task_restarts.with([task]).inc();
+    }
+
+    /// Sets the lag of a read replica. `None`: it has not caught up yet.
+    pub fn set_replica_lag(&self, lag: Option<Duration>) {
+        self.0.replica_lag.set(lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64()));
+    }
+
+    /// The counters of changes.
+    pub fn changes(&self) -> &ChangeMetrics {
+        &self.0.changes
+    }
+
+    /// The metrics of the sealed files.
+    pub fn storage(&self) -> &StorageMetrics {
+        &self.0.storage
     }
 
     /// The metrics of imports.

@@ -19,7 +19,7 @@ use crate::commands::Command;
 use crate::failure::Failure;
 use crate::format::Format;
 use crate::output::Output;
-use crate::process::runtime;
+use crate::process::{in_callers_trace, runtime};
 
 /// The program name by which `kubectl` finds the plugin `reckon`.
 const KUBECTL_PLUGIN: &str = "kubectl-reckon";
@@ -110,8 +110,8 @@ impl Args {
         {
             credentials.token = token.read_token_to_verify()?;
         }
-        runtime(matches!(self.command, Command::Bench(_)))?
-            .block_on(self.command.run(|| self.connection.client(), output))
+        let runtime = runtime(matches!(self.command, Command::Bench(_)))?;
+        runtime.block_on(in_callers_trace(self.command.run(|| self.connection.client(), output)))
     }
 }
 

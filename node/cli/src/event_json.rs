@@ -60,6 +60,8 @@ pub struct Printed<'a> {
     encryption_key: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
     upcast_error: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    traceparent: &'a str,
 }
 
 impl<'a> Printed<'a> {
@@ -104,6 +106,7 @@ impl<'a> From<&'a v1::Event> for Printed<'a> {
             erased: event.erased,
             encryption_key: &event.encryption_key,
             upcast_error: &event.upcast_error,
+            traceparent: &event.traceparent,
         }
     }
 }
@@ -186,6 +189,8 @@ pub struct Line {
     encryption_key: Option<String>,
     #[serde(default, rename = "upcast_error")]
     _upcast_error: Option<IgnoredAny>,
+    #[serde(default, rename = "traceparent")]
+    _traceparent: Option<IgnoredAny>,
 }
 
 /// An event to append, parsed from a line.
@@ -257,6 +262,7 @@ impl Line {
             erased: line.erased.unwrap_or_default(),
             encryption_key: line.encryption_key.unwrap_or_default(),
             upcast_error: String::new(),
+            traceparent: String::new(),
         })
     }
 

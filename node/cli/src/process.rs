@@ -2,6 +2,7 @@
 
 use std::num::NonZeroUsize;
 
+use reckon_api::trace::TraceParent;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -36,3 +37,12 @@ pub fn runtime(is_bench: bool) -> Result<Runtime, Failure> {
     };
     built.map_err(Failure::Runtime)
 }
+
+/// Runs a command in the trace that the variable `TRACEPARENT` names, if it is valid.
+pub fn in_callers_trace<F: Future>(command: F) -> impl Future<Output = F::Output> {
+    let context = std::env::var(TRACE_VARIABLE).ok().and_then(|text| text.trim().parse().ok());
+    TraceParent::scope(context, Box::pin(command))
+}
+
+/// The variable in which OpenTelemetry passes a trace context to a child process.
+pub const TRACE_VARIABLE: &str = "TRACEPARENT";

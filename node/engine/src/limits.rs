@@ -328,8 +328,9 @@ pub const OPEN_FILES_MAX: u64 = 1 << 20;
 /// File descriptors that are reserved for the log, the catalogue, a seal, a merge, and connections to other
 /// members and to backup repositories.
 pub const OWN_FILES: u64 = 80;
-/// Connections to the peer port: about eight from each other member of the largest store.
-pub const PEER_CONNECTIONS_MAX: usize = 64;
+/// Connections to the peer port: about eight from each other voter of the largest store, and six from each read
+/// replica.
+pub const PEER_CONNECTIONS_MAX: usize = 112;
 /// Connections to the HTTP port: probes of the kubelet, Prometheus, and administrators.
 pub const HTTP_CONNECTIONS_MAX: usize = 16;
 

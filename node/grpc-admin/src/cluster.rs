@@ -4,6 +4,7 @@
 //! is restored. The nonce of a fence identifies the fence in later requests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::TryFutureExt as _;
 use reckon_api::{Reason, v1};
@@ -20,10 +21,11 @@ use reckon_raft::proposer::ProposeError;
 use reckon_raft::{Member, PeerNode, wire};
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{
-    Forwarder, MEMBERSHIP_TIMEOUT, Route, deadline_exceeded, membership_log_id, was_forwarded,
+    Forwarder, MEMBERSHIP_TIMEOUT, Route, deadline_exceeded, membership_log_id,
 };
 use reckon_requests::refusals::{IntoStatus, OrStatus as _};
 use reckon_requests::{deadline, not_decided, outcome_or_status, serve};
+use reckon_telemetry::log_level;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
@@ -43,8 +45,7 @@ serve!(Cluster for ClusterService, control);
 macro_rules! decide {
     ($self:ident, $request:ident, $method:ident, |$member:ident, $message:ident| $here:expr) => {{
         let $member = $self.member()?;
-        let deadline = deadline::of($request.metadata(), MEMBERSHIP_TIMEOUT);
-        let arrival = Arrival { forwarded: was_forwarded($request.metadata()), deadline };
+        let arrival = Arrival::of($request.metadata(), MEMBERSHIP_TIMEOUT);
         let route = Route::without_retries(&$self.forwarder, &$member, arrival);
         let call = |leader: Channel, request: Request<_>| async move {
             ClusterClient::new(leader).$method(request).await
@@ -54,7 +55,7 @@ macro_rules! decide {
             Ok(response.into_inner())
         } else {
             let $message = $request.into_inner();
-            with_deadline(deadline, $here).await
+            with_deadline(arrival.deadline, $here).await
         }
     }};
 }
@@ -167,6 +168,21 @@ impl ClusterService {
         Ok(v1::CheckMemoryResponse { stats: Some(self.memory.check().await) })
     }
 
+    async fn set_log_level(
+        &self,
+        request: Request<v1::SetLogLevelRequest>,
+    ) -> Result<v1::SetLogLevelResponse, Status> {
+        let v1::SetLogLevelRequest { level, duration_ms } = request.into_inner();
+        let invalid = |why: String| Reason::InvalidArgument.status(why, [("field", "level")]);
+        let (bytes, maximum) = (level.len(), limits::LOG_LEVEL_BYTES_MAX);
+        if bytes > maximum {
+            return Err(invalid(format!("level has {bytes} bytes, must have at most {maximum}")));
+        }
+        let duration = (duration_ms > 0).then(|| Duration::from_millis(duration_ms));
+        let level = Some(level).filter(|level| !level.is_empty());
+        Ok(v1::SetLogLevelResponse { level: log_level::request(level, duration).map_err(invalid)? })
+    }
+
     async fn discover(
         &self,
         _request: Request<v1::DiscoverRequest>,
@@ -211,6 +227,7 @@ impl ClusterService {
                 peer_address: message.peer_address,
                 client_address: message.client_address,
                 volume_id: message.volume_id,
+                read_replica: message.read_replica,
             };
             let seen = membership_log_id(message.seen).map(wire::log_id_from_wire);
             membership_response(member.add_learner(message.node_id, node, seen).await)

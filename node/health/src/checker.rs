@@ -116,10 +116,12 @@ impl Checker {
         }
     }
 
-    /// Requests the status of all members in parallel, and of this node even if it is not in the membership.
+    /// Requests the status of all members in parallel, and of this node even if it is not in the membership. A read replica
+    /// is part of its own checks only.
     async fn request_all(&self, member: &Member, membership: &v1::Membership) -> Vec<MemberAnswer> {
         let own = member.identity().node_id;
         let mut members = membership.members.clone();
+        members.retain(|other| !other.read_replica || other.node_id == own);
         if !members.iter().any(|known| known.node_id == own) {
             members.push(v1::Member { node_id: own, ..v1::Member::default() });
         }

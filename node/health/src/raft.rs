@@ -49,6 +49,9 @@ pub async fn observe(node: Node, probes: NodeProbes, metrics: Metrics) {
                 joined = true;
             }
             update_metrics(&member, &metrics);
+            if node.is_read_replica() {
+                metrics.set_replica_lag(node.replica_lag());
+            }
             let answers = node.live().await;
             if let Err(why) = &answers {
                 tracing::error!(why, "Raft does not respond");
@@ -76,6 +79,8 @@ fn update_metrics(member: &Member, metrics: &Metrics) {
         learners: raft.membership_config.membership().learner_ids().count(),
     });
     metrics.set_log_bytes(member.log().bytes_on_disk());
+    let sealed_bytes = member.store().checkpoint().map_or(0, |it| it.file_bytes());
+    metrics.storage().set_bytes(sealed_bytes, member.store().cache_bytes());
     let intake = member.intake();
     if let (Some(total), Some(available)) = (intake.disk_total(), intake.disk_available()) {
         metrics.set_disk_space(total, available);

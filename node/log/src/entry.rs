@@ -151,6 +151,10 @@ fn put_membership(bytes: &mut Vec<u8>, membership: &Membership) {
             bytes.extend_from_slice(text.as_bytes());
         }
     }
+    // The ids of read replicas fill the rest. Without any, members below feature level 7 can read the entry.
+    for (id, _) in membership.nodes().filter(|(_, node)| node.read_replica) {
+        bytes.put_u64_le(*id);
+    }
 }
 
 fn get_membership(bytes: &mut Bytes) -> Result<Membership, EntryError> {
@@ -171,8 +175,13 @@ fn get_membership(bytes: &mut Bytes) -> Result<Membership, EntryError> {
             peer_address: get_text(bytes)?,
             client_address: get_text(bytes)?,
             volume_id: get_text(bytes)?,
+            read_replica: false,
         };
         nodes.insert(id, node);
+    }
+    while let Ok(id) = bytes.try_get_u64_le() {
+        let unknown = || EntryError::Membership(format!("the read replica {id} is not a member"));
+        nodes.get_mut(&id).ok_or_else(unknown)?.read_replica = true;
     }
     Membership::new(configs, nodes).map_err(|error| EntryError::Membership(error.to_string()))
 }

@@ -46,6 +46,8 @@ pub struct PeerNode {
     pub client_address: String,
     /// The volume that the member's node id was allocated for.
     pub volume_id: String,
+    /// The member is a learner that is never promoted.
+    pub read_replica: bool,
 }
 
 /// A Raft log entry.

@@ -4,7 +4,7 @@
 //! `expect: N` makes the nodes form the store themselves. They do so only when all N nodes answer, are empty and name
 //! the same set of peers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -144,9 +144,16 @@ async fn step(
     if let Some(member) = node.member() {
         return advance_member(node, &member, expect, discovery, connections).await;
     }
-    let peers = discover(discovery).await?;
+    let mut peers = discover(discovery).await?;
+    let mut answers = Vec::new();
+    for (peer, answer) in probe_all(connections, &peers).await {
+        if answer.read_replica {
+            peers.remove(&peer);
+        } else {
+            answers.push(answer);
+        }
+    }
     node.set_expects(peers.iter().cloned().collect());
-    let answers = probe_all(connections, &peers).await;
 
     if let Some(formed) = answers.iter().find(|answer| !answer.cluster_id.is_empty()) {
         let clusters: BTreeSet<_> = answers
@@ -232,6 +239,7 @@ async fn advance_member(
                 |mut client| async move { client.promote(request).await },
             )
             .await
+            .map(|()| RoundEnd::Again)
         }
         Some(_learner) => Err(format!(
             "the store has {expect} voters already: this node stays a learner until a voter is removed"
@@ -245,25 +253,37 @@ async fn advance_member(
                     .map_err(|error| format!("cannot found the store: {error}"))?;
                 return Ok(RoundEnd::Again);
             }
-            let peer = node.peer_node();
-            // This node has not received a membership yet; the leader checks the request.
-            let request = v1::AddLearnerRequest {
-                node_id: own,
-                seen: None,
-                peer_address: peer.peer_address,
-                client_address: peer.client_address,
-                name: peer.name,
-                volume_id: peer.volume_id,
-                epoch: member.identity().epoch,
-            };
             let others = other_members(member, discovery, connections).await?;
-            send_to_first(connections, others, |mut client| {
-                let request = request.clone();
-                async move { client.add_learner(request).await }
-            })
-            .await
+            request_addition(node, member, connections, others).await.map(|()| RoundEnd::Again)
         }
     }
+}
+
+/// Asks the members at these client addresses to add this node as a learner.
+pub(crate) async fn request_addition(
+    node: &Node,
+    member: &Member,
+    connections: &Connections,
+    addresses: Vec<String>,
+) -> Result<(), String> {
+    let peer = node.peer_node();
+    // This node may not have received a membership yet; the leader checks the request.
+    let request = v1::AddLearnerRequest {
+        node_id: member.identity().node_id,
+        seen: None,
+        peer_address: peer.peer_address,
+        client_address: peer.client_address,
+        name: peer.name,
+        volume_id: peer.volume_id,
+        epoch: member.identity().epoch,
+        read_replica: peer.read_replica,
+    };
+    send_to_first(connections, addresses, |mut client| {
+        let mut request = Request::new(request.clone());
+        request.set_timeout(limits::PEER_CALL_TIMEOUT);
+        async move { client.add_learner(request).await }
+    })
+    .await
 }
 
 /// Sends a request to one member after the other until one accepts it. Members forward it to the leader; nodes that
@@ -272,7 +292,7 @@ async fn send_to_first<T, F>(
     connections: &Connections,
     addresses: Vec<String>,
     ask: impl Fn(ClusterClient<Channel>) -> F,
-) -> Result<RoundEnd, String>
+) -> Result<(), String>
 where
     F: Future<Output = Result<tonic::Response<T>, Status>>,
 {
@@ -280,7 +300,7 @@ where
     for address in addresses {
         let channel = connections.open(&address).map_err(|error| error.to_string())?;
         match ask(ClusterClient::new(channel)).await {
-            Ok(_) => return Ok(RoundEnd::Again),
+            Ok(_) => return Ok(()),
             Err(status) => status.message().clone_into(&mut refused),
         }
     }
@@ -301,19 +321,24 @@ async fn other_members(
     let own = member.identity();
     Ok(probe_all(connections, &peers)
         .await
-        .into_iter()
+        .into_values()
         .filter(|peer| peer.cluster_id == own.cluster_id && peer.node_id != own.node_id)
         .map(|peer| peer.client_address)
         .collect())
 }
 
-async fn discover(discovery: &dyn Discovery) -> Result<BTreeSet<String>, String> {
+pub(crate) async fn discover(discovery: &dyn Discovery) -> Result<BTreeSet<String>, String> {
     let peers = discovery.peers().await.map_err(|error| error.to_string())?;
     Ok(peers.iter().map(ToString::to_string).collect())
 }
 
-async fn probe_all(connections: &Connections, peers: &BTreeSet<String>) -> Vec<v1::ProbeResponse> {
-    let probes = peers.iter().map(|peer| probe(connections, peer));
+/// The answers, by the addresses of the peers.
+async fn probe_all(
+    connections: &Connections,
+    peers: &BTreeSet<String>,
+) -> BTreeMap<String, v1::ProbeResponse> {
+    let probes =
+        peers.iter().map(async |peer| Some((peer.clone(), probe(connections, peer).await?)));
     futures::future::join_all(probes).await.into_iter().flatten().collect()
 }
 

@@ -6,5 +6,6 @@ pub mod formation;
 pub mod incarnation;
 pub mod keys;
 pub mod node;
+pub mod read_replica;
 pub mod recovery;
 pub mod shutdown;

@@ -11,6 +11,7 @@ mod status;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 pub use error::NodeError;
 use reckon_api::v1;
@@ -24,6 +25,7 @@ use reckon_net::discovery::Discovery;
 use reckon_net::security::Security;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
 
 use crate::keys::LocalKeys;
 use crate::recovery::fenced_member::FencedMember;
@@ -45,6 +47,8 @@ pub struct Options {
     pub peer_address: String,
     /// The number of members that form a store without an operator; 0: an operator forms it.
     pub expect: u32,
+    /// Set for a read replica: the longest time by which its state may be behind that of the leader.
+    pub replica_lag_max: Option<Duration>,
     /// Finds the addresses of other nodes.
     pub discovery: Arc<dyn Discovery>,
     pub member: member::Options,
@@ -80,6 +84,8 @@ pub(crate) struct Shared {
     pub(crate) last_holdings: Mutex<Option<Holdings>>,
     pub(crate) recovered: AtomicBool,
     pub(crate) caught_up: AtomicBool,
+    /// The last time at which the leader had no more than this read replica has now.
+    pub(crate) current_at: parking_lot::Mutex<Option<Instant>>,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) expects: parking_lot::Mutex<Vec<String>>,
     keys: LocalKeys,
@@ -130,6 +136,7 @@ impl Node {
                 last_holdings: Mutex::default(),
                 recovered: AtomicBool::new(false),
                 caught_up: AtomicBool::new(false),
+                current_at: parking_lot::Mutex::default(),
                 draining: watch::Sender::new(false),
                 expects: parking_lot::Mutex::default(),
                 keys: LocalKeys::default(),
@@ -260,6 +267,7 @@ impl Node {
             client_address: self.options().client_address.clone(),
             expect: self.options().expect,
             now_us: (self.environment().clock)(),
+            read_replica: self.is_read_replica(),
         }
     }
 
@@ -271,6 +279,7 @@ impl Node {
             peer_address: options.peer_address.clone(),
             client_address: options.client_address.clone(),
             volume_id: self.volume_id(),
+            read_replica: self.is_read_replica(),
         }
     }
 
@@ -288,6 +297,7 @@ impl Node {
         if cluster_id.is_empty() {
             return Err(NodeError::EmptyClusterId);
         }
+        let node = PeerNode { read_replica: false, ..node };
         let member = match self.member() {
             None => {
                 let identity = Identity {
@@ -348,7 +358,7 @@ impl Node {
             format_version: FORMAT_VERSION,
         };
         let Restored { checkpoint, origin, activated, .. } = backup;
-        let node = self.peer_node();
+        let node = PeerNode { read_replica: false, ..self.peer_node() };
         let mut checkpoint = restored::checkpoint(&checkpoint, FIRST_NODE_ID, node, activated)
             .map_err(NodeError::failed(BECOME_MEMBER))?;
         // The backup lacks later revocations, so the store refuses capability tokens from before this time.
@@ -466,6 +476,7 @@ impl Node {
         if !self.shared.caught_up.load(Ordering::SeqCst) {
             return Err("the node is catching up with its store".to_owned());
         }
+        self.check_lag()?;
         if member.installer().busy() {
             return Err("the node is installing a checkpoint".to_owned());
         }

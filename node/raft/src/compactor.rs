@@ -14,6 +14,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reckon_base::limits;
+use reckon_base::metrics::StorageMetrics;
 use reckon_base::offload::Offload;
 use reckon_engine::compaction::{Allowed, Compaction, Step, TIMES_UNTIL_ANY, Task};
 use reckon_engine::storage::{MergePlan, Share, Store, StoreError};
@@ -32,6 +33,7 @@ pub struct Compactor {
     pub engine: SharedEngine,
     pub intake: Arc<Intake>,
     pub offload: Offload,
+    pub metrics: StorageMetrics,
     pub rewriting: Rewriting,
     /// Notifies of new checkpoints.
     pub checkpoints: watch::Receiver<u64>,
@@ -256,7 +258,7 @@ impl Compactor {
             tracing::debug!(bytes = plan.bytes(), "a merge waits for free disk space");
             return Ok(false);
         }
-        let store = self.store.with_reserve(leave);
+        let (store, began) = (self.store.with_reserve(leave), Instant::now());
         match self.offload.run_in_background(move || store.merge(&plan)).await {
             // A reclaim may free the space.
             Err(error) if error.is_temporary() => {
@@ -265,6 +267,7 @@ impl Compactor {
             }
             merged => merged?,
         }
+        self.metrics.observe_merge(began.elapsed());
         self.use_new_files();
         Ok(true)
     }

@@ -15,6 +15,7 @@ use openraft::{Config, ServerState, SnapshotPolicy};
 use parking_lot::RwLock;
 use reckon_base::environment::Environment;
 use reckon_base::limits;
+use reckon_base::metrics::StorageMetrics;
 use reckon_base::offload::Offload;
 use reckon_base::opaque::Opaque;
 use reckon_engine::engine::{self, StateReader};
@@ -70,6 +71,7 @@ pub struct Options {
     pub proposer: proposer::Options,
     pub level: feature_level::Options,
     pub environment: Environment,
+    pub metrics: StorageMetrics,
 }
 
 /// Why a member could not start.
@@ -241,7 +243,7 @@ impl Member {
             tail_at_start,
             snapshot_checks: tokio::sync::RwLock::default(),
         }));
-        let sealer = member.sealer(sends, seals, checkpoints, fail.clone(), options.retain_bytes);
+        let sealer = member.sealer(sends, seals, checkpoints, fail.clone(), options);
         tokio::spawn(sealer.run(member.raft.clone(), to_seal));
         member.start_upkeep(options, repairer, fail);
         Ok(member)
@@ -253,7 +255,7 @@ impl Member {
         seals: Seals,
         checkpoints: watch::Sender<u64>,
         failed: watch::Sender<Option<String>>,
-        retain_bytes: u64,
+        options: &Options,
     ) -> Sealer {
         Sealer {
             store: self.store.clone(),
@@ -263,7 +265,8 @@ impl Member {
             sends,
             seals,
             offload: self.offload.clone(),
-            retain_bytes,
+            retain_bytes: options.retain_bytes,
+            metrics: options.metrics.clone(),
             checkpoints,
             failed,
         }
@@ -296,6 +299,7 @@ impl Member {
             rewriting: Arc::clone(&repairer.fetcher.rewriting),
             checkpoints: self.checkpoints.clone(),
             reclaim_after: options.reclaim_after,
+            metrics: options.metrics.clone(),
             failed: failed.clone(),
         };
         tokio::spawn(compactor.run());

@@ -13,10 +13,12 @@ use openraft::type_config::TypeConfigExt as _;
 use openraft::{EntryPayload, Instant as _, ServerState};
 use reckon_api::v1;
 use reckon_base::limits;
+use reckon_engine::engine::FeatureLevel;
 use reckon_log::types::{LogId, Membership, PeerNode, StoredMembership, TypeConfig};
 
 use super::feature_level::LevelError;
 use super::member::Member;
+use super::proposer::ProposeError;
 use super::wire;
 
 /// Why a membership change was refused. The membership is unchanged, except for `Unknown`.
@@ -76,6 +78,10 @@ impl Member {
         if nodes.get(&node_id) == Some(&node) {
             return Ok(self.membership());
         }
+        if node.read_replica {
+            nodes.retain(|_, known| !known.read_replica || known.peer_address != node.peer_address);
+            self.check_read_replica(node_id, &nodes)?;
+        }
         if let Some(other) = nodes
             .iter()
             .filter(|(known_id, _)| **known_id != node_id)
@@ -101,8 +107,10 @@ impl Member {
     ) -> Result<v1::Membership, MembershipError> {
         let current = self.check_current(seen)?;
         let (mut configs, nodes) = configs_and_nodes(&current);
-        if !nodes.contains_key(&node_id) {
-            return Err(MembershipError::UnknownMember(node_id));
+        if nodes.get(&node_id).ok_or(MembershipError::UnknownMember(node_id))?.read_replica {
+            return Err(MembershipError::Unsafe(format!(
+                "member {node_id} is a read replica, which never becomes a voter"
+            )));
         }
         let voters = single_config(&mut configs)?;
         if !voters.insert(node_id) {
@@ -175,6 +183,31 @@ impl Member {
                 limits::TRANSFER_TIMEOUT.as_secs()
             ))),
         }
+    }
+
+    /// Checks that a node can become a read replica beside these members.
+    fn check_read_replica(
+        &self,
+        node_id: u64,
+        nodes: &BTreeMap<u64, PeerNode>,
+    ) -> Result<(), MembershipError> {
+        let (needed, current) = (FeatureLevel::SEALED_KEYS, self.levels().current());
+        if current < needed {
+            return Err(LevelError::from(ProposeError::Level { needed, current }).into());
+        }
+        if nodes.get(&node_id).is_some_and(|known| !known.read_replica) {
+            return Err(MembershipError::Unsafe(format!(
+                "member {node_id} cannot become a read replica: start the node with an empty data folder"
+            )));
+        }
+        let others = nodes.iter().filter(|(id, known)| known.read_replica && **id != node_id);
+        let maximum = limits::READ_REPLICAS_MAX;
+        if others.count() >= maximum {
+            return Err(MembershipError::Unsafe(format!(
+                "the store has {maximum} read replicas, which is the maximum"
+            )));
+        }
+        Ok(())
     }
 
     fn check_current(&self, seen: Option<LogId>) -> Result<StoredMembership, MembershipError> {
@@ -354,6 +387,7 @@ fn describe(
                 client_address: node.client_address.clone(),
                 name: node.name.clone(),
                 volume_id: node.volume_id.clone(),
+                read_replica: node.read_replica,
                 matched_index: leads.then_some(matched).flatten(),
                 lag_bytes: leads.then(|| if own { 0 } else { bytes_behind(matched) }),
                 last_ack_age_ms: leads

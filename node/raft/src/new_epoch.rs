@@ -50,6 +50,7 @@ pub async fn begin_log(
     // A log must not hold an entry of a later term than its vote.
     log.save_vote(&Vote::new_committed(term, identity.node_id)).await?;
     let voters = vec![BTreeSet::from([identity.node_id])];
+    let node = PeerNode { read_replica: false, ..node };
     let membership = Membership::new(voters, BTreeMap::from([(identity.node_id, node)]))
         .map_err(io::Error::other)?;
     let entry = Entry {

@@ -14,12 +14,14 @@ use std::sync::Arc;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::metrics::Metric;
 use reckon_base::limits;
+use reckon_base::metrics::StorageMetrics;
 use reckon_base::offload::Offload;
 use reckon_engine::engine::{Engine, Sealing};
 use reckon_engine::storage::{Checkpoint, SealInput, Store, StoreError};
 use reckon_log::LogStore;
 use reckon_log::types::StoredMembership;
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 use super::RaftCore;
 use super::intake::{DiskLevel, Intake};
@@ -45,6 +47,7 @@ pub struct Sealer {
     pub sends: SnapshotSends,
     pub seals: Seals,
     pub offload: Offload,
+    pub metrics: StorageMetrics,
     /// Bytes of log that are kept behind a checkpoint.
     pub retain_bytes: u64,
     /// The number of the last seal whose files are part of the state.
@@ -94,7 +97,7 @@ impl Sealer {
                 return Ok(false);
             }
             let (store, overlay, membership) = (store.clone(), sealing.clone(), membership.clone());
-            let intake = Arc::clone(&self.intake);
+            let (intake, began) = (Arc::clone(&self.intake), Instant::now());
             let sealed = self
                 .offload
                 .run(move || {
@@ -115,6 +118,7 @@ impl Sealer {
                 .await;
             match sealed {
                 Ok(checkpoint) => {
+                    self.metrics.observe_seal(began.elapsed());
                     self.engine.write().replace_files(self.store.sealed());
                     self.seals.sealed(&checkpoint);
                     self.checkpoints.send_replace(checkpoint.seal);

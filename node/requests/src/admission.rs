@@ -18,7 +18,7 @@ use crate::decide::Arrival;
 use crate::in_flight::InFlight;
 use crate::pipeline::Options;
 use crate::refusals::OrStatus as _;
-use crate::{consistency, deadline, forward, wire};
+use crate::{consistency, deadline, wire};
 
 /// Admits client requests. All services of a node share it, and so the limits of concurrent requests.
 #[derive(Debug)]
@@ -68,6 +68,7 @@ impl Admission {
     pub fn open_store(&self) -> Result<Arc<Member>, Status> {
         let member = self.node.require_member().or_status()?;
         self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
+        self.node.check_lag().map_err(|why| Reason::NotReady.plain(why))?;
         if self.node.draining() {
             return Err(stopping_status());
         }
@@ -97,8 +98,7 @@ impl Admission {
     }
 
     pub fn arrival<T>(&self, request: &Request<T>) -> Arrival {
-        let forwarded = forward::was_forwarded(request.metadata());
-        Arrival { forwarded, deadline: self.deadline(request) }
+        Arrival::of(request.metadata(), self.request_timeout)
     }
 
     /// Compiles a filter on another thread, because this can take long.
@@ -137,6 +137,15 @@ where
 
 pub fn stopping_status() -> Status {
     Reason::NotReady.plain("the node is stopping; use another node")
+}
+
+/// Returns the status with which calls end that wait for events: the node stops, or is a read replica that lags.
+pub async fn interruption(node: &Node) -> Status {
+    tokio::select! {
+        biased;
+        () = node.wait_for_drain() => stopping_status(),
+        why = node.wait_for_lag() => Reason::NotReady.plain(why),
+    }
 }
 
 /// Refuses clients until the store is activated.

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use reckon_api::trace::{TRACE_HEADER, TraceParent};
 use reckon_api::{Reason, v1};
-use reckon_engine::engine::Outcome;
+use reckon_engine::engine::{FeatureLevel, Outcome};
 use reckon_raft::Member;
 use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use crate::admission::Admission;
-use crate::forward::{Route, deadline_exceeded};
+use crate::forward::{Route, deadline_exceeded, was_forwarded};
 use crate::leading::Router;
 use crate::prepare::Preparer;
 use crate::{outcome_or_status, wire};
@@ -24,6 +26,19 @@ pub struct Arrival {
     /// Another member has forwarded the request. It must not be forwarded again.
     pub forwarded: bool,
     pub deadline: Instant,
+    /// Forwarded with the request, and stored beside the events of an append.
+    pub trace: Option<TraceParent>,
+}
+
+impl Arrival {
+    /// `timeout` applies to a request without a deadline.
+    pub fn of(metadata: &MetadataMap, timeout: Duration) -> Self {
+        Self {
+            forwarded: was_forwarded(metadata),
+            deadline: crate::deadline::of(metadata, timeout),
+            trace: metadata.get(TRACE_HEADER).and_then(|it| TraceParent::of_header(it.as_bytes())),
+        }
+    }
 }
 
 /// A request and its encoded command.
@@ -64,15 +79,17 @@ impl Executor {
     }
 
     /// Checks an append and encodes it.
-    pub fn append_command(&self, request: &v1::AppendRequest) -> Result<Bytes, Status> {
-        let has_canonical_ids = || {
-            let member = self.admission.node().member();
-            member.is_some_and(|member| member.engine_summary().level.has_canonical_ids())
-        };
+    pub fn append_command(
+        &self,
+        request: &v1::AppendRequest,
+        trace: Option<TraceParent>,
+    ) -> Result<Bytes, Status> {
+        let level = || self.admission.node().member().map(|member| member.engine_summary().level);
         wire::append_command(
             request,
+            trace.filter(|_| level() >= Some(FeatureLevel::SEALED_KEYS)),
             &*self.admission.node().environment().new_id,
-            has_canonical_ids,
+            || level().is_some_and(FeatureLevel::has_canonical_ids),
         )
     }
 

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckon_api::trace::TRACE_HEADER;
 use reckon_api::{Reason, v1};
 use reckon_base::environment::Dial;
 use reckon_raft::Member;
@@ -77,11 +78,11 @@ impl<'a> Route<'a> {
         M: Clone,
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let (forwarder, deadline) = (self.forwarder, self.arrival.deadline);
+        let (forwarder, arrival) = (self.forwarder, self.arrival);
         let attempt = move |leader: Leader| async move {
             let channel = leader.channel.clone();
             let send = |request| call(channel, request);
-            forwarder.try_send(&leader, M::clone(message), deadline, lost, send).await
+            forwarder.try_send(&leader, M::clone(message), arrival, lost, send).await
         };
         self.forward_with(attempt).await
     }
@@ -94,7 +95,7 @@ impl<'a> Route<'a> {
     where
         F: Future<Output = Result<Result<T, Status>, Unsent>>,
     {
-        let Arrival { forwarded, deadline } = self.arrival;
+        let Arrival { forwarded, deadline, .. } = self.arrival;
         loop {
             let leader = match self.forwarder.find_decider(self.member, forwarded, deadline).await?
             {
@@ -185,7 +186,7 @@ impl Forwarder {
         &self,
         leader: &Leader,
         message: T,
-        deadline: Instant,
+        Arrival { deadline, trace, .. }: Arrival,
         lost: Reason,
         call: impl FnOnce(Request<T>) -> F,
     ) -> Result<Result<Response<R>, Status>, Unsent>
@@ -194,6 +195,9 @@ impl Forwarder {
     {
         let mut request = Request::new(message);
         mark_forwarded(&mut request);
+        if let Some(Ok(value)) = trace.map(|context| context.to_string().parse()) {
+            request.metadata_mut().insert(TRACE_HEADER, value);
+        }
         request.set_timeout(deadline.saturating_duration_since(Instant::now()));
         let status = match tokio::time::timeout_at(deadline, call(request)).await {
             Err(_elapsed) => return Ok(Err(deadline_exceeded())),

@@ -19,6 +19,7 @@ use tower::Service;
 
 use crate::connection_limit::ConnectionLimit;
 use crate::guard::Guard;
+use crate::traced::Traced;
 
 /// The services of Reckon on the client port.
 pub const SERVICES: &[&str] = include!(concat!(env!("OUT_DIR"), "/services.rs"));
@@ -70,7 +71,7 @@ impl ClientRoutes {
 
     /// Adds a service of the class `control`.
     pub fn add_control(&mut self, server: impl GrpcServer) {
-        self.routes.add_service(self.guard.authenticate(server));
+        self.routes.add_service(Traced(self.guard.authenticate(server)));
     }
 
     /// Adds a service of the class `data`.

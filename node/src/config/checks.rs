@@ -115,20 +115,20 @@ fn check_addresses(config: &Config, problems: &mut Problems<'_>) {
 
 fn check_formation(config: &Config, problems: &mut Problems<'_>) {
     let (formation, discovery) = (&config.formation, &config.discovery);
-    if formation.mode == FormationMode::Expect {
-        if !EXPECT_ALLOWED.contains(&formation.expect) {
-            let message =
-                format!("is {}, must be 1, 3, 5 or 7 in formation.mode `expect`", formation.expect);
-            problems.add("formation.expect", message);
-        }
-        if discovery.mode == DiscoveryMode::None {
-            let message =
-                "is `none`, must be `dns`, `static` or `multicast` in formation.mode `expect`"
-                    .to_owned();
-            problems.add("discovery.mode", message);
-        }
+    if formation.mode == FormationMode::Expect && !EXPECT_ALLOWED.contains(&formation.expect) {
+        let message =
+            format!("is {}, must be 1, 3, 5 or 7 in formation.mode `expect`", formation.expect);
+        problems.add("formation.expect", message);
     }
+    if formation.mode != FormationMode::Operator && discovery.mode == DiscoveryMode::None {
+        let mode = if formation.mode == FormationMode::Expect { "expect" } else { "replica" };
+        let message =
+            format!("is `none`, must be `dns`, `static` or `multicast` in formation.mode `{mode}`");
+        problems.add("discovery.mode", message);
+    }
+    // A restored store may have any id.
     if let Some(id) = &formation.cluster_id
+        && formation.mode != FormationMode::Replica
         && Uuid::try_parse(id).is_err()
     {
         problems.add("formation.cluster_id", format!("is `{id}`, must be a UUID"));

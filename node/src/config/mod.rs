@@ -60,6 +60,8 @@ pub struct Config {
     pub encryption: EncryptionConfig,
     /// How the first nodes form a store.
     pub formation: FormationConfig,
+    /// The settings of a node with `formation.mode` `replica`; see `read-replicas.md`.
+    pub replica: ReplicaConfig,
     /// How the node finds the other nodes of its store.
     pub discovery: DiscoveryConfig,
     /// The timing of elections. Use the same values on all nodes of a store.
@@ -81,6 +83,8 @@ pub struct Config {
     pub updates: UpdatesConfig,
     /// The log of the node, written to standard error.
     pub logging: LoggingConfig,
+    /// Changes of the log level and of the export by OTLP while the node runs; see `telemetry.md`.
+    pub monitoring: MonitoringConfig,
     /// How the node stops.
     pub shutdown: ShutdownConfig,
 }
@@ -188,6 +192,8 @@ pub enum FormationMode {
     Operator,
     /// The nodes themselves, once `formation.expect` of them have found each other.
     Expect,
+    /// The node joins an existing store as a read replica.
+    Replica,
 }
 
 /// How the first nodes form a store.
@@ -195,14 +201,32 @@ pub enum FormationMode {
 #[serde(default, deny_unknown_fields)]
 pub struct FormationConfig {
     /// `operator`: the operator or an administrator forms the store. `expect`: the nodes form it themselves,
-    /// once `formation.expect` of them have found each other.
+    /// once `formation.expect` of them have found each other. `replica`: the node joins the store that discovery
+    /// finds, as a read replica.
     pub mode: FormationMode,
     /// The number of nodes that form the store in mode `expect`: 1, 3, 5 or 7. 0: not set.
     #[schemars(range(max = 7))]
     pub expect: u32,
-    /// The id of a store that is formed in mode `expect`, a UUID. Absent: a random UUID.
+    /// The id of a store that is formed in mode `expect`, a UUID. Absent: a random UUID. In mode `replica`: the
+    /// store to join, if discovery may find several.
     #[schemars(length(min = 1))]
     pub cluster_id: Option<String>,
+}
+
+/// The settings of a read replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ReplicaConfig {
+    /// The longest time by which a read replica may be behind the leader, in milliseconds. Beyond it, the node is
+    /// not ready and refuses requests for events.
+    #[schemars(range(min = 2_000, max = 86_400_000))]
+    pub lag_ms_max: u64,
+}
+
+impl Default for ReplicaConfig {
+    fn default() -> Self {
+        Self { lag_ms_max: 30_000 }
+    }
 }
 
 /// How a node finds the other nodes of its store.
@@ -559,6 +583,15 @@ impl Default for LoggingConfig {
     fn default() -> Self {
         Self { level: "info".to_owned(), format: LogFormat::Text }
     }
+}
+
+/// The settings that change while the node runs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct MonitoringConfig {
+    /// A YAML file with `logLevel` and `otlp`, which may be created, changed and removed at any time. Empty:
+    /// `/etc/reckon/monitoring.yaml`.
+    pub file: PathBuf,
 }
 
 /// How the node stops.

@@ -138,7 +138,7 @@ async fn forwarded_requests_get_the_leaders_answers() {
 
 /// One append of a batch. Its short timeout reveals the loss of the leader.
 fn in_batch(append: v1::AppendRequest) -> v1::AppendBatchRequest {
-    v1::AppendBatchRequest { append: Some(append), timeout_ms: 5_000 }
+    v1::AppendBatchRequest { append: Some(append), timeout_ms: 5_000, ..Default::default() }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -123,7 +123,8 @@ async fn follower_names_the_leader_in_batch_answers() {
     let address = store.nodes[leader].endpoint();
     for (index, node) in store.nodes.iter().enumerate() {
         let append = append("orders", &Uuid::now_v7().to_string(), "{}");
-        let request = v1::AppendBatchRequest { append: Some(append), timeout_ms: 0 };
+        let request =
+            v1::AppendBatchRequest { append: Some(append), timeout_ms: 0, ..Default::default() };
         let answers = node.streams().append_batch(futures::stream::iter([request])).await;
         let answer = answers.expect("answers").into_inner().message().await.expect("an answer");
         let answer = answer.expect("an append is answered");

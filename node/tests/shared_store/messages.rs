@@ -59,7 +59,7 @@ pub fn events_to(stream_id: &str, count: usize) -> v1::AppendRequest {
 }
 
 pub fn in_batch(append: v1::AppendRequest) -> v1::AppendBatchRequest {
-    v1::AppendBatchRequest { append: Some(append), timeout_ms: 0 }
+    v1::AppendBatchRequest { append: Some(append), timeout_ms: 0, ..Default::default() }
 }
 
 pub fn item(types: &[&str], tags: &[&str]) -> v1::QueryItem {

@@ -25,7 +25,7 @@ use reckon_node::environment::Environment;
 use reckon_node::health::settings::Settings;
 use reckon_node::log::LogStore;
 use reckon_node::memory::{MemoryError, MemorySource, MemoryUsage, Thresholds};
-use reckon_node::metrics::Metrics;
+use reckon_node::metrics::{Metrics, StorageMetrics};
 use reckon_node::node::{self, Node};
 use reckon_node::offload::Offload;
 use reckon_node::raft::{checkpointer, feature_level, intake, member, proposer};
@@ -423,6 +423,7 @@ impl Machine {
         let (unsealed_bytes_max, seal_bytes) = self.memory_limits();
         let start_time_us = (environment.clock)();
         Ok(node::Options {
+            replica_lag_max: None,
             name: self.name.clone(),
             pod_uid: String::new(),
             client_address: format!("{}:{CLIENT_PORT}", self.name),
@@ -432,6 +433,7 @@ impl Machine {
             start_time_us,
             security: Security::default(),
             member: member::Options {
+                metrics: StorageMetrics::default(),
                 checkpoint_message_bytes_max: CHECKPOINT_MESSAGE_BYTES,
                 disk: Arc::new(self.disk(seed)?),
                 log: log::Options {

@@ -179,6 +179,7 @@ impl Operator {
             }
             None => {
                 let request = v1::AddLearnerRequest {
+                    read_replica: false,
                     node_id: own.node_id,
                     seen,
                     peer_address: format!("{node}:{PEER_PORT}"),

@@ -28,12 +28,14 @@ use crate::requests::{self, Namespaced};
 use crate::store::backups::Work;
 use crate::store::controller::{Context, KIND};
 use crate::store::observe::{self, Observation};
-use crate::store::plan::{Action, ManagementMode, Plan, reason, recent_growths, whole_seconds};
+use crate::store::plan::{
+    Action, Finding, ManagementMode, Plan, ReplicasPlan, reason, recent_growths, whole_seconds,
+};
 use crate::store::report::{self, complete_remediation};
 use crate::store::resources::{self, FINALIZER, LABEL_ROLE};
 use crate::store::security;
 
-use objects::{apply_objects, delete_owned};
+use objects::{apply_objects, delete_owned, shape_read_replicas};
 
 /// Unchanged objects are applied again after this time, to revert changes by other clients.
 const REAPPLY_AFTER: Duration = Duration::from_mins(1);
@@ -194,18 +196,49 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
         if secured.is_err() && matches!(action, Action::ReplaceSet { .. }) {
             break;
         }
-        let outcome = carry_out_action(context, seen, action).await;
-        if outcome.is_ok() {
-            failpoint::reach(KIND, action.name());
-        }
-        context.metrics.acted(KIND, action.name(), outcome.is_ok());
-        outcome?;
-        info!(store = seen.store.name_any(), namespace = seen.store.namespace(), ?action, "done");
-        report::announce(context, &seen.store, action).await;
+        carry_out_and_announce(context, seen, action).await?;
         done.count += 1;
         done.gone |= matches!(action, Action::RemoveFinalizer);
     }
     secured.map(|()| done)
+}
+
+/// Carries out the plan for the read replicas. A failure replaces its finding, and affects nothing else.
+pub async fn act_on_read_replicas(
+    context: &Context,
+    seen: &mut Observation,
+    plan: &mut ReplicasPlan,
+) {
+    let acting = async {
+        if !context.leadership.holds() {
+            return Err(Error::NotLeading);
+        }
+        shape_read_replicas(context, seen, plan.shape).await?;
+        for action in &plan.actions {
+            carry_out_and_announce(context, seen, action).await?;
+        }
+        Ok(())
+    };
+    if let Some(error) = acting.await.err().filter(|error| !error.conflict()) {
+        let message = error.to_string();
+        plan.finding = Finding { status: Some(false), reason: error.reason(), message };
+    }
+}
+
+async fn carry_out_and_announce(
+    context: &Context,
+    seen: &mut Observation,
+    action: &Action,
+) -> Result<(), Error> {
+    let outcome = carry_out_action(context, seen, action).await;
+    if outcome.is_ok() {
+        failpoint::reach(KIND, action.name());
+    }
+    context.metrics.acted(KIND, action.name(), outcome.is_ok());
+    outcome?;
+    info!(store = seen.store.name_any(), namespace = seen.store.namespace(), ?action, "done");
+    report::announce(context, &seen.store, action).await;
+    Ok(())
 }
 
 /// Applies the certificates and the grants. A paused store gets only new signing keys of the cluster, and its

@@ -16,7 +16,7 @@ use reckon_crds::{EventStore, Subscription, condition};
 use super::backups::Jobs;
 use super::observe::Observation;
 use super::plan::{Outcome, Plan, plan};
-use super::resources::{FIELD_MANAGER, LABEL_STORE, Objects, PodDefaults};
+use super::resources::{FIELD_MANAGER, LABEL_STORE, Objects, PodDefaults, ReplicaObjects};
 use super::security::IssuerCache;
 use super::turns::{self, Turns};
 use super::{act, definitions, observe, report};
@@ -32,7 +32,7 @@ use crate::reconcile::{
 pub const KIND: &str = "EventStore";
 
 /// The conditions by which metrics count stores.
-const COUNTED_CONDITIONS: [&str; 13] = [
+const COUNTED_CONDITIONS: [&str; 14] = [
     condition::READY,
     condition::RECONCILING,
     condition::STALLED,
@@ -44,6 +44,7 @@ const COUNTED_CONDITIONS: [&str; 13] = [
     condition::BACKED_UP,
     condition::RETENTION_APPLIED,
     condition::ARCHIVE_CONFIGURED,
+    condition::READ_REPLICAS_READY,
     condition::DEFINITIONS_APPLIED,
     condition::SECURED,
 ];
@@ -77,6 +78,7 @@ pub struct Context {
     pub(crate) issuer: IssuerCache,
     /// The objects that were last applied, by store.
     pub applied: act::Applied<Objects>,
+    pub applied_replicas: act::Applied<ReplicaObjects>,
     /// The running backup and restore jobs, by store.
     pub(crate) jobs: Jobs,
     /// The answers to changes of definitions, by store.
@@ -114,6 +116,7 @@ impl Context {
             commit_delay: COMMIT_DELAY,
             issuer: IssuerCache::default(),
             applied: act::Applied::default(),
+            applied_replicas: act::Applied::default(),
             jobs: Jobs::default(),
             attempts: definitions::Attempts::default(),
             turns: Turns::default(),
@@ -124,6 +127,7 @@ impl Context {
     fn forget(&self, store: &EventStore) {
         let uid = store.uid().unwrap_or_default();
         self.applied.forget(&uid);
+        self.applied_replicas.forget(&uid);
         self.jobs.forget(&uid);
         self.attempts.forget(&uid);
         self.turns.end(&uid);
@@ -159,6 +163,9 @@ async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Erro
     }
     if acted.as_ref().is_ok_and(|done| done.reshaped) {
         plan.verdict = plan.verdict.of_changed_objects();
+    }
+    if let Some(replicas) = &mut plan.read_replicas {
+        Box::pin(act::act_on_read_replicas(context, &mut seen, replicas)).await;
     }
     let failure = acted.as_ref().err().filter(|error| !error.conflict());
     report::report(context, &mut seen, &plan, failure).await.map_err(Error::Report)?;

@@ -5,6 +5,7 @@
 //! whether it is fenced (excluded from Raft).
 
 mod archive;
+mod read_replicas;
 mod retention;
 mod views;
 mod volumes;
@@ -20,9 +21,10 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{Api, ListParams};
+use kube::api::{Api, ListParams, ObjectList};
 use kube::{Client, ResourceExt};
 use reckon_api::v1;
+use reckon_crds::pods::{as_selector_text, member_labels};
 use reckon_crds::{Consistency, EventStore};
 use retention::ask_for_retention;
 use views::{
@@ -37,7 +39,7 @@ use crate::store::controller::Context;
 use crate::store::plan::{
     Answers, Checked, Membership, NodeView, Observed, PodView, may_have_lost_quorum,
 };
-use crate::store::resources::{LABEL_STORE, revision, selector_text};
+use crate::store::resources::{LABEL_STORE, revision};
 use crate::store::{definitions, security};
 
 pub(super) use retention::milliseconds;
@@ -87,6 +89,8 @@ pub struct Observation {
     pub claims: Vec<PersistentVolumeClaim>,
     /// The size in the claim template of the `StatefulSet` that exists.
     pub template_size: Option<Quantity>,
+    /// The same for the read replicas.
+    pub replica_template_size: Option<Quantity>,
     /// The generation of the `StatefulSet` that exists.
     pub set_generation: Option<i64>,
     /// The UID of the Secret with the backup credentials; if the Secret was deleted, its last UID.
@@ -122,17 +126,11 @@ pub async fn observe(
     let Some(store) = bounded(stores.get_opt(name)).await? else {
         return Ok(None);
     };
-    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
-    let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
-    let pod_list = ListParams::default().labels(&selector_text(name));
-    let claim_list = ListParams::default().labels(&format!("{LABEL_STORE}={name}"));
-    let (set, mut pods, claims, authority) = tokio::try_join!(
-        bounded(sets.get_opt(name)),
-        bounded(pods.list(&pod_list)),
-        bounded(claims.list(&claim_list)),
+    let ((set, mut pods, claims), authority) = tokio::try_join!(
+        read_objects(client, namespace, name),
         security::read_authority(client, &store),
     )?;
+    let replica_pods = read_replicas::take_pods(name, &mut pods.items);
     // A `StatefulSet` that does not belong to the store is ignored. A deletion does not wait for its pods either.
     let is_own = |set: &StatefulSet| ownership::is_own(&set.metadata, &store);
     if ownership::is_deleted(&store) && set.as_ref().is_some_and(|set| !is_own(set)) {
@@ -141,10 +139,15 @@ pub async fn observe(
     let set = set.filter(is_own);
     let archive = Box::pin(archive::observe(client, &store, &pods.items)).await?;
     let access = security::credentials(&store, authority.as_ref());
-    let addresses: Vec<Address> =
+    let mut addresses: Vec<Address> =
         pods.iter().filter_map(|pod| address(pod, namespace, access.clone())).collect();
-    let answers = join_all(addresses.iter().map(|address| context.nodes.status(address))).await;
-    let security = security::Seen::new(authority, &pods.items, &claims.items, &addresses, &answers);
+    let (answers, replicas) = tokio::join!(
+        join_all(addresses.iter().map(|address| context.nodes.status(address))),
+        Box::pin(read_replicas::observe(context, &store, &replica_pods, &claims.items, access)),
+    );
+    let replicas = replicas?;
+    let security = security::Seen::new(authority, &pods.items, &claims.items, &addresses, &answers)
+        .with_read_replicas(&replica_pods, &replicas.addresses, &replicas.answers);
     let cluster_id = store.status.as_ref().and_then(|status| status.cluster_id.clone());
     let (membership, checked, leader_has_commits, retention) = tokio::join!(
         ask_for_membership(context, cluster_id.as_deref(), &addresses, &answers),
@@ -195,6 +198,7 @@ pub async fn observe(
         set: set.as_ref().map(set_view),
         pods,
         claims: claim_views,
+        read_replicas: replicas.view,
         membership,
         checked,
         retention,
@@ -202,17 +206,37 @@ pub async fn observe(
         job: context.jobs.of(&store.uid().unwrap_or_default()),
         upgraded_first: None,
     };
+    addresses.extend(replicas.addresses);
     Ok(Some(Observation {
         store,
         observed,
         addresses,
         claims: claims.items,
         template_size: set.as_ref().and_then(template_size),
+        replica_template_size: replicas.template_size,
         set_generation: set.as_ref().and_then(|set| set.metadata.generation),
         credentials,
         security,
         definitions: None,
     }))
+}
+
+/// The `StatefulSet` of the voters, and the pods and claims of all members.
+async fn read_objects(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<(Option<StatefulSet>, ObjectList<Pod>, ObjectList<PersistentVolumeClaim>), Error> {
+    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), namespace);
+    let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
+    let pod_list = ListParams::default().labels(&as_selector_text(&member_labels(name)));
+    let claim_list = ListParams::default().labels(&format!("{LABEL_STORE}={name}"));
+    tokio::try_join!(
+        bounded(sets.get_opt(name)),
+        bounded(pods.list(&pod_list)),
+        bounded(claims.list(&claim_list)),
+    )
 }
 
 /// The UID of the Secret with the backup credentials, and the name of the Secret if it does not exist. In that case

@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use reckon_crds::{
     BackupStatus, Consistency, EventStore, EventStoreStatus, MemberRole, MemberStatus, Progress,
-    RemediationRecord, StorageStatus, condition,
+    ReadReplicasStatus, RemediationRecord, StorageStatus, condition,
 };
 
 use crate::reconcile::ActionError as _;
@@ -107,6 +107,7 @@ pub fn status(
     let voters_ready =
         members.iter().filter(|member| member.ready && member.role != MemberRole::Learner).count();
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
+    let replicas = &observed.read_replicas.pods;
     let versions = observed.pods.iter().filter_map(|pod| pod.node.as_ref());
     let version = versions.map(|node| node.version.clone()).filter(|version| !version.is_empty());
     EventStoreStatus {
@@ -136,6 +137,10 @@ pub fn status(
         ready_replicas: count(observed.pods.iter().filter(|pod| pod.ready).count()),
         members_ready: Some(format!("{voters_ready}/{}", observed.desired.replicas)),
         members,
+        read_replicas: plan.read_replicas.as_ref().map(|_| ReadReplicasStatus {
+            replicas: count(replicas.len()),
+            ready_replicas: count(replicas.iter().filter(|pod| pod.ready && !pod.deleting).count()),
+        }),
         leader: observed.leader().map(|pod| pod.name.clone()),
         consistency: observed.checked.as_ref().map(|checked| checked.result),
         selector: Some(selector_text(&observed.desired.name)),
@@ -319,10 +324,13 @@ fn conditions(
     let backups = plan.backup.as_ref().map(|backups| (condition::BACKED_UP, &backups.finding));
     let retention = plan.retention.as_ref().map(|it| (condition::RETENTION_APPLIED, &it.finding));
     let archive = plan.archive.as_ref().map(|it| (condition::ARCHIVE_CONFIGURED, it));
-    let optional = backups.into_iter().chain(retention).chain(archive).map(|(type_, finding)| {
-        let status = finding.status.map_or("Unknown", text);
-        (type_, status, finding.reason, finding.message.as_str())
-    });
+    let replicas =
+        plan.read_replicas.as_ref().map(|it| (condition::READ_REPLICAS_READY, &it.finding));
+    let optional =
+        [backups, retention, archive, replicas].into_iter().flatten().map(|(type_, finding)| {
+            let status = finding.status.map_or("Unknown", text);
+            (type_, status, finding.reason, finding.message.as_str())
+        });
     let before = &latches.conditions;
     list.into_iter()
         .chain(optional)

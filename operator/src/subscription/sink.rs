@@ -23,7 +23,7 @@ use reckon_crds::{EventStore, SecurityStatus, Sink, Subscription, TrustedCertifi
 use super::definition;
 use crate::store::resources::{
     ANNOTATION_CONFIGURATION, FIELD_MANAGER, LABEL_MANAGED_BY, PORT_CLIENT, PORT_HTTP, PodDefaults,
-    digest, pod,
+    digest, monitoring, pod,
 };
 
 /// The label with the subscription of an object. Sink pods must not have the label of the store, which selects the
@@ -226,6 +226,7 @@ fn container(inputs: Inputs<'_>) -> Container {
         });
     }
     environment.extend(trusted_certificates(inputs).map(|_| pod::trusted_variable()));
+    environment.extend(inputs.store.into_iter().flat_map(monitoring::variables));
     let mut mounts = Vec::new();
     mounts.extend(trusted_certificates(inputs).map(|_| pod::trusted_mount()));
     if let Some(store) = secured_store(inputs) {
@@ -242,6 +243,7 @@ fn container(inputs: Inputs<'_>) -> Container {
         command: Some(vec!["/reckon".to_owned()]),
         args: Some(args),
         env: Some(environment).filter(|list| !list.is_empty()),
+        env_from: inputs.store.and_then(monitoring::credentials).map(|secret| vec![secret]),
         ports: Some(vec![ContainerPort {
             name: Some("http".to_owned()),
             container_port: PORT_HTTP,

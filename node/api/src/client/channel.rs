@@ -1,4 +1,4 @@
-//! Adds the client's token to each call, and the name of its store for a gateway.
+//! Adds the client's token to each call, the current trace context, and the name of its store for a gateway.
 
 use std::task::{Context, Poll};
 
@@ -14,6 +14,7 @@ use tower::Service;
 
 use super::token::Token;
 use crate::proxy::STORE_HEADER;
+use crate::trace::{TRACE_HEADER, TraceParent};
 
 /// A channel to one node, for the generated clients. It sends the client's token, if there is one, with each call.
 #[derive(Debug, Clone)]
@@ -37,6 +38,9 @@ impl Service<http::Request<Body>> for NodeChannel {
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
         if let Some(store) = &self.gateway_store {
             request.headers_mut().insert(STORE_HEADER, store.clone());
+        }
+        if let Some(context) = TraceParent::current() {
+            request.headers_mut().entry(TRACE_HEADER).or_insert_with(|| context.to_header());
         }
         if let Some(token) = &self.token {
             let Some(header) = token.current_header() else {

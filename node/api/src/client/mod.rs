@@ -28,6 +28,7 @@ mod follow;
 mod health;
 mod keys;
 mod links;
+mod log_level;
 mod membership;
 mod memory;
 mod node;

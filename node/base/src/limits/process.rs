@@ -35,6 +35,11 @@ pub const LAST_SEAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time that connections have to close after the last answer was sent.
 pub const CONNECTIONS_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The longest log level in a request, in bytes.
+pub const LOG_LEVEL_BYTES_MAX: usize = 1024;
+/// How often a node reads the file in `monitoring.file`.
+pub const MONITORING_LOOK_INTERVAL: Duration = Duration::from_millis(500);
+
 const _: () = assert!(APPEND_CHUNK_MAX <= APPEND_BATCH_IN_FLIGHT_MAX);
 const _: () = assert!(APPEND_CHUNK_BYTES_MAX <= COMMAND_BYTES_MAX);
 const _: () = assert!(REPLICATION_IN_FLIGHT_BYTES_MAX >= PEER_MESSAGE_BYTES_MAX);

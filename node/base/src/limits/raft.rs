@@ -127,6 +127,17 @@ const _: () = {
     assert!(FETCH_CHUNK_BYTES < PEER_MESSAGE_BYTES_MAX as u64);
 };
 
+// ---- Read replicas ----
+
+/// The most read replicas of a store. The leader sends its whole log to each.
+pub const READ_REPLICAS_MAX: usize = 8;
+/// How often a read replica measures its lag.
+pub const REPLICA_LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// A read replica that has not reached the state of the leader within this time checks whether it is still a member.
+pub const REPLICA_CATCH_UP_WAIT: Duration = Duration::from_secs(2);
+/// The leader removes a read replica that has not answered for this time, because it holds back the feature level.
+pub const REPLICA_SILENCE_MAX: Duration = Duration::from_mins(10);
+
 // ---- Remediation ----
 
 /// Time that a sole voter waits for the other nodes of its store that discovery finds, before it may lead.

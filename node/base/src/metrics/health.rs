@@ -31,6 +31,11 @@ const CONSISTENCY: Definition = Definition::gauge(
     "1 for the result of this node's last consistency check (healthy, degraded, no_quorum or split_brain), 0 for the \
      other results",
 );
+const CONSISTENCY_CHANGES: Definition = Definition::counter(
+    "reckon_consistency_changes_total",
+    &["to"],
+    "Changes of the result of this node's consistency checks, by the new result; the first result counts as one",
+);
 const CHECK_DURATION: Definition = Definition::histogram(
     "reckon_consistency_check_duration_seconds",
     &[],
@@ -50,11 +55,12 @@ const CLOCK_AHEAD: Definition = Definition::gauge(
 );
 
 /// These metrics in the order of the reference.
-pub(super) const ALL: [&Definition; 7] = [
+pub(super) const ALL: [&Definition; 8] = [
     &PROBE_DURATION,
     &PROBED_MEMBERS,
     &STATE_CHANGES,
     &CONSISTENCY,
+    &CONSISTENCY_CHANGES,
     &CHECK_DURATION,
     &SPLIT_BRAINS,
     &CLOCK_AHEAD,
@@ -67,6 +73,7 @@ pub struct HealthMetrics {
     probed_members: GaugeFamily<1>,
     state_changes: CounterFamily<1>,
     consistency: GaugeFamily<1>,
+    consistency_changes: CounterFamily<1>,
     check_duration: Histogram,
     split_brains: IntCounter,
     clock_ahead: Gauge64,
@@ -79,6 +86,7 @@ impl HealthMetrics {
             probed_members: PROBED_MEMBERS.register(registry),
             state_changes: STATE_CHANGES.register(registry),
             consistency: CONSISTENCY.register(registry),
+            consistency_changes: CONSISTENCY_CHANGES.register(registry),
             check_duration: CHECK_DURATION.register(registry),
             split_brains: SPLIT_BRAINS.register(registry),
             clock_ahead: CLOCK_AHEAD.register(registry),
@@ -106,6 +114,8 @@ impl HealthMetrics {
     /// node's clock.
     pub fn record_check(&self, result: ConsistencyResult, took: Duration, time_ahead: Duration) {
         for (one, label) in RESULTS {
+            let is_new = one == result && self.consistency.with([label]).get() == 0;
+            self.consistency_changes.with([label]).inc_by(is_new.into());
             self.consistency.with([label]).set(u64::from(one == result));
         }
         self.check_duration.observe(took.as_secs_f64());

@@ -2,8 +2,8 @@
 
 use prometheus::{Gauge, Registry};
 
-use super::GaugeFamily;
 use super::definition::Definition;
+use super::{CounterFamily, GaugeFamily};
 use crate::memory::{MemoryLevel, MemoryUsage};
 
 const RATIO: Definition = Definition::gauge(
@@ -18,8 +18,14 @@ const LEVEL: Definition = Definition::gauge(
     "1 for the node's memory level (normal, elevated or critical), 0 for the other levels",
 );
 
+const LEVEL_CHANGES: Definition = Definition::counter(
+    "reckon_memory_level_changes_total",
+    &["to"],
+    "Changes of the memory level, by the new level",
+);
+
 /// These metrics in the order of the reference.
-pub(super) const ALL: [&Definition; 2] = [&RATIO, &LEVEL];
+pub(super) const ALL: [&Definition; 3] = [&RATIO, &LEVEL, &LEVEL_CHANGES];
 
 const LEVELS: [(MemoryLevel, &str); 3] = [
     (MemoryLevel::Normal, "normal"),
@@ -32,11 +38,16 @@ const LEVELS: [(MemoryLevel, &str); 3] = [
 pub struct MemoryMetrics {
     ratio: Gauge,
     level: GaugeFamily<1>,
+    level_changes: CounterFamily<1>,
 }
 
 impl MemoryMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
-        let metrics = Self { ratio: RATIO.register(registry), level: LEVEL.register(registry) };
+        let metrics = Self {
+            ratio: RATIO.register(registry),
+            level: LEVEL.register(registry),
+            level_changes: LEVEL_CHANGES.register(registry),
+        };
         metrics.set_level(MemoryLevel::Normal);
         metrics
     }
@@ -44,6 +55,10 @@ impl MemoryMetrics {
     /// Records the result of a check.
     pub fn record(&self, usage: MemoryUsage, level: MemoryLevel) {
         self.ratio.set(usage.ratio());
+        for (one, label) in LEVELS {
+            let is_new = one == level && self.level.with([label]).get() == 0;
+            self.level_changes.with([label]).inc_by(is_new.into());
+        }
         self.set_level(level);
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use prometheus::{IntCounter, Registry};
+use prometheus::{Histogram, IntCounter, Registry};
 use tokio::time::Instant;
 
 use super::definition::Definition;
@@ -19,15 +19,22 @@ const FAILURES: Definition = Definition::counter(
     &[],
     "Events that were returned as they are stored, because a step of their upcast failed",
 );
+const DURATION: Definition = Definition::histogram(
+    "reckon_upcast_duration_seconds",
+    &[],
+    0.000_002,
+    "Time of the upcast of one event",
+);
 
 /// These metrics in the order of the reference.
-pub(super) const ALL: [&Definition; 2] = [&EVENTS, &FAILURES];
+pub(super) const ALL: [&Definition; 3] = [&EVENTS, &FAILURES, &DURATION];
 
 /// Metrics of upcasts. Cheap to clone; clones share the same metrics.
 #[derive(Debug, Clone)]
 pub struct UpcastMetrics {
     events: IntCounter,
     failures: IntCounter,
+    duration: Histogram,
     logged_at: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -36,8 +43,14 @@ impl UpcastMetrics {
         Self {
             events: EVENTS.register(registry),
             failures: FAILURES.register(registry),
+            duration: DURATION.register(registry),
             logged_at: Arc::default(),
         }
+    }
+
+    /// Measures the upcast of one event.
+    pub fn time<T>(&self, upcast: impl FnOnce() -> T) -> T {
+        self.duration.observe_closure_duration(upcast)
     }
 
     /// Counts a converted event.

@@ -22,6 +22,7 @@ mod health;
 mod import;
 mod key;
 mod link;
+mod log_level;
 mod members;
 mod memory;
 mod raise_feature_level;
@@ -68,6 +69,7 @@ use self::health::Health;
 use self::import::Import;
 use self::key::Key;
 use self::link::Link;
+use self::log_level::LogLevel;
 use self::members::Members;
 use self::memory::Memory;
 use self::raise_feature_level::RaiseFeatureLevel;
@@ -161,6 +163,8 @@ pub enum Command {
     Health(Health),
     /// Show the memory usage and the memory level of each endpoint.
     Memory(Memory),
+    /// Change the log level of each endpoint, without a restart.
+    LogLevel(LogLevel),
     /// Check now whether all members agree.
     Check(Check),
     /// Show whether all members agree, and again after each change, until interrupted.
@@ -282,6 +286,7 @@ impl Command {
             Self::Restore(restore) => restore.run(&client, output).await,
             Self::Status(status) => status.run(&client, output).await,
             Self::Health(health) => health.run(&client, output).await,
+            Self::LogLevel(level) => level.run(&client, output).await,
             Self::Memory(memory) => memory.run(&client, output).await,
             Self::Check(check) => check.run(&client, output).await,
             Self::WatchStatus(watch) => watch.run(&client, output).await,

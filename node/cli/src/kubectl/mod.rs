@@ -30,7 +30,7 @@ use crate::commands::Command;
 use crate::failure::Failure;
 use crate::format::Format;
 use crate::output::Output;
-use crate::process::runtime;
+use crate::process::{in_callers_trace, runtime};
 
 /// The timeout for opening a connection to a pod. The API server has to ask the kubelet first.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -103,7 +103,7 @@ impl Plugin {
             return completions(shell, output);
         }
         let is_bench = matches!(self.command, PluginCommand::StoreCommand(Command::Bench(_)));
-        runtime(is_bench)?.block_on(self.run_in_runtime(output))
+        runtime(is_bench)?.block_on(in_callers_trace(self.run_in_runtime(output)))
     }
 
     async fn run_in_runtime(self, output: &mut Output) -> Result<(), Failure> {

@@ -2,20 +2,28 @@
 
 use std::io::{self, IsTerminal as _};
 
+use reckon_telemetry::LogExport;
 use tracing::Level;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{Layer as _, fmt};
 
 use crate::format::Format;
 
 /// Initialises logging for the process. Further calls have no effect.
 pub fn init(format: Format, level: Level) {
-    let builder = tracing_subscriber::fmt()
-        .with_max_level(level)
+    let lines = fmt::layer()
         .with_target(false)
         .with_writer(io::stderr)
         .with_ansi(io::stderr().is_terminal());
-    // Fails only if logging is initialised already.
-    let _ = match format {
-        Format::Json => builder.json().flatten_event(true).try_init(),
-        Format::Text | Format::Dot | Format::Mermaid => builder.try_init(),
+    let lines = match format {
+        Format::Json => lines.json().flatten_event(true).boxed(),
+        Format::Text | Format::Dot | Format::Mermaid => lines.boxed(),
     };
+    // The library of OTLP reports each start and end at `info`.
+    let levels =
+        Targets::new().with_default(level).with_target("opentelemetry", level.min(Level::WARN));
+    // Fails only if logging is initialised already.
+    let _ = tracing_subscriber::registry().with(levels).with(lines).with(LogExport).try_init();
 }

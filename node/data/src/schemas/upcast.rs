@@ -80,10 +80,13 @@ impl Upcaster {
                     Converted { event: stored.clone(), error: Some(CHANGED_BY_LINK.to_owned()) }
                 }
                 Some(chain) => {
-                    let result = upcast_metered(stored, chain.current, &mut cost, |version| {
+                    let step = |version| {
                         transforms += 1;
                         chain.step(version)
-                    });
+                    };
+                    let result = self
+                        .metrics
+                        .time(|| upcast_metered(stored, chain.current, &mut cost, step));
                     self.observe(stored, chain.current, result)
                 }
             };

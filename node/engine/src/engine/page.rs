@@ -163,7 +163,8 @@ impl RecordedEvent {
     #[must_use]
     pub fn with_draft(&self, draft: &EventDraft<'_>) -> Self {
         let record = encode_record(self.stream_id(), std::slice::from_ref(draft))
-            .expect("a stream name and one event make a record");
+            .expect("a stream name and one event make a record")
+            .with_trace(self.record.trace());
         let changed = Self::from_record(record, self.version, self.position, self.epoch_us);
         Self { encrypted: self.encrypted.clone(), ..changed }
     }

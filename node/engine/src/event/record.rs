@@ -2,26 +2,30 @@
 //!
 //! ```text
 //! format version (1) | stream id | event count | events
+//! format version (2) | trace context (25) | stream id | event count | events
 //! ```
 //!
-//! The stream id and each event have a length prefix.
+//! The stream id and each event have a length prefix. Version 2 needs feature level 7.
 
 use std::fmt;
 
 use bytes::Bytes;
+use reckon_api::trace::TraceParent;
 
 use super::codec::{Malformed, Reader, put_prefixed, put_varint, varint_len};
 use super::view::{EVENT_ID_BYTES, FLAGS_END, KEY_MARK, plain_data};
 use super::{EventView, KeyId, SNAPSHOTS_STREAM, SYSTEM_PREFIX};
 use crate::limits::CIPHERTEXT_EXTRA_BYTES;
 
-/// The only version of the record format that this build reads and writes.
+/// The version of records without a trace context.
 pub(super) const RECORD_FORMAT_VERSION: u8 = 1;
+/// The version of records with one.
+const TRACED_FORMAT_VERSION: u8 = 2;
 
 /// Why bytes cannot be decoded as a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CorruptRecord {
-    #[error("the record has format version {0}, this build supports {RECORD_FORMAT_VERSION}")]
+    #[error("the record has format version {0}, this build supports up to {TRACED_FORMAT_VERSION}")]
     UnknownVersion(u8),
     #[error("the record is malformed: {0}")]
     Malformed(#[from] Malformed),
@@ -72,11 +76,7 @@ impl RecordView {
         if u32::try_from(bytes.len()).is_err() {
             return Err(Malformed::NumberTooLarge.into());
         }
-        let mut reader = Reader::new(&bytes);
-        match reader.u8()? {
-            RECORD_FORMAT_VERSION => {}
-            unknown => return Err(CorruptRecord::UnknownVersion(unknown)),
-        }
+        let mut reader = after_prefix(&bytes)?;
         let stream_id = reader.text()?;
         let stream_len = stream_id.len();
         if stream_len == 0 {
@@ -107,11 +107,7 @@ impl RecordView {
     /// Decodes a record from a file without checking its events. They were checked when the record was applied, and
     /// the file's checksums prove that they have not changed. Another check would take most of the time of a read.
     pub fn from_stored(bytes: Bytes) -> Result<Self, CorruptRecord> {
-        let mut reader = Reader::new(&bytes);
-        match reader.u8()? {
-            RECORD_FORMAT_VERSION => {}
-            unknown => return Err(CorruptRecord::UnknownVersion(unknown)),
-        }
+        let mut reader = after_prefix(&bytes)?;
         let stream_len = reader.prefixed()?.len();
         let stream_start = reader.at() - stream_len;
         let events = reader.varint_u32()?;
@@ -135,7 +131,7 @@ impl RecordView {
         events: usize,
         plain_names: bool,
     ) -> Self {
-        let stream_start = size_of::<u8>() + varint_len(stream_len as u64);
+        let stream_start = prefix_len(bytes[0]) + varint_len(stream_len as u64);
         let events_start = stream_start + stream_len + varint_len(events as u64);
         let record = Self {
             stream_start: stream_start as u32,
@@ -152,6 +148,20 @@ impl RecordView {
     /// The encoded record.
     pub const fn bytes(&self) -> &Bytes {
         &self.bytes
+    }
+
+    /// The trace context of the append. It is not a part of any event, so a retry may have another one.
+    pub fn trace(&self) -> Option<TraceParent> {
+        self.prefix()[1..].try_into().ok().map(TraceParent::from_bytes)
+    }
+
+    /// A copy of the record with this trace context; without one, the record itself.
+    #[must_use]
+    pub fn with_trace(self, trace: Option<TraceParent>) -> Self {
+        let Some(trace) = trace else { return self };
+        let rest = &self.bytes[self.prefix().len()..];
+        let bytes = [&[TRACED_FORMAT_VERSION][..], &trace.to_bytes(), rest].concat().into();
+        Self::from_encoded(bytes, self.stream_len as usize, self.events as usize, self.plain_names)
     }
 
     /// The stream that the events were appended to.
@@ -235,7 +245,7 @@ impl RecordView {
     pub fn without_first_events(&self, events: u32) -> Option<Self> {
         let left = self.events.checked_sub(events).filter(|left| *left > 0)?;
         let mut buf = Vec::with_capacity(self.bytes.len());
-        buf.push(RECORD_FORMAT_VERSION);
+        buf.extend_from_slice(self.prefix());
         put_prefixed(&mut buf, self.stream_bytes());
         put_varint(&mut buf, u64::from(left));
         for span in self.spans().skip(events as usize) {
@@ -256,10 +266,30 @@ impl RecordView {
         rest.first_chunk().copied().map(KeyId)
     }
 
+    /// The bytes before the stream id.
+    pub(super) fn prefix(&self) -> &[u8] {
+        &self.bytes[..prefix_len(self.bytes[0])]
+    }
+
     pub(super) fn stream_bytes(&self) -> &[u8] {
         let start = self.stream_start as usize;
         &self.bytes[start..start + self.stream_len as usize]
     }
+}
+
+const fn prefix_len(version: u8) -> usize {
+    size_of::<u8>() + if version == TRACED_FORMAT_VERSION { TraceParent::BYTES } else { 0 }
+}
+
+/// A reader at the stream id of a record.
+fn after_prefix(bytes: &[u8]) -> Result<Reader<'_>, CorruptRecord> {
+    let mut reader = Reader::new(bytes);
+    match reader.u8()? {
+        RECORD_FORMAT_VERSION => {}
+        TRACED_FORMAT_VERSION => _ = reader.take(TraceParent::BYTES)?,
+        unknown => return Err(CorruptRecord::UnknownVersion(unknown)),
+    }
+    Ok(reader)
 }
 
 /// Whether a name has a control character, which ends names in index keys.

@@ -1,7 +1,6 @@
 //! Copies events of a record with other data and another key id, without encoding their other fields again.
 
 use super::codec::{prefixed_len, put_prefixed, put_varint, varint_len};
-use super::record::RECORD_FORMAT_VERSION;
 use super::view::{FLAGS_END, key_field_len, put_key_field};
 use super::{EventSpan, KeyId, RecordView};
 
@@ -16,9 +15,10 @@ impl<'a> Rewriter<'a> {
     /// Begins a record with so many events, and reserves `events_bytes` for them.
     pub fn new(source: &'a RecordView, events: u32, events_bytes: usize) -> Self {
         let stream = source.stream_bytes();
-        let header = size_of::<u8>() + prefixed_len(stream.len()) + varint_len(u64::from(events));
+        let header =
+            source.prefix().len() + prefixed_len(stream.len()) + varint_len(u64::from(events));
         let mut buf = Vec::with_capacity(header + events_bytes);
-        buf.push(RECORD_FORMAT_VERSION);
+        buf.extend_from_slice(source.prefix());
         put_prefixed(&mut buf, stream);
         put_varint(&mut buf, u64::from(events));
         Self { source, events, buf }

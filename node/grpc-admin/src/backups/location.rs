@@ -74,7 +74,8 @@ impl BackupsService {
             self.run_job(url.to_owned(), watch::Sender::default(), |repository, _job| async move {
                 repository.folder(&cluster_id).check_owner().await
             });
-        if examining.await? || (keys::is_local(url) && self.has_other_folder(member, &known).await) {
+        if examining.await? || (keys::is_local(url) && self.has_other_folder(member, &known).await)
+        {
             return Ok(());
         }
         Err(Reason::BackupNotFound.plain(

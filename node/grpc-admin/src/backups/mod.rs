@@ -118,7 +118,7 @@ impl BackupsService {
     /// Requests a seal from the leader, waits until the sealed files are on this node, and protects them from deletion.
     async fn seal_here(&self, member: &Member) -> Result<Pin, Status> {
         let deadline = Instant::now() + limits::BACKUP_SEAL_TIMEOUT;
-        let arrival = Arrival { forwarded: false, deadline };
+        let arrival = Arrival { forwarded: false, deadline, trace: None };
         let route = Route::without_retries(&self.forwarder, member, arrival);
         let request = v1::CheckpointRequest { wait: false };
         let call = |leader: Channel, request: Request<v1::CheckpointRequest>| async move {

@@ -1,12 +1,35 @@
 //! `Append`: one append. The leader proposes it; other nodes forward it.
 
+use reckon_api::trace::TraceParent;
 use reckon_api::v1;
+use reckon_base::limits;
+use reckon_base::metrics::AppendObserved;
 use reckon_engine::engine::Outcome;
 use reckon_requests::decide::{Arrival, Decision, Effect};
-use reckon_requests::wire;
+use reckon_requests::{traced, wire};
+use reckon_telemetry::{Span, SpanKind};
 use tonic::{Request, Status};
 
 use super::StreamsService;
+
+/// The metrics and the span of an append.
+pub(super) struct Observed {
+    metrics: AppendObserved,
+    span: Option<Span>,
+}
+
+impl Observed {
+    pub fn finish(self, answer: &Result<v1::AppendResponse, Status>) {
+        self.metrics.finish(answer);
+        match (self.span, answer) {
+            (None, _) => {}
+            (Some(mut span), Ok(appended)) => {
+                span.set_number("reckon.position", appended.last_position);
+            }
+            (Some(mut span), Err(refused)) => traced::record_refusal(&mut span, refused),
+        }
+    }
+}
 
 impl StreamsService {
     /// Executes one append and records it in the metrics.
@@ -14,12 +37,35 @@ impl StreamsService {
         &self,
         request: Request<v1::AppendRequest>,
     ) -> Result<v1::AppendResponse, Status> {
-        let arrival = self.admission.arrival(&request);
+        let mut arrival = self.admission.arrival(&request);
         let request = request.into_inner();
-        let observed = self.admission.metrics().observe_append(&request.appends);
+        let observed = self.observe_append(&request.appends, &mut arrival.trace);
         let answer = self.decide_append(request, arrival).await;
         observed.finish(&answer);
         answer
+    }
+
+    /// Begins to observe an append. If it gets a span, that becomes its trace context.
+    pub(super) fn observe_append(
+        &self,
+        appends: &[v1::StreamAppend],
+        trace: &mut Option<TraceParent>,
+    ) -> Observed {
+        let mut span = Span::begin(|| "reckon.append", SpanKind::Producer, || *trace);
+        if let Some(span) = &mut span {
+            *trace = Some(span.context());
+            let first = appends.first().map_or("", |append| &append.stream_id);
+            span.set(
+                "reckon.stream",
+                first[..first.floor_char_boundary(limits::STREAM_ID_BYTES_MAX)].to_owned(),
+            );
+            span.set_number("reckon.streams", appends.len());
+            span.set_number(
+                "reckon.events",
+                appends.iter().map(|it| it.events.len()).sum::<usize>(),
+            );
+        }
+        Observed { metrics: self.admission.metrics().observe_append(appends), span }
     }
 
     pub(super) async fn decide_append(
@@ -27,7 +73,7 @@ impl StreamsService {
         request: v1::AppendRequest,
         arrival: Arrival,
     ) -> Result<v1::AppendResponse, Status> {
-        let command = self.executor.append_command(&request)?;
+        let command = self.executor.append_command(&request, arrival.trace)?;
         self.executor
             .execute(
                 Decision { request, command, effect: Effect::UsesSpace },

@@ -36,7 +36,9 @@ impl StreamsService {
         request: Request<Streaming<v1::AppendBatchRequest>>,
     ) -> Result<Pages<v1::AppendBatchResponse>, Status> {
         let forwarded = forward::was_forwarded(request.metadata());
-        let is_proxied = request.metadata().contains_key(PROXY_HEADER);
+        // A client would move to the leader, also with its reads.
+        let hides_leader = request.metadata().contains_key(PROXY_HEADER)
+            || self.admission.node().is_read_replica();
         let permit = request.extensions().get::<Permit>().cloned();
         let requests = request.into_inner();
         let (answers, receiver) = mpsc::channel(limits::APPEND_BATCH_IN_FLIGHT_MAX);
@@ -52,7 +54,7 @@ impl StreamsService {
         };
         tokio::spawn(batch.run(requests));
         let answers = ReceiverStream::new(receiver).flat_map(stream::iter);
-        if is_proxied {
+        if hides_leader {
             let without_leader =
                 |answer| v1::AppendBatchResponse { leader: String::new(), ..answer };
             return Ok(Box::pin(answers.map(move |answer| answer.map(without_leader))));
@@ -165,19 +167,19 @@ impl Batch {
             let bytes = request.encoded_len();
             self.in_flight += 1;
             self.in_flight_bytes += bytes;
-            let checked = self.service.check_append(request.append, self.permit.as_ref());
-            let joins =
-                |chunk: &Chunk| timeout_ms == Some(request.timeout_ms) && chunk.fits(&checked);
+            let asked_ms = request.timeout_ms;
+            let checked = self.service.check_append(request, self.permit.as_ref());
+            let joins = |chunk: &Chunk| timeout_ms == Some(asked_ms) && chunk.fits(&checked);
             match chunks.last_mut() {
                 Some((chunk, chunk_bytes)) if joins(chunk) => {
                     chunk.add(checked);
                     *chunk_bytes += bytes;
                 }
                 _ => {
-                    let mut chunk = Chunk::new(self.arrival(now, request.timeout_ms));
+                    let mut chunk = Chunk::new(self.arrival(now, asked_ms));
                     chunk.add(checked);
                     chunks.push((chunk, bytes));
-                    timeout_ms = Some(request.timeout_ms);
+                    timeout_ms = Some(asked_ms);
                 }
             }
             let waiting =
@@ -192,7 +194,7 @@ impl Batch {
             0 => self.service.admission.request_timeout(),
             asked => Duration::from_millis(asked.into()),
         };
-        Arrival { forwarded: self.forwarded, deadline: now + timeout }
+        Arrival { forwarded: self.forwarded, deadline: now + timeout, trace: None }
     }
 
     /// Sends the answers to a chunk. While the caller does not read, the other chunks continue: a suspended chunk could

@@ -6,10 +6,10 @@
 
 use bytes::Bytes;
 use futures::future::join_all;
+use reckon_api::trace::TraceParent;
 use reckon_api::v1;
 use reckon_api::v1::append_batch_response::Outcome as Answered;
 use reckon_base::limits;
-use reckon_base::metrics::AppendObserved;
 use reckon_engine::engine::Outcome;
 use reckon_requests::decide::{Arrival, is_not_leader};
 use reckon_requests::guard::Permit;
@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::StreamsService;
+use super::append::Observed;
 
 /// Appends with one deadline.
 pub(super) struct Chunk {
@@ -32,8 +33,9 @@ pub(super) struct Chunk {
 
 /// One append: its request, or the reason why it is refused.
 struct Arrived {
-    observed: AppendObserved,
+    observed: Observed,
     request: Result<v1::AppendRequest, Status>,
+    trace: Option<TraceParent>,
 }
 
 /// An append that is checked but not in a chunk yet.
@@ -88,23 +90,25 @@ impl StreamsService {
     /// Checks and encodes an append.
     pub(super) fn check_append(
         &self,
-        append: Option<v1::AppendRequest>,
+        v1::AppendBatchRequest { append, traceparent, .. }: v1::AppendBatchRequest,
         permit: Option<&Permit>,
     ) -> Checked {
         let appends = append.as_ref().map_or(&[][..], |append| &append.appends);
-        let observed = self.admission.metrics().observe_append(appends);
-        let checked = append.ok_or_else(wire::no_append).and_then(|request| {
+        let given = wire::batch_trace(&traceparent);
+        let mut trace = given.as_ref().ok().copied().flatten();
+        let observed = self.observe_append(appends, &mut trace);
+        let checked = given.and_then(|_| append.ok_or_else(wire::no_append)).and_then(|request| {
             if let Some(permit) = permit {
                 permit.check(&request)?;
             }
-            let command = self.executor.append_command(&request)?;
+            let command = self.executor.append_command(&request, trace)?;
             Ok((request, command))
         });
         let (request, command) = match checked {
             Ok((request, command)) => (Ok(request), Some(command)),
             Err(refused) => (Err(refused), None),
         };
-        Checked { arrived: Arrived { observed, request }, command }
+        Checked { arrived: Arrived { observed, request, trace }, command }
     }
 
     /// Executes a chunk and returns the answers in the order of its appends.
@@ -133,13 +137,14 @@ impl StreamsService {
     /// Executes each append separately. If another node is the leader, the answers contain its address.
     async fn answer_elsewhere(&self, chunk: Chunk) -> Vec<v1::AppendBatchResponse> {
         let arrival = chunk.arrival;
-        let each = chunk.appends.into_iter().map(|Arrived { observed, request }| async {
-            let answer = match request {
-                Ok(request) => self.decide_append(request, arrival).await,
-                Err(refused) => Err(refused),
-            };
-            batch_response(observed, answer)
-        });
+        let each =
+            chunk.appends.into_iter().map(|Arrived { observed, request, trace }| async move {
+                let answer = match request {
+                    Ok(request) => self.decide_append(request, Arrival { trace, ..arrival }).await,
+                    Err(refused) => Err(refused),
+                };
+                batch_response(observed, answer)
+            });
         let mut answers = join_all(each).await;
         let leader = self.admission.node().member().and_then(|member| member.other_leader());
         if let Some((_, leader)) = leader {
@@ -191,7 +196,7 @@ fn answers(
     chunk: Chunk,
     mut decide: impl FnMut(v1::AppendRequest) -> Result<v1::AppendResponse, Status>,
 ) -> Vec<v1::AppendBatchResponse> {
-    let each = chunk.appends.into_iter().map(|Arrived { observed, request }| {
+    let each = chunk.appends.into_iter().map(|Arrived { observed, request, .. }| {
         let answer = request.and_then(&mut decide);
         batch_response(observed, answer)
     });
@@ -209,7 +214,7 @@ fn append_result(
 }
 
 fn batch_response(
-    observed: AppendObserved,
+    observed: Observed,
     answer: Result<v1::AppendResponse, Status>,
 ) -> v1::AppendBatchResponse {
     observed.finish(&answer);

@@ -96,7 +96,7 @@ impl Watch {
             tokio::select! {
                 biased;
                 () = answer.closed() => return End::Unread(Unread),
-                () = self.node.wait_for_drain() => return End::Failed(admission::stopping_status()),
+                status = admission::interruption(&self.node) => return End::Failed(status),
                 more = more => if more.is_err() {
                     return End::Failed(admission::stopping_status());
                 },

@@ -192,7 +192,7 @@ impl Follower {
                 Step::Wait => {
                     tokio::select! {
                         biased;
-                        () = self.node.wait_for_drain() => return Err(admission::stopping_status()),
+                        status = admission::interruption(&self.node) => return Err(status),
                         () = self.registered.notified() => self.next = Step::Read,
                     }
                 }

@@ -10,10 +10,15 @@ use crate::types::{Membership, PeerNode};
 
 fn membership() -> impl Strategy<Value = Membership> {
     let text = "[a-zé:.-]{0,20}";
-    let node =
-        (text, text, text, text).prop_map(|(name, peer_address, client_address, volume_id)| {
-            PeerNode { name, peer_address, client_address, volume_id }
-        });
+    let node = (text, text, text, text, any::<bool>()).prop_map(
+        |(name, peer_address, client_address, volume_id, read_replica)| PeerNode {
+            name,
+            peer_address,
+            client_address,
+            volume_id,
+            read_replica,
+        },
+    );
     let nodes = proptest::collection::btree_map(any::<u64>(), node, 1..6);
     (nodes, any::<u8>(), any::<bool>()).prop_map(|(nodes, voters, joint)| {
         let ids: Vec<u64> = nodes.keys().copied().collect();

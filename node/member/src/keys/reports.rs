@@ -1,5 +1,7 @@
 //! Members report their master keys and the state of their backup locations to the leader.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use reckon_api::v1;
 use reckon_base::limits;
@@ -15,6 +17,7 @@ use reckon_raft::{Member, PeerNode, wire};
 pub struct Report {
     pub name: String,
     pub is_leader: bool,
+    pub is_read_replica: bool,
     /// `None`: the member does not answer.
     pub answer: Option<v1::ReportKeysResponse>,
 }
@@ -49,17 +52,24 @@ pub fn report_and_update_locations(
     }
 }
 
-/// The reports of all members, including learners. The leader calls this. With `again`, they begin to
-/// examine all locations: another volume may be mounted there by now.
+/// The reports of all members, including learners and the read replicas that answer. The leader calls this. With
+/// `again`, they begin to examine all locations: another volume may be mounted there by now.
 pub async fn collect(node: &Node, member: &Member, again: bool) -> Vec<Report> {
     let membership = member.metrics().membership_config;
+    let progress = member.membership().members;
+    let answers = |node_id: u64| {
+        let age_ms = progress.iter().find(|it| it.node_id == node_id)?.last_ack_age_ms?;
+        Some(Duration::from_millis(age_ms) <= member.answer_age_max())
+    };
     let mut requests = Vec::new();
     for (node_id, peer) in membership.nodes() {
-        if *node_id != member.identity().node_id {
+        let is_silent_replica = peer.read_replica && answers(*node_id) != Some(true);
+        if *node_id != member.identity().node_id && !is_silent_replica {
             requests.push(request_report(member, *node_id, peer, again));
         }
     }
     let mut reports = join_all(requests).await;
+    reports.retain(|report| report.answer.is_some() || !report.is_read_replica);
     reports.insert(0, of_leader(node, member, again));
     reports
 }
@@ -81,6 +91,7 @@ fn of_leader(node: &Node, member: &Member, again: bool) -> Report {
     Report {
         name: node.options().name.clone(),
         is_leader: true,
+        is_read_replica: false,
         answer: Some(report_and_update_locations(node, member, again)),
     }
 }
@@ -96,5 +107,5 @@ async fn request_report(member: &Member, node_id: u64, peer: &PeerNode, again: b
     if answer.is_none() {
         member.connections().drop_control(&peer.peer_address);
     }
-    Report { name: peer.name.clone(), is_leader: false, answer }
+    Report { name: peer.name.clone(), is_leader: false, is_read_replica: peer.read_replica, answer }
 }

@@ -68,8 +68,12 @@ async fn use_newest_master(node: &Node, member: &Member) -> Result<MasterKeyId, 
     let own = node.environment().keyring.master_keys();
     let newest = node.keys().current(member).newest_master(&own).map(|key| key.id());
     let text = newest.map(|id| id.to_string());
-    for Report { name, answer, .. } in reports::collect(node, member, false).await {
+    // An append waits for the first master key.
+    let is_first = node.keys().current(member).master().is_none();
+    for Report { name, answer, is_read_replica, .. } in reports::collect(node, member, false).await
+    {
         let state = match answer {
+            _ if is_first && is_read_replica => continue,
             None => "does not answer".to_owned(),
             Some(it) if text.as_ref() == Some(&it.newest_master_key) => continue,
             Some(it) if !it.problems.is_empty() => format!("reports: {}", it.problems[0]),

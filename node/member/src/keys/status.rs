@@ -30,7 +30,8 @@ pub fn check_location(
     revision: u64,
 ) -> Result<BTreeSet<String>, LocationProblem> {
     let (mut present, mut needed) = (false, BTreeSet::new());
-    for Report { name, answer, .. } in reports.iter().filter(|it| it.is_leader || is_local(url)) {
+    let updates = |it: &&Report| it.is_leader || (is_local(url) && !it.is_read_replica);
+    for Report { name, answer, .. } in reports.iter().filter(updates) {
         let answer = answer.as_ref().ok_or_else(|| LocationProblem::Unreachable(name.clone()))?;
         let copy = answer.copies.get(url).filter(|copy| copy.revision >= revision);
         let copy = copy.ok_or_else(|| LocationProblem::Pending(name.clone()))?;
@@ -127,7 +128,8 @@ mod tests {
             let copy = v1::KeyTableCopy { present: true, needed_master_keys, ..Default::default() };
             let copies = [("s3://b".to_owned(), copy)].into();
             let answer = Some(v1::ReportKeysResponse { copies, ..Default::default() });
-            let reports = [Report { name: "n".to_owned(), is_leader: true, answer }];
+            let reports =
+                [Report { is_read_replica: false, name: "n".to_owned(), is_leader: true, answer }];
             assert_eq!(may_need("s3://b", &reports, "second", Some(&"third".to_owned())), needed);
         }
     }
@@ -137,7 +139,8 @@ mod tests {
         let (master_keys, problems) =
             ([("new".into(), "key-2".into())].into(), vec!["README".into()]);
         let answer = Some(v1::ReportKeysResponse { master_keys, problems, ..Default::default() });
-        let reports = [Report { name: "n".to_owned(), is_leader: true, answer }];
+        let reports =
+            [Report { is_read_replica: false, name: "n".to_owned(), is_leader: true, answer }];
         assert_eq!(describe(&Keys::default(), &reports).master_keys[0].needed_by, ["future keys"]);
     }
 
@@ -171,7 +174,7 @@ mod tests {
                         ..Default::default()
                     }
                 });
-                Report { name: name(), is_leader: index == 0, answer }
+                Report { is_read_replica: false, name: name(), is_leader: index == 0, answer }
             });
             assert_eq!(check_location(url, &reports, 7).err(), expected, "{url} {copies:?}");
         }

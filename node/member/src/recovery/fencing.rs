@@ -188,10 +188,13 @@ impl Node {
         match sole_voter::find_newer_state(&self, &member).await {
             None => member.allow_elections(),
             Some(NewerState::SameEpoch(found)) => self.fence_for(stale_volume_fence(found)),
-            Some(NewerState::Epoch(epoch)) => {
-                self.fence_for(old_epoch_fence(member.identity().epoch, epoch));
-            }
+            Some(NewerState::Epoch(epoch)) => self.fence_for_epoch(&member, epoch),
         }
+    }
+
+    /// Fences this member because its store has continued in a newer epoch.
+    pub(crate) fn fence_for_epoch(&self, member: &Member, newer: u64) {
+        self.fence_for(old_epoch_fence(member.identity().epoch, newer));
     }
 
     /// Fences this member because a leader sent other entries than this member has applied.

@@ -16,6 +16,7 @@ use super::stale_volume;
 use super::stale_volume::StaleVolume;
 use crate::node::Node;
 use reckon_raft::Member;
+use reckon_raft::network::Connections;
 use reckon_raft::new_epoch;
 
 /// What other members have that this one lacks.
@@ -39,7 +40,7 @@ pub async fn find_newer_state(node: &Node, member: &Member) -> Option<NewerState
             }
         };
         let mut answers: FuturesUnordered<_> =
-            peers.iter().map(|peer| status(member, peer)).collect();
+            peers.iter().map(|peer| status(member.connections(), peer)).collect();
         while let Some(answer) = answers.next().await {
             let newer = answer.and_then(|other| newer_state_of(node, member, &other));
             if newer.is_some() {
@@ -51,8 +52,9 @@ pub async fn find_newer_state(node: &Node, member: &Member) -> Option<NewerState
     timeout(limits::NEWER_STATE_TIMEOUT, looking).await.unwrap_or_default()
 }
 
-async fn status(member: &Member, peer: &str) -> Option<v1::StatusResponse> {
-    let mut client = member.connections().control(peer).ok()?;
+/// The status of the node at a peer address.
+pub(crate) async fn status(connections: &Connections, peer: &str) -> Option<v1::StatusResponse> {
+    let mut client = connections.control(peer).ok()?;
     client.status(v1::StatusRequest {}).await.ok().map(tonic::Response::into_inner)
 }
 

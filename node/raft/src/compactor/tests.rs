@@ -54,6 +54,7 @@ impl Member {
         Self {
             compaction: Arc::new(Mutex::new(Compaction::new(&store, reclaim_after))),
             compactor: Compactor {
+                metrics: StorageMetrics::default(),
                 intake: Intake::new(Arc::clone(&engine), options),
                 store,
                 engine,

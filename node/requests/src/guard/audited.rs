@@ -65,12 +65,13 @@ audited! {
     ActivateRequest { cluster_id }
     JoinRequest { cluster_id, volume_id }
     AllocateNodeIdRequest { volume_id }
-    AddLearnerRequest { node_id, name, peer_address }
+    AddLearnerRequest { node_id, name, peer_address, read_replica }
     PromoteRequest { node_id }
     RemoveRequest { node_id }
     TransferLeaderRequest { to_node_id }
     RaiseFeatureLevelRequest {}
     CheckpointRequest {}
+    SetLogLevelRequest { level }
     FenceRequest { volume_id, reason }
     RecoverRequest { volume_id, last_log_term, last_log_index }
     SetAsideRequest { volume_id }

@@ -11,6 +11,7 @@ use super::job::limit_job;
 use super::permit::{finish_act, limit_answer};
 use super::{Demand, Guard};
 use crate::answer::Pages;
+use crate::forward::was_forwarded;
 
 /// The methods that change the store and are not audited.
 const WRITES: [&str; 3] = ["Streams/Append", "Snapshots/Save", "Subscriptions/Ack"];
@@ -41,8 +42,12 @@ impl Guard {
     ) -> Result<Response<T>, Status> {
         let permit = self.admit(method, &mut request).await?;
         let act = permit.and_then(|permit| permit.begin_act(request.get_ref()));
+        let is_forwarded = was_forwarded(request.metadata());
         let answer = handler(request).await;
         finish_act(act, answer.as_ref().err());
+        if answer.is_ok() && !is_forwarded {
+            self.metrics.changes().count_call(method);
+        }
         answer.map(Response::new)
     }
 

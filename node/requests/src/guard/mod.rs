@@ -48,6 +48,7 @@ pub struct Guard {
     is_secured: bool,
     callers: Callers,
     audit: Arc<Audit>,
+    metrics: Metrics,
 }
 
 /// The method of a call, and how it has arrived.
@@ -64,8 +65,8 @@ impl Guard {
     pub fn new(node_name: String, callers: Callers, metrics: Metrics) -> Arc<Self> {
         let (security, environment) = (callers.security().clone(), callers.environment().clone());
         let is_secured = security.current().is_some();
-        let audit = Arc::new(Audit::new(node_name, security, environment, metrics));
-        Arc::new(Self { is_secured, callers, audit })
+        let audit = Arc::new(Audit::new(node_name, security, environment, metrics.clone()));
+        Arc::new(Self { is_secured, callers, audit, metrics })
     }
 
     /// Adds the check of credentials to a gRPC server.

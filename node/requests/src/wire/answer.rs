@@ -61,6 +61,7 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
         erased,
         encryption_key: recorded.key_name().unwrap_or_default().to_owned(),
         upcast_error: String::new(),
+        traceparent: recorded.record().trace().map(|it| it.to_string()).unwrap_or_default(),
     }
 }
 

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use reckon_api::trace::{InvalidTraceParent, TraceParent};
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::{AppendCondition, Command, Expectation, Query, StreamAppend};
@@ -41,8 +42,10 @@ const SEND_SEVERAL: &str = "; send several appends";
 
 /// Checks an append and encodes it for the proposer. Events without an id get one from `new_id`. UUIDs of causes and
 /// correlations are stored in their canonical spelling if `has_canonical_ids`, which is called only if one differs.
+/// The trace context is left out if it would make the append too large.
 pub fn append_command(
     request: &v1::AppendRequest,
+    trace: Option<TraceParent>,
     mut new_id: impl FnMut() -> Uuid,
     has_canonical_ids: impl Fn() -> bool,
 ) -> Result<Bytes, Status> {
@@ -70,6 +73,11 @@ pub fn append_command(
         }
         let part = stream_append(index, append, &mut append_bytes, &mut new_id, &has_canonical_ids);
         appends.push(part?);
+    }
+    if trace.is_some() && append_bytes + streams * TraceParent::BYTES <= APPEND_BYTES.maximum {
+        for append in &mut appends {
+            append.record = append.record.clone().with_trace(trace);
+        }
     }
     let condition = request.condition.as_ref().map(condition).transpose()?;
     Ok(Command::Append { appends, condition }.encode())
@@ -113,6 +121,14 @@ fn after_position(given: &v1::AppendCondition) -> Result<Option<u64>, Status> {
         )),
         (Some(from), _) => Ok(from.checked_sub(1)),
     }
+}
+
+/// The trace context in a message of `AppendBatch`.
+pub fn batch_trace(traceparent: &str) -> Result<Option<TraceParent>, Status> {
+    let parsed = Some(traceparent).filter(|text| !text.is_empty()).map(str::parse).transpose();
+    parsed.map_err(|why: InvalidTraceParent| {
+        invalid_field("traceparent", traceparent, &why.to_string())
+    })
 }
 
 /// The refusal of an empty `AppendBatch` message.

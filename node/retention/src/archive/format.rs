@@ -113,7 +113,8 @@ impl std::fmt::Debug for Events {
 pub(super) fn put_event(buf: &mut Vec<u8>, event: &RecordedEvent) {
     let stored = EventView::parse(event.stored()).expect("stored events were checked");
     let record = encode_record(event.stream_id(), &[EventDraft::from(&stored)])
-        .expect("a stream name and one event make a record");
+        .expect("a stream name and one event make a record")
+        .with_trace(event.record().trace());
     buf.put_u64_le(event.position);
     buf.put_u64_le(event.epoch_us);
     buf.put_u32_le(record.bytes().len() as u32);

@@ -169,7 +169,7 @@ impl Keeper {
     }
 
     async fn clock_watch(&self) -> ClockWatch {
-        if self.member.membership().members.len() > 1 {
+        if self.member.membership().members.iter().filter(|it| !it.read_replica).count() > 1 {
             return ClockWatch::default();
         }
         let (reader, now_us) = (self.member.reader(), (self.clock)());

@@ -128,7 +128,7 @@ async fn violations_in_a_batch_keep_others_ordered() {
             v1::StreamAppend { stream_id: "orders-1".to_owned(), events, expectation: None };
         let append = Some(v1::AppendRequest { appends: vec![stream], ..Default::default() });
         // Another timeout begins another chunk.
-        v1::AppendBatchRequest { append, timeout_ms: 30_000 + number / 3 }
+        v1::AppendBatchRequest { append, timeout_ms: 30_000 + number / 3, ..Default::default() }
     });
     let requests = futures::stream::iter(requests.collect::<Vec<_>>());
     let answers = store.nodes[0].streams().append_batch(requests).await.unwrap().into_inner();

@@ -68,3 +68,10 @@ async fn upgrade_command_raises_a_held_feature_level() {
     assert_contains(&page.run_rest().await, &["the store has feature level"]);
     wait_until_ready(&store.nodes[0]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn traces_and_log_level_work_as_documented() {
+    let (_store, mut page) = open_with_store("node/docs/telemetry.md").await;
+    let expected = ["\"traceparent\":\"00-0af7651916cd", "at the level debug", "at the level info"];
+    assert_contains(&page.run_rest().await, &expected);
+}

@@ -137,6 +137,7 @@ async fn sidecar_hides_the_leader_and_names_its_failure() {
         Endpoint::from_shared(format!("http://{}", sidecar.address)).unwrap().connect_lazy();
     let mut streams = v1::streams_client::StreamsClient::new(channel);
     let request = v1::AppendBatchRequest {
+        traceparent: String::new(),
         append: Some(append("orders", &Uuid::now_v7().to_string(), "{}")),
         timeout_ms: 0,
     };

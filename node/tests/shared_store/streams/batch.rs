@@ -50,7 +50,7 @@ pub async fn refused_append_does_not_end_the_batch(calls: Calls) {
         in_batch(append(vec![])),
         in_batch(append(vec![stream(&unique("d"), vec![large])])),
         in_batch(v1::AppendRequest { condition: Some(empty_query), ..events_to(&unique("e"), 1) }),
-        v1::AppendBatchRequest { append: None, timeout_ms: 0 },
+        v1::AppendBatchRequest { append: None, timeout_ms: 0, ..Default::default() },
         good(),
     ];
     let mut answers = calls.append_batch(requests).await.into_iter();

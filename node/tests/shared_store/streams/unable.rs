@@ -253,7 +253,11 @@ pub async fn uncommitted_change_ends_with_deadline_exceeded() {
     let calls = Calls::from(&store.nodes[leader]);
     let brief = calls.with_timeout(SHORT_TIMEOUT);
     // In an `AppendBatch` stream, every append has its own timeout.
-    let append = v1::AppendBatchRequest { append: Some(events_to("late", 1)), timeout_ms: 400 };
+    let append = v1::AppendBatchRequest {
+        append: Some(events_to("late", 1)),
+        timeout_ms: 400,
+        ..Default::default()
+    };
     let answer = calls.append_batch(vec![append]).await.remove(0);
     expect_refusal(answer, Reason::DeadlineExceeded);
     expect_timeouts(async || {

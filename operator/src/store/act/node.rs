@@ -46,6 +46,7 @@ pub(super) async fn send_to_node(
                 name: pod.clone(),
                 volume_id: volume_id.clone(),
                 epoch: joined.epoch,
+                read_replica: false,
             };
             nodes.add_learner(node_for_changes(seen)?, request).await.map(drop)
         }

@@ -1,10 +1,12 @@
 //! Applies and deletes the objects of a store. Objects that do not belong to the store are neither changed nor deleted.
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
     ConfigMap, PersistentVolumeClaim, Secret, Service, ServiceAccount,
 };
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use reckon_crds::pods;
@@ -15,8 +17,8 @@ use crate::ownership;
 use crate::requests::{self, Namespaced};
 use crate::store::controller::Context;
 use crate::store::observe::Observation;
-use crate::store::plan::Shape;
-use crate::store::resources::{Inputs, LABEL_STORE, Names, Objects, wanted_size};
+use crate::store::plan::{ClaimView, ReplicaShape, Shape};
+use crate::store::resources::{Inputs, LABEL_STORE, Names, Objects, ReplicaObjects, wanted_size};
 use crate::store::security::sidecars;
 
 /// The name of the action in errors.
@@ -37,7 +39,8 @@ pub(super) async fn apply_objects(
     if !context.leadership.holds() {
         return Err(Error::NotLeading);
     }
-    check_claims(context, seen, shape.replicas).await?;
+    check_claims(context, seen, &seen.observed.desired.name, &seen.observed.claims, shape.replicas)
+        .await?;
     // All names are checked before the first object is written, so that a store with a name conflict leaves no objects
     // behind.
     let (account, configuration, peers, clients, leader, budget, policy, set) = tokio::try_join!(
@@ -72,13 +75,66 @@ pub(super) async fn apply_objects(
     Ok(set.metadata.generation != seen.set_generation)
 }
 
+/// Applies or deletes the objects of the read replicas.
+pub(super) async fn shape_read_replicas(
+    context: &Context,
+    seen: &Observation,
+    shape: ReplicaShape,
+) -> Result<(), Error> {
+    let view = &seen.observed.read_replicas;
+    let (replicas, wanted) = match (shape, &seen.store.spec.read_replicas) {
+        (ReplicaShape::Pods(replicas), Some(wanted)) => (replicas, wanted),
+        (ReplicaShape::Pods(_) | ReplicaShape::Deleted, _) => {
+            return delete_read_replicas(context, seen, APPLY).await;
+        }
+        (ReplicaShape::Unchanged, _) => return Ok(()),
+    };
+    let size = wanted_size(&seen.store);
+    let inputs = inputs(context, seen, Shape { replicas, available_min: 0 }, &size);
+    let inputs = Inputs { template_size: seen.replica_template_size.as_ref(), ..inputs };
+    let objects = ReplicaObjects::build(inputs, wanted)?;
+    let exists = view.set.as_ref().is_some_and(|set| set.replicas == replicas);
+    if exists && context.applied_replicas.fresh(&uid(seen), &objects) {
+        return Ok(());
+    }
+    check_claims(context, seen, &view.name, &view.claims, replicas).await?;
+    let (service, set) = tokio::try_join!(
+        existing_uid(context, seen, &objects.service),
+        existing_uid(context, seen, &objects.set),
+    )?;
+    apply(context, seen, &objects.service, service).await?;
+    apply(context, seen, &objects.set, set).await?;
+    context.applied_replicas.note(uid(seen), objects);
+    Ok(())
+}
+
+/// The `StatefulSet` is last, because it shows that objects are left.
+async fn delete_read_replicas(
+    context: &Context,
+    seen: &Observation,
+    action: &'static str,
+) -> Result<(), Error> {
+    let name = &seen.observed.read_replicas.name;
+    delete_own::<Service>(context, seen, action, name).await?;
+    delete_own::<StatefulSet>(context, seen, action, name).await
+}
+
 fn build_objects(context: &Context, seen: &Observation, shape: Shape) -> Result<Objects, Error> {
-    let objects = Objects::build(Inputs {
+    Ok(Objects::build(inputs(context, seen, shape, &wanted_size(&seen.store)))?)
+}
+
+fn inputs<'a>(
+    context: &'a Context,
+    seen: &'a Observation,
+    shape: Shape,
+    volume_size: &'a Quantity,
+) -> Inputs<'a> {
+    Inputs {
         store: &seen.store,
         shape,
         pods: &context.pods,
         template_size: seen.template_size.as_ref(),
-        volume_size: &wanted_size(&seen.store),
+        volume_size,
         credentials: seen.credentials.as_deref(),
         lacks_backup_claim: lacks_backup_claim(seen),
         lacks_archive_objects: seen
@@ -87,8 +143,7 @@ fn build_objects(context: &Context, seen: &Observation, shape: Shape) -> Result<
             .as_ref()
             .is_some_and(|it| it.missing.is_some()),
         lacks_security_files: seen.security.lacks_files(),
-    })?;
-    Ok(objects)
+    }
 }
 
 /// Whether the claim for backups is missing.
@@ -97,11 +152,17 @@ fn lacks_backup_claim(seen: &Observation) -> bool {
 }
 
 /// Checks that no claim of another application has a name that a pod would use. The pod would mount its volume.
-async fn check_claims(context: &Context, seen: &Observation, replicas: i32) -> Result<(), Error> {
+async fn check_claims(
+    context: &Context,
+    seen: &Observation,
+    set: &str,
+    claims: &[ClaimView],
+    replicas: i32,
+) -> Result<(), Error> {
     let store = seen.store.name_any();
-    let known = |ordinal: &i32| seen.observed.claims.iter().any(|claim| claim.ordinal == *ordinal);
+    let known = |ordinal: &i32| claims.iter().any(|claim| claim.ordinal == *ordinal);
     for ordinal in (0..replicas).filter(|ordinal| !known(ordinal)) {
-        let name = format!("{}{ordinal}", Names::claim_prefix(&store));
+        let name = format!("{}{ordinal}", Names::claim_prefix(set));
         let found = metadata::<PersistentVolumeClaim>(context, seen, APPLY, &name).await?;
         let is_ours = |claim: &ObjectMeta| {
             claim.labels.as_ref().and_then(|labels| labels.get(LABEL_STORE)) == Some(&store)
@@ -168,6 +229,9 @@ pub(super) async fn delete_owned(
 ) -> Result<(), Error> {
     let name = seen.store.name_any();
     let (peers, leader) = (Names::peers(&name), Names::leader(&name));
+    if seen.observed.read_replicas.set.is_some() {
+        delete_read_replicas(context, seen, action).await?;
+    }
     delete_own::<PodDisruptionBudget>(context, seen, action, &name).await?;
     delete_own::<NetworkPolicy>(context, seen, action, &Names::network_policy(&name)).await?;
     for service in [&name, &peers, &leader] {

@@ -23,11 +23,14 @@ pub(super) fn membership_of_store(
 ) -> Option<Membership> {
     let known = answer.cluster_id == cluster_id && answer.leader_id != 0;
     let membership = answer.membership.filter(|_| known)?;
+    let (replicas, members): (Vec<_>, _) =
+        membership.members.into_iter().partition(|it| it.read_replica);
     Some(Membership {
         seen: LogId { log_term: membership.log_term, log_index: membership.log_index },
         leader_id: answer.leader_id,
         joint: membership.joint,
-        members: membership.members.into_iter().map(member).collect(),
+        members: members.into_iter().map(member).collect(),
+        read_replicas: replicas.into_iter().map(member).collect(),
     })
 }
 

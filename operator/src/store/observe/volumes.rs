@@ -53,7 +53,8 @@ pub async fn claims(
     views.collect()
 }
 
-fn claim_view(store: &str, claim: &PersistentVolumeClaim) -> Option<ClaimView> {
+/// `store` is the name of the `StatefulSet`.
+pub(super) fn claim_view(store: &str, claim: &PersistentVolumeClaim) -> Option<ClaimView> {
     let name = claim.name_any();
     let ordinal = name.strip_prefix(&Names::claim_prefix(store))?.parse().ok()?;
     let requested = claim

@@ -87,6 +87,7 @@ mod tests {
             seen: LogId { log_term: 1, log_index },
             leader_id: 1,
             joint: false,
+            read_replicas: Vec::new(),
             members: voters.iter().map(voter).collect(),
         }
     }

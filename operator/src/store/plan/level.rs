@@ -3,7 +3,7 @@
 //! the store afterwards; until then the store can return to the previous version.
 
 use super::verdict::{Finding, Outcome, reason};
-use super::{Action, Observed, Plan, version};
+use super::{Action, Observed, Plan, read_replicas, version};
 
 /// Adds the raise to a plan without other actions, and sets the finding about the feature level.
 pub fn plan(observed: &Observed, plan: &mut Plan) {
@@ -37,6 +37,13 @@ pub fn plan(observed: &Observed, plan: &mut Plan) {
             node.node_id, pod.name, node.version
         );
         (reason::MEMBER_OUTDATED, message)
+    } else if let Some(replica) = read_replicas::holds_back(observed, newest) {
+        let message = format!(
+            "Feature level {next} waits until the read replica {} supports it, or is removed \
+             after 10 minutes of silence.",
+            replica.name
+        );
+        (reason::LEVEL_DELAYED, message)
     } else if !is_settled(observed, plan) {
         let why = match plan.verdict.outcome {
             Outcome::Settled => "",

@@ -16,6 +16,7 @@ mod hibernation;
 mod level;
 mod membership;
 mod observed;
+mod read_replicas;
 mod remediation;
 mod replacement;
 mod restart;
@@ -41,6 +42,7 @@ pub use observed::{
     GrowthStep, Job, JobKind, LogId, ManagementMode, Member, Membership, NodeView, Observed,
     PodView, Resize, RetentionView, SetView, ordinal, quorum, whole_seconds,
 };
+pub use read_replicas::{ReplicaShape, ReplicasPlan, ReplicasView};
 pub use remediation::may_have_lost_quorum;
 pub use retention::Retention;
 pub use roles::Role;
@@ -73,6 +75,8 @@ pub struct Plan {
     pub retention: Option<Retention>,
     /// Whether the store can write archives; `None` if the specification has no location for them.
     pub archive: Option<Finding>,
+    /// `None` if the store neither has read replicas nor should have any.
+    pub read_replicas: Option<ReplicasPlan>,
 }
 
 impl Plan {
@@ -89,6 +93,7 @@ impl Plan {
             backup: None,
             retention: None,
             archive: None,
+            read_replicas: None,
         }
     }
 }
@@ -256,6 +261,7 @@ pub fn plan(observed: &Observed) -> Plan {
 fn plan_background_work(observed: &Observed, plan: &mut Plan) {
     backup::plan(observed, plan);
     plan.archive = archive::assess(observed);
+    plan.read_replicas = read_replicas::plan(observed, plan.shape.is_some());
     retention::plan(observed, plan);
 }
 

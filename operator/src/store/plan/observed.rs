@@ -14,8 +14,8 @@ use reckon_crds::{
     BackupMade, Consistency, EventStoreStatus, Keep, ReclaimPolicy, RestoreFrom, RetentionStatus,
 };
 
-use super::ArchiveView;
 use super::membership::ACK_AGE_MS_MAX;
+use super::{ArchiveView, ReplicasView};
 use crate::store::resources::bytes;
 
 /// The specification and the observed state of a store, at one moment.
@@ -33,6 +33,7 @@ pub struct Observed {
     pub pods: Vec<PodView>,
     /// The volume claims of the store, also those that no pod uses.
     pub claims: Vec<ClaimView>,
+    pub read_replicas: ReplicasView,
     /// The committed membership as the leader reports it; absent without a leader.
     pub membership: Option<Membership>,
     /// The last result of the leader's consistency checks; absent without a leader, or if its version has no such
@@ -363,7 +364,9 @@ pub struct Membership {
     pub leader_id: u64,
     /// A joint membership change is in progress.
     pub joint: bool,
+    /// The voters, and the learners that will be promoted.
     pub members: Vec<Member>,
+    pub read_replicas: Vec<Member>,
 }
 
 /// The position of an entry in the Raft log. Log ids are ordered by term, then by index.

@@ -338,7 +338,7 @@ fn plan_for_lost_quorum(observed: &Observed, cluster_id: &str) -> Option<Remedia
         // A plan must name the loss exactly, so it needs the member's whole log.
         return None;
     }
-    let loss = describe_loss(observed, node);
+    let loss = describe_loss(observed, node) + &describe_replica_ahead(observed, node);
     let hint = if lost_for_good { "" } else { " If enough of them come back, no event is lost." };
     let summary = format!(
         "The store lost its quorum: {available} of {} voters are available, {needed} are needed \
@@ -410,6 +410,24 @@ fn describe_loss(observed: &Observed, survivor: &NodeView) -> String {
     } else {
         loss
     }
+}
+
+/// Names a read replica with committed events that the survivor lacks.
+fn describe_replica_ahead(observed: &Observed, survivor: &NodeView) -> String {
+    let pods = observed.read_replicas.pods.iter();
+    let ahead = pods.filter_map(|pod| Some((pod, pod.node.as_ref()?))).filter(|(_, node)| {
+        (&node.cluster_id, node.epoch) == (&survivor.cluster_id, survivor.epoch)
+            && node.next_position > survivor.next_position
+    });
+    ahead.max_by_key(|(_, node)| node.next_position).map_or_else(String::new, |(pod, node)| {
+        format!(
+            ". The read replica {} has the lost events at positions {} to {}; its data is set \
+             aside on its volume",
+            pod.name,
+            survivor.next_position,
+            node.next_position - 1
+        )
+    })
 }
 
 /// The voters that cannot take part in an election, with the cause.

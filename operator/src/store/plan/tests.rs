@@ -13,6 +13,7 @@ mod formation;
 mod hibernation;
 mod level;
 mod membership;
+mod read_replicas;
 mod remediation;
 mod replacement;
 mod restart;
@@ -55,6 +56,7 @@ fn wanted(replicas: i32) -> Observed {
         pods: Vec::new(),
         claims: Vec::new(),
         membership: None,
+        read_replicas: ReplicasView::default(),
         checked: None,
         retention: None,
         job: None,
@@ -169,6 +171,7 @@ fn formed(replicas: i32, voters: i32) -> Observed {
         leader_id: 1,
         joint: false,
         members,
+        read_replicas: Vec::new(),
     });
     for pod in &mut observed.pods {
         pod.role_label = Some(

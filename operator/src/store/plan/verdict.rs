@@ -50,6 +50,12 @@ pub mod reason {
     pub const NAMESPACE_DELETING: &str = "NamespaceDeleting";
     /// The API server or a node refused an action.
     pub const RECONCILE_FAILED: &str = "ReconcileFailed";
+    /// All specified read replicas serve reads. This reason and the next two belong to `ReadReplicasReady`.
+    pub const REPLICAS_READY: &str = "AllReadReplicasReady";
+    /// Some read replicas are absent, outdated or behind.
+    pub const REPLICAS_UNREADY: &str = "ReadReplicasUnready";
+    /// The store cannot have read replicas now.
+    pub const REPLICAS_WAITING: &str = "WaitingForStore";
     /// The feature level is the newest that the members support. This reason and the next four belong to
     /// `FeatureLevelRaised`.
     pub const NEWEST_LEVEL: &str = "NewestFeatureLevel";

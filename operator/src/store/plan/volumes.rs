@@ -230,7 +230,7 @@ fn is_fuller_than(disk: DiskView, percent: u8) -> bool {
 }
 
 /// The target size, as written in the specification or in the status.
-fn target_size(observed: &Observed, wanted_bytes: u128) -> Quantity {
+pub(super) fn target_size(observed: &Observed, wanted_bytes: u128) -> Quantity {
     let grown = observed.status.storage.as_ref().and_then(|storage| storage.grown_to.clone());
     match grown {
         Some(grown) if wanted_bytes > observed.desired.storage_bytes => grown,

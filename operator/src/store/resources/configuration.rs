@@ -1,14 +1,12 @@
 //! The configuration of the nodes, and their service account.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use reckon_crds::{EventStore, pods};
 use serde_json::{Map, Value, json};
 
-use super::{Names, metadata};
+use super::{Names, metadata, monitoring};
 
 /// The name of the configuration file, in the `ConfigMap` and where it is mounted.
 pub const NODE_YAML: &str = "node.yaml";
@@ -57,7 +55,9 @@ pub fn digest(configuration: &[u8]) -> String {
 pub fn config_map(store: &EventStore, yaml: String) -> ConfigMap {
     ConfigMap {
         metadata: metadata(store, Names::configuration(&store.name_any())),
-        data: Some(BTreeMap::from([(NODE_YAML.to_owned(), yaml)])),
+        data: Some(
+            [(NODE_YAML.to_owned(), yaml)].into_iter().chain(monitoring::file(store)).collect(),
+        ),
         ..ConfigMap::default()
     }
 }

@@ -5,9 +5,11 @@
 
 mod configuration;
 mod data;
+pub(crate) mod monitoring;
 mod network_policy;
 pub(crate) mod pod;
 mod quantity;
+mod read_replicas;
 pub mod revision;
 mod services;
 mod stateful_set;
@@ -31,6 +33,7 @@ pub use configuration::{Error, digest, node_yaml};
 pub use data::ARCHIVE_URL_VARIABLE;
 pub use pod::PodDefaults;
 pub use quantity::{bytes, quantity};
+pub use read_replicas::ReplicaObjects;
 pub use reckon_crds::pods::{LABEL_ROLE, LABEL_STORE, selector_labels, selector_text};
 
 /// The field manager of the fields that the operator applies.
@@ -121,7 +124,11 @@ impl Objects {
             leader: services::leader(store),
             budget: services::budget(store, inputs.shape.available_min),
             network_policy: network_policy::network_policy(store),
-            set: stateful_set::stateful_set(inputs, &digest(yaml.as_bytes())),
+            set: stateful_set::stateful_set(
+                inputs,
+                &digest(yaml.as_bytes()),
+                &selector_labels(&store.name_any()),
+            ),
             configuration: configuration::config_map(store, yaml),
         })
     }
@@ -140,6 +147,11 @@ impl Names {
     /// The Service of the leader.
     pub fn leader(store: &str) -> String {
         format!("{store}-leader")
+    }
+
+    /// The `StatefulSet` and the Service of the read replicas.
+    pub fn read_replicas(store: &str) -> String {
+        format!("{store}-read")
     }
 
     /// The network policy of the nodes.
@@ -180,8 +192,8 @@ pub fn labels(store: &str) -> BTreeMap<String, String> {
     labels
 }
 
-fn selector(store: &str) -> LabelSelector {
-    LabelSelector { match_labels: Some(selector_labels(store)), ..LabelSelector::default() }
+fn selector(labels: BTreeMap<String, String>) -> LabelSelector {
+    LabelSelector { match_labels: Some(labels), ..LabelSelector::default() }
 }
 
 pub(super) fn metadata(store: &EventStore, name: String) -> ObjectMeta {

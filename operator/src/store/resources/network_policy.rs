@@ -19,7 +19,8 @@ use crate::subscription::sink;
 pub fn network_policy(store: &EventStore) -> Option<NetworkPolicy> {
     let access = store.spec.network_policy.as_ref()?;
     let name = store.name_any();
-    let nodes = pods(selector(&name));
+    let members = selector(reckon_crds::pods::member_labels(&name));
+    let nodes = pods(members.clone());
     let operators = NetworkPolicyPeer {
         // The operator may be installed in any namespace.
         namespace_selector: Some(LabelSelector::default()),
@@ -41,7 +42,7 @@ pub fn network_policy(store: &EventStore) -> Option<NetworkPolicy> {
     Some(NetworkPolicy {
         metadata: metadata(store, Names::network_policy(&name)),
         spec: Some(NetworkPolicySpec {
-            pod_selector: Some(selector(&name)),
+            pod_selector: Some(members),
             policy_types: Some(vec!["Ingress".to_owned()]),
             ingress: Some(ingress),
             egress: None,

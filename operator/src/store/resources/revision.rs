@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::{ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, Inputs, digest};
+use super::{ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, Inputs, digest, monitoring};
 
 /// The annotation of a pod with a digest of the specification's fields that affect pods.
 const ANNOTATION_SPECIFICATION: &str = "reckon.dev/specification";
@@ -59,6 +59,9 @@ pub(super) fn annotate(
     }
     if let Some(encryption) = &spec.encryption {
         relevant["masterKeySecret"] = json!(encryption.master_key_secret);
+    }
+    if let Some(secret) = monitoring::credentials(inputs.store) {
+        relevant["otlpCredentials"] = json!(secret.secret_ref.map(|it| it.name));
     }
     let specification = digest(relevant.to_string().as_bytes());
     annotations.insert(ANNOTATION_SPECIFICATION.to_owned(), specification);

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt;
-use reckon_crds::{EventStore, MemberTls, PlainText};
+use reckon_crds::{EventStore, MemberTls, PlainText, pods};
 
 use super::{LABEL_ROLE, Names, PORT_CLIENT, PORT_HTTP, PORT_PEER, metadata, selector_labels};
 use crate::store::definitions::awaits_encryption;
@@ -24,7 +24,7 @@ pub fn peers(store: &EventStore) -> Service {
     let mut service = service(
         store,
         Names::peers(&store.name_any()),
-        selector_labels(&store.name_any()),
+        pods::member_labels(&store.name_any()),
         &[("client", PORT_CLIENT), ("peer", PORT_PEER), ("http", PORT_HTTP)],
     );
     let spec = service.spec.get_or_insert_default();
@@ -44,6 +44,14 @@ pub fn leader(store: &EventStore) -> Service {
     let mut labels = selector_for_clients(store);
     labels.insert(LABEL_ROLE.to_owned(), Role::Leader.label().to_owned());
     service(store, Names::leader(&name), labels, &[("client", PORT_CLIENT)])
+}
+
+/// The Service of the ready read replicas.
+pub fn read_replicas(store: &EventStore) -> Service {
+    let name = store.name_any();
+    let mut labels = selector_for_clients(store);
+    labels.extend(pods::read_replica_labels(&name));
+    service(store, Names::read_replicas(&name), labels, &[("client", PORT_CLIENT)])
 }
 
 /// Clients must not reach a new store before its encryption rules apply: their events could never be erased.

@@ -23,7 +23,7 @@ use reckon_security::files::DEFAULT_FOLDER;
 use super::configuration::NODE_YAML;
 use super::{
     ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, CLAIM_TEMPLATE, Inputs, LABEL_STORE_UID, Names,
-    PORT_CLIENT, PORT_HTTP, PORT_PEER, labels, metadata, pod, revision, selector,
+    PORT_CLIENT, PORT_HTTP, PORT_PEER, labels, metadata, monitoring, pod, revision, selector,
 };
 
 /// How long a node may take to transfer leadership, finish its requests and close its files, in seconds.
@@ -38,7 +38,10 @@ const CONFIGURATION_FOLDER: &str = "/etc/reckon";
 const DATA_FOLDER: &str = "/data";
 const SECURITY_VOLUME: &str = "security";
 
-pub fn stateful_set(inputs: Inputs<'_>, configuration_digest: &str) -> StatefulSet {
+type Labels = BTreeMap<String, String>;
+
+/// `own`: the labels that select its pods.
+pub fn stateful_set(inputs: Inputs<'_>, configuration_digest: &str, own: &Labels) -> StatefulSet {
     let store = inputs.store;
     let name = store.name_any();
     StatefulSet {
@@ -46,7 +49,7 @@ pub fn stateful_set(inputs: Inputs<'_>, configuration_digest: &str) -> StatefulS
         spec: Some(StatefulSetSpec {
             replicas: Some(inputs.shape.replicas),
             service_name: Some(Names::peers(&name)),
-            selector: selector(&name),
+            selector: selector(own.clone()),
             // All pods start together: after a power failure a store needs a majority to become ready.
             pod_management_policy: Some("Parallel".to_owned()),
             // The operator chooses the next pod to replace. The default strategy ignores the state of the other
@@ -62,7 +65,7 @@ pub fn stateful_set(inputs: Inputs<'_>, configuration_digest: &str) -> StatefulS
                     when_scaled: Some("Retain".to_owned()),
                 },
             ),
-            template: pod_template(inputs, configuration_digest),
+            template: pod_template(inputs, configuration_digest, own),
             volume_claim_templates: Some(vec![claim_template(inputs)]),
             ..StatefulSetSpec::default()
         }),
@@ -94,12 +97,13 @@ fn claim_template(inputs: Inputs<'_>) -> PersistentVolumeClaim {
     }
 }
 
-fn pod_template(inputs: Inputs<'_>, configuration_digest: &str) -> PodTemplateSpec {
+fn pod_template(inputs: Inputs<'_>, configuration_digest: &str, own: &Labels) -> PodTemplateSpec {
     let store = inputs.store;
     let name = store.name_any();
     let asked = &store.spec.pod_metadata;
     let mut pod_labels = asked.labels.clone();
     pod_labels.extend(labels(&name));
+    pod_labels.extend(own.clone());
     let mut annotations = asked.annotations.clone();
     annotations.insert(ANNOTATION_CONFIGURATION.to_owned(), configuration_digest.to_owned());
     if let Some(restart) = &store.spec.restart {
@@ -128,8 +132,8 @@ fn pod_template(inputs: Inputs<'_>, configuration_digest: &str) -> PodTemplateSp
                     fs_group_change_policy: Some("OnRootMismatch".to_owned()),
                     ..pod::security(inputs.pods.user)
                 }),
-                affinity: Some(affinity(store)),
-                topology_spread_constraints: Some(spread_constraints(store))
+                affinity: Some(affinity(store, own)),
+                topology_spread_constraints: Some(spread_constraints(store, own))
                     .filter(|list| !list.is_empty()),
                 priority_class_name: scheduling.priority_class_name.clone(),
                 node_selector: Some(scheduling.node_selector.clone()).filter(|map| !map.is_empty()),
@@ -246,7 +250,7 @@ pub(super) fn pending_restore(store: &EventStore) -> Option<&RestoreFrom> {
     store.spec.restore_from.as_ref().filter(|_| !has_begun)
 }
 
-/// The Secrets with the credentials of backups, as environment variables. The operator does not read them. The
+/// The Secrets with the credentials of backups and of OTLP, as environment variables. The operator does not read them. The
 /// credentials for scheduled backups are optional; those for the restore of a new store are required.
 fn variables_from_secrets(store: &EventStore) -> Vec<EnvFromSource> {
     let restore_from = pending_restore(store);
@@ -259,7 +263,8 @@ fn variables_from_secrets(store: &EventStore) -> Vec<EnvFromSource> {
         }),
         ..EnvFromSource::default()
     };
-    names.into_iter().map(secret).collect()
+    // Later sources have precedence.
+    monitoring::credentials(store).into_iter().chain(names.into_iter().map(secret)).collect()
 }
 
 pub(super) fn image(inputs: Inputs<'_>) -> &str {
@@ -335,8 +340,8 @@ fn environment(store: &EventStore) -> Vec<EnvVar> {
 }
 
 /// The spread constraints of the specification; by default nodes are spread evenly over zones.
-fn spread_constraints(store: &EventStore) -> Vec<TopologySpreadConstraint> {
-    let selector = selector(&store.name_any());
+fn spread_constraints(store: &EventStore, own: &Labels) -> Vec<TopologySpreadConstraint> {
+    let selector = selector(own.clone());
     match &store.spec.scheduling.topology_spread_constraints {
         None => vec![TopologySpreadConstraint {
             max_skew: 1,
@@ -357,12 +362,12 @@ fn spread_constraints(store: &EventStore) -> Vec<TopologySpreadConstraint> {
 }
 
 /// The affinity of the specification; by default nodes run on different machines.
-fn affinity(store: &EventStore) -> Affinity {
+fn affinity(store: &EventStore, own: &Labels) -> Affinity {
     if let Some(affinity) = &store.spec.scheduling.affinity {
         return affinity.clone();
     }
     let term = PodAffinityTerm {
-        label_selector: Some(selector(&store.name_any())),
+        label_selector: Some(selector(own.clone())),
         topology_key: HOSTNAME.to_owned(),
         ..PodAffinityTerm::default()
     };

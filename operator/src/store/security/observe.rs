@@ -75,6 +75,19 @@ impl Seen {
         }
     }
 
+    /// Adds the read replicas that answer. The others delay no change: they load the newest files at their start.
+    #[must_use]
+    pub fn with_read_replicas(
+        mut self,
+        pods: &[Pod],
+        addresses: &[Address],
+        answers: &[Option<v1::StatusResponse>],
+    ) -> Self {
+        let replicas = Self::new(None, pods, &[], addresses, answers).pods;
+        self.pods.extend(replicas.into_iter().filter(|(_, answer)| *answer != Answer::Missing));
+        self
+    }
+
     /// Whether pods must start without security files.
     pub fn lacks_files(&self) -> bool {
         self.report.as_ref().is_some_and(Report::lacks_files)

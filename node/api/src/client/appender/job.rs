@@ -10,6 +10,7 @@ use crate::client::backoff::Backoff;
 use crate::client::error::Error;
 use crate::client::options::Options;
 use crate::client::telling::Telling;
+use crate::trace::TraceParent;
 use crate::v1;
 
 /// An `AppendBatchRequest` whose append is already encoded. The caller's task encodes an append once, and retries do
@@ -20,12 +21,15 @@ pub(super) struct EncodedRequest {
     append: Bytes,
     #[prost(uint32, tag = "2")]
     timeout_ms: u32,
+    #[prost(string, tag = "3")]
+    traceparent: String,
 }
 
 /// An append and the channel for its answer.
 #[derive(Debug)]
 pub(super) struct Job {
     request: Bytes,
+    trace: Option<TraceParent>,
     deadline: Instant,
     attempts: u32,
     backoff: Option<Backoff>,
@@ -42,7 +46,15 @@ impl Job {
     ) -> Self {
         let request = prost::Message::encode_to_vec(request).into();
         let telling = Telling::default();
-        Self { request, deadline, attempts: 0, backoff: None, telling, answer: Some(answer) }
+        Self {
+            request,
+            trace: TraceParent::current(),
+            deadline,
+            attempts: 0,
+            backoff: None,
+            telling,
+            answer: Some(answer),
+        }
     }
 
     /// The size of the encoded append.
@@ -66,6 +78,7 @@ impl Job {
             append: self.request.clone(),
             // 0 would select the server's default.
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1),
+            traceparent: self.trace.map(|context| context.to_string()).unwrap_or_default(),
         }
     }
 
@@ -123,7 +136,8 @@ mod tests {
         let (answer, _answered) = oneshot::channel();
         let mut job = Job::new(&request, Instant::now(), answer);
         let sent = job.next_request(Duration::from_millis(70)).encode_to_vec();
-        let plain = v1::AppendBatchRequest { append: Some(request), timeout_ms: 70 };
+        let plain =
+            v1::AppendBatchRequest { append: Some(request), timeout_ms: 70, ..Default::default() };
         assert_eq!(v1::AppendBatchRequest::decode(&*sent).unwrap(), plain);
     }
 }

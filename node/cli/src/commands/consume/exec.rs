@@ -10,6 +10,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
 use crate::event_json::Printed;
+use crate::process::TRACE_VARIABLE;
 
 /// `EX_TEMPFAIL` of `sysexits.h`: the event is to be retried.
 const EXIT_RETRY: i32 = 75;
@@ -63,6 +64,9 @@ impl Exec {
             if !value.contains('\0') {
                 command.env(name, value);
             }
+        }
+        if !event.traceparent.is_empty() {
+            command.env(TRACE_VARIABLE, &event.traceparent);
         }
         let mut child = command.spawn()?;
         let mut line = serde_json::to_vec(&Printed::from(event)).map_err(io::Error::from)?;

@@ -60,6 +60,7 @@ impl<'a> Change<'a> {
         let node_id = client.join(address, request).await?.node_id;
         self.seen = client.members().await?;
         Ok(v1::AddLearnerRequest {
+            read_replica: false,
             node_id,
             seen: None,
             peer_address: status.peer_address,

@@ -29,7 +29,7 @@ struct PrintedMember<'a> {
 }
 
 pub const fn member_role(member: &v1::Member) -> &'static str {
-    role_name(member.leader, member.voter)
+    if member.read_replica { "replica" } else { role_name(member.leader, member.voter) }
 }
 
 pub fn print_members(answer: &v1::MembersResponse, output: &mut Output) -> Result<(), Failure> {

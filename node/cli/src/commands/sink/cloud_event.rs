@@ -100,6 +100,8 @@ struct Attributes<'a> {
     reckonschemaversion: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reckonupcasterror: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    traceparent: Option<&'a str>,
 }
 
 impl<'a> CloudEvent<'a> {
@@ -131,6 +133,7 @@ impl<'a> CloudEvent<'a> {
             reckonschemaversion: (event.schema_version > 1)
                 .then(|| event.schema_version.to_string()),
             reckonupcasterror: Some(event.upcast_error.as_str()).filter(|error| !error.is_empty()),
+            traceparent: Some(event.traceparent.as_str()).filter(|context| !context.is_empty()),
         };
         let data = is_json(&event.data_content_type)
             .then(|| serde_json::from_slice(without_mark(&event.data)).ok())
@@ -159,6 +162,7 @@ impl<'a> CloudEvent<'a> {
             reckonerased,
             reckonschemaversion,
             reckonupcasterror,
+            traceparent,
         } = &self.attributes;
         let mut headers = HeaderMap::new();
         for (name, value) in [
@@ -177,6 +181,7 @@ impl<'a> CloudEvent<'a> {
             ("ce-reckonerased", *reckonerased),
             ("ce-reckonschemaversion", reckonschemaversion.as_deref()),
             ("ce-reckonupcasterror", *reckonupcasterror),
+            ("ce-traceparent", *traceparent),
         ] {
             if let Some(value) = value {
                 let value = utf8_percent_encode(value, HEADER).to_string();

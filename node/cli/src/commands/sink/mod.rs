@@ -4,6 +4,7 @@ mod batch;
 mod cloud_event;
 mod probe;
 mod request;
+mod span;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use cloud_event::Mode;
 use probe::{Metrics, Probe};
 use reckon_api::client::{ConsumerOptions, Progress};
 use reckon_api::{Client, v1};
+use reckon_telemetry::Identity;
 use request::{Requests, Target};
 use tracing::Level;
 
@@ -47,7 +49,8 @@ Events of one key are sent one after the other. The attributes of a CloudEvent a
 (reckon/STORE/STREAM), type, subject (the stream), time, datacontenttype, reckonposition,
 reckonversion, reckonattempt, partitionkey, correlationid and causationid. An erased event has no
 data, and the attribute reckonerased. A schema version above 1 is in reckonschemaversion, and the
-cause of a failed upcast in reckonupcasterror.
+cause of a failed upcast in reckonupcasterror. The trace context of the append is in traceparent.
+Spans and logs are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.
 
 For https the system's certificates are trusted, or those in SSL_CERT_FILE. Changes of the sink in
 the subscription's definition take effect after a restart.
@@ -97,6 +100,9 @@ impl Sink {
             Some(store) => store.clone(),
             None => client.members().await?.cluster_id,
         };
+        let identity =
+            Identity { service: "reckon-sink", instance: consumer_name(), store: store.clone() };
+        reckon_telemetry::configure(&identity, None);
         let batch_max = sink.batch_max.max(1) as usize;
         let concurrency = or_default(sink.concurrency, CONCURRENCY_DEFAULT) as usize;
         let target = Target {
@@ -140,6 +146,7 @@ impl Sink {
         };
         let ended = consumer.run(|delivery| batches.deliver(delivery), until_end).await;
         tracing::info!("ended");
+        reckon_telemetry::finish();
         match gone {
             Some(answer) => Err(Failure::SinkGone { subscription: self.subscription, answer }),
             None => Ok(ended?),

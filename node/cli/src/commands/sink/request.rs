@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use super::cloud_event::{CloudEvent, Mode};
 use super::probe::{Class, Metrics};
+use super::span;
 use crate::arguments::header::Header;
 use crate::failure::Failure;
 
@@ -130,7 +131,16 @@ impl Requests {
             return Some(Settlement::Skip);
         }
         let (mut headers, body) = self.target.mode.write(&events);
+        let span = span::begin(deliveries, &mut headers);
         headers.extend(self.target.headers.clone());
+        let settlement = self.post(headers, body, events.len()).await;
+        if let Some(span) = span {
+            span::end(span, settlement.as_ref());
+        }
+        settlement
+    }
+
+    async fn post(&self, headers: HeaderMap, body: Bytes, events: usize) -> Option<Settlement> {
         let mut request = Request::new(Full::new(body));
         *request.method_mut() = Method::POST;
         *request.uri_mut() = self.uri.clone();
@@ -163,7 +173,7 @@ impl Requests {
             }
         };
         match class {
-            None => self.metrics.delivered(events.len()),
+            None => self.metrics.delivered(events),
             Some(class) => self.metrics.failed(class),
         }
         Some(settlement)

@@ -27,6 +27,7 @@ fn all_fields_of_an_event_are_stored() {
         erased: false,
         encryption_key: String::new(),
         upcast_error: String::new(),
+        traceparent: String::new(),
         event_id: "67e55044-10b1-426f-9247-bb680e5fe0c8".into(),
         stream_id: "orders-1".into(),
         version: 0,
@@ -177,7 +178,12 @@ fn uuids_of_causes_are_stored_in_one_spelling() {
     assert_eq!((stored.actor_id, stored.metadata), (Some(upper.clone()), metadata.into()));
 
     let encode = |has_canonical_ids| {
-        super::super::append_command(&request_of(vec![event]), || NEW_ID, || has_canonical_ids)
+        super::super::append_command(
+            &request_of(vec![event]),
+            None,
+            || NEW_ID,
+            || has_canonical_ids,
+        )
     };
     let Command::Append { appends, .. } = Command::decode(&encode(false).unwrap()).unwrap() else {
         panic!("an append")

@@ -80,7 +80,11 @@ async fn batch_checks_each_append_with_current_grants() {
     let opened = streams.append_batch(with_token(requests, &store.token(CHECKOUT))).await;
     let mut answers = opened.unwrap().into_inner();
     let mut send = async |name: &str| {
-        let request = v1::AppendBatchRequest { append: Some(append(name)), timeout_ms: 0 };
+        let request = v1::AppendBatchRequest {
+            append: Some(append(name)),
+            timeout_ms: 0,
+            ..Default::default()
+        };
         sender.unbounded_send(request).unwrap();
         match answers.message().await.unwrap().unwrap().outcome.unwrap() {
             Outcome::Appended(_) => Code::Ok,

@@ -83,6 +83,7 @@ impl World {
                 leader_id: raft.leader?,
                 joint: false,
                 members: members.collect(),
+                read_replicas: Vec::new(),
             })
         });
         Observed {
@@ -99,6 +100,7 @@ impl World {
             }),
             pods,
             claims: self.claims(),
+            read_replicas: crate::store::plan::ReplicasView::default(),
             membership,
             checked: None,
             retention: None,

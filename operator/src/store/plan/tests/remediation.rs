@@ -268,6 +268,15 @@ fn recovery_plan_names_survivor_and_loss() {
     assert!(shown.summary.contains("positions 40 to 42 are lost"), "{}", shown.summary);
     assert!(shown.summary.contains("If enough of them come back"), "{}", shown.summary);
     assert_eq!((plan.verdict.outcome, plan.verdict.quorum), (Outcome::Stalled, Some(false)));
+
+    let mut observed = read_replicas::with_replicas(Some(2), observed);
+    let replica = observed.read_replicas.pods[1].node.as_mut().unwrap();
+    (replica.epoch, replica.next_position) = (observed.status.epoch.unwrap(), 45);
+    let summary = super::plan(&observed).remediation.unwrap().summary;
+    assert!(
+        summary.contains("orders-read-1 has the lost events at positions 40 to 44"),
+        "{summary}"
+    );
 }
 
 #[test]

@@ -1,0 +1,157 @@
+//! The read replicas of a store. They join by themselves, and Kubernetes replaces their pods. This plan is carried out
+//! apart from that of the voters, so that its failures do not reach `Ready`.
+
+use super::verdict::{Finding, reason};
+use super::{
+    Action, ClaimView, ManagementMode, Member, Observed, PodView, SetView, ordinal, remediation,
+    volumes,
+};
+
+/// The first feature level with read replicas.
+const FEATURE_LEVEL_OF_REPLICAS: u32 = 7;
+
+/// The read replicas as specified and as observed.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ReplicasView {
+    /// The specified number; absent without `spec.readReplicas`.
+    pub count: Option<i32>,
+    /// The name of their `StatefulSet`.
+    pub name: String,
+    pub set: Option<SetView>,
+    pub pods: Vec<PodView>,
+    pub claims: Vec<ClaimView>,
+}
+
+/// What happens to the objects of the read replicas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplicaShape {
+    Unchanged,
+    /// They are applied with this number of pods.
+    Pods(i32),
+    /// They are deleted, and so are the volumes.
+    Deleted,
+}
+
+/// The plan for the read replicas.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ReplicasPlan {
+    pub shape: ReplicaShape,
+    pub actions: Vec<Action>,
+    pub finding: Finding,
+}
+
+/// Plans for a store that has read replicas, or should have some. `may_apply`: the objects of the voters are applied,
+/// so the image is accepted.
+pub fn plan(observed: &Observed, may_apply: bool) -> Option<ReplicasPlan> {
+    let view = &observed.read_replicas;
+    let has_leftovers = view.set.is_some() || !view.pods.is_empty();
+    if view.count.is_none() && !has_leftovers && members(observed).next().is_none() {
+        return None;
+    }
+    let (wanted, running) =
+        (view.count.unwrap_or(0), view.set.as_ref().map_or(0, |it| it.replicas));
+    let waiting = |shape, why: &str| {
+        let finding = not_ready(reason::REPLICAS_WAITING, why.to_owned());
+        Some(ReplicasPlan { shape, actions: Vec::new(), finding })
+    };
+    if observed.desired.mode == ManagementMode::Hibernation {
+        return waiting(ReplicaShape::Pods(0), "The store hibernates.");
+    }
+    if observed.feature_level() < Some(FEATURE_LEVEL_OF_REPLICAS) {
+        let why = format!("Read replicas need feature level {FEATURE_LEVEL_OF_REPLICAS}.");
+        return waiting(ReplicaShape::Unchanged, &why);
+    }
+    // Without a leader, their volumes may have the last copy of some events.
+    let is_led = observed.membership.is_some() && remediation::plan_in_progress(observed).is_none();
+    let shape = match view.count {
+        _ if !may_apply => ReplicaShape::Unchanged,
+        Some(_) if !is_led => ReplicaShape::Pods(wanted.max(running)),
+        Some(_) => ReplicaShape::Pods(wanted),
+        None if is_led => ReplicaShape::Deleted,
+        None => ReplicaShape::Unchanged,
+    };
+    let actions = if may_apply && is_led { actions(observed, wanted) } else { Vec::new() };
+    Some(ReplicasPlan { shape, actions, finding: assess(view, wanted) })
+}
+
+/// A read replica that does not support this feature level, or cannot be asked.
+pub(super) fn holds_back(observed: &Observed, level: u32) -> Option<&Member> {
+    members(observed).find(|member| {
+        let mut nodes = observed.read_replicas.pods.iter().filter_map(|pod| pod.node.as_ref());
+        !nodes.any(|node| node.volume_id == member.volume_id && node.feature_level_max >= level)
+    })
+}
+
+fn members(observed: &Observed) -> impl Iterator<Item = &Member> {
+    observed.membership.iter().flat_map(|membership| &membership.read_replicas)
+}
+
+fn actions(observed: &Observed, wanted: i32) -> Vec<Action> {
+    let view = &observed.read_replicas;
+    let mut actions: Vec<Action> =
+        view.pods.iter().filter_map(|pod| renew(observed, pod)).collect();
+    // A pod that still runs would join again.
+    let is_surplus = |member: &&Member| {
+        ordinal(&view.name, &member.name).is_some_and(|ordinal| ordinal >= wanted)
+            && view.pods.iter().all(|pod| pod.name != member.name)
+    };
+    actions.extend(observed.membership.as_ref().and_then(|membership| {
+        let Member { name, node_id, .. } = membership.read_replicas.iter().find(is_surplus)?;
+        Some(Action::Remove { name: name.clone(), node_id: *node_id, seen: membership.seen })
+    }));
+    let bytes = observed.volume_bytes();
+    let can_grow = |claim: &&ClaimView| claim.capacity_bytes > 0 && !claim.deleting;
+    let small = view.claims.iter().filter(can_grow).filter(|claim| claim.requested_bytes < bytes);
+    actions.extend(small.map(|claim| Action::GrowClaim {
+        claim: claim.name.clone(),
+        uid: claim.uid.clone(),
+        size: volumes::target_size(observed, bytes),
+    }));
+    actions
+}
+
+/// Lets a pod with the data of another epoch or store start empty. Its data stays on its volume. A replica of an old
+/// epoch fences itself.
+fn renew(observed: &Observed, pod: &PodView) -> Option<Action> {
+    let node = pod.node.as_ref().filter(|node| node.node_id != 0 && !pod.deleting)?;
+    let (pod, volume_id) = (pod.name.clone(), node.volume_id.clone());
+    if let Some(fence) = &node.fence {
+        return Some(Action::SetAside { pod, volume_id, nonce: fence.nonce.clone() });
+    }
+    (observed.status.cluster_id.as_ref() != Some(&node.cluster_id)).then(|| Action::Fence {
+        pod,
+        volume_id,
+        nonce: "other-store".to_owned(),
+        reason: format!("its volume belongs to store {}", node.cluster_id),
+        stale_volume: false,
+    })
+}
+
+fn assess(view: &ReplicasView, wanted: i32) -> Finding {
+    let newest = view.set.as_ref().and_then(|set| set.update_revision.as_ref());
+    let problems = (0..wanted).filter_map(|ordinal| {
+        let why = match view.pods.iter().find(|pod| pod.ordinal == ordinal && !pod.deleting) {
+            None => "has no pod",
+            Some(PodView { start_problem: Some(problem), .. }) => problem,
+            Some(PodView { node: None, .. }) => "does not answer",
+            Some(pod) if !pod.ready => "has not caught up",
+            Some(pod) if pod.revision.as_ref() != newest => "waits for its replacement",
+            Some(_) => return None,
+        };
+        Some(format!("{}-{ordinal}: {why}.", view.name))
+    });
+    let problems: Vec<String> = problems.collect();
+    if !problems.is_empty() {
+        return not_ready(reason::REPLICAS_UNREADY, problems.join(" "));
+    }
+    if view.pods.iter().any(|pod| pod.ordinal >= wanted) {
+        let message = "Read replicas are removed while the store has a leader.".to_owned();
+        return not_ready(reason::SCALING_DOWN, message);
+    }
+    let message = format!("All {wanted} read replicas serve reads.");
+    Finding { status: Some(true), reason: reason::REPLICAS_READY, message }
+}
+
+const fn not_ready(reason: &'static str, message: String) -> Finding {
+    Finding { status: Some(false), reason, message }
+}
