@@ -486,6 +486,61 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              monitoring:
+                description: The log level, and the export of spans and logs by OpenTelemetry.
+                nullable: true
+                properties:
+                  logLevel:
+                    description: |-
+                      `error`, `warn`, `info`, `debug` or `trace`, and levels of modules, as in `info,reckon_node::raft=debug`. Absent:
+                      the setting `logging.level`.
+                    maxLength: 1024
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        monitoring.logLevel must be error, warn, info, debug or trace, and may be
+                        followed by levels of modules such as ,reckon_node::raft=debug
+                      rule: >-
+                        self.matches('^(error|warn|info|debug|trace)(,[a-z0-9_:]+=(off|error|warn|info|debug|trace))*$')
+                  otlp:
+                    description: |-
+                      The OpenTelemetry collector for the spans and logs of the nodes and of the store's sinks. A change restarts the
+                      sinks.
+                    nullable: true
+                    properties:
+                      credentials:
+                        description: |-
+                          A Secret in the same namespace. Its keys, such as `OTEL_EXPORTER_OTLP_HEADERS`, become environment variables of
+                          the nodes and sinks at their start. Another name restarts them.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: Its base URL, such as `http://collector.monitoring:4318`.
+                        maxLength: 1024
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            monitoring.otlp.endpoint must be a URL such as http://collector:4318, without
+                            credentials or query
+                          rule: self.matches('^https?://[^/@?#$ ]+(/[^?#$ ]*)?$')
+                      logs:
+                        description: "If false, only spans are sent. Absent: true."
+                        nullable: true
+                        type: boolean
+                      protocol:
+                        default: http/protobuf
+                        description: "`http/protobuf`, usually on port 4318, or `grpc`, usually on port 4317."
+                        enum:
+                        - http/protobuf
+                        - grpc
+                        type: string
+                    required:
+                    - endpoint
+                    type: object
+                type: object
               networkPolicy:
                 description: |-
                   Which pods and addresses may connect to the nodes. Absent: the operator creates no `NetworkPolicy`, and only the
@@ -562,6 +617,156 @@ spec:
                       type: string
                     description: Labels. Labels that the operator sets have precedence.
                     type: object
+                type: object
+              readReplicas:
+                description: >-
+                  Further pods that serve reads, behind the Service `<name>-read`. They do not
+                  count for the quorum or for `Ready`.
+                nullable: true
+                properties:
+                  count:
+                    description: >-
+                      The number of read replicas. The leader sends its whole log to each. The volume
+                      of a removed one is deleted.
+                    format: int32
+                    maximum: 8.0
+                    minimum: 0.0
+                    type: integer
+                  maxLag:
+                    default: 30s
+                    description: |-
+                      The longest time by which a read replica may be behind the leader, from 2 seconds to 12 hours. Beyond it, the pod
+                      is not ready and refuses requests for events.
+                    maxLength: 28
+                    type: string
+                    x-kubernetes-validations:
+                    - message: readReplicas.maxLag must be from 2s to 12h, such as 30s or 5m
+                      rule: >-
+                        self.matches('^([0-9]{1,5}(h|m)|[0-9]{1,9}([.][0-9]{1,9})?(s|ms)){1,4}$') &&
+                        duration(self) >= duration('2s') && duration(self) <= duration('12h')
+                  resources:
+                    description: "CPU and memory of each read replica. Absent: as in `spec.resources`."
+                    nullable: true
+                    properties:
+                      limits:
+                        additionalProperties:
+                          pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
+                          x-kubernetes-int-or-string: true
+                        description: The most resources that the container may use.
+                        type: object
+                      requests:
+                        additionalProperties:
+                          pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
+                          x-kubernetes-int-or-string: true
+                        description: The resources that Kubernetes reserves for the container.
+                        type: object
+                    type: object
+                  scheduling:
+                    description: |-
+                      On which Kubernetes nodes the read replicas may run. Absent: as in `spec.scheduling`. They are spread apart from
+                      each other, not from the voters.
+                    nullable: true
+                    properties:
+                      affinity:
+                        description: Affinity, as in a pod. It replaces the rules that follow from `antiAffinity`.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      antiAffinity:
+                        default: Preferred
+                        description: |-
+                          Whether two pods of the store may run on the same Kubernetes node. `Preferred`: only if there is no other node
+                          for them. `Required`: never; a pod without a node of its own stays pending.
+                        enum:
+                        - Preferred
+                        - Required
+                        type: string
+                      nodeSelector:
+                        additionalProperties:
+                          type: string
+                        description: Labels that a Kubernetes node must have, as in a pod.
+                        type: object
+                      priorityClassName:
+                        description: >-
+                          The `PriorityClass` of the pods. It decides which pods are scheduled first when
+                          resources are short.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      tolerations:
+                        description: Taints that the pods tolerate, as in a pod.
+                        items:
+                          properties:
+                            effect:
+                              enum:
+                              - NoSchedule
+                              - PreferNoSchedule
+                              - NoExecute
+                              type: string
+                            key:
+                              type: string
+                            operator:
+                              enum:
+                              - Exists
+                              - Equal
+                              - Lt
+                              - Gt
+                              type: string
+                            tolerationSeconds:
+                              format: int64
+                              type: integer
+                            value:
+                              type: string
+                          type: object
+                        type: array
+                      topologySpreadConstraints:
+                        description: |-
+                          How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to the pods
+                          of the store. Absent: evenly over zones if possible. An empty list: no constraints.
+                        items:
+                          properties:
+                            labelSelector:
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            matchLabelKeys:
+                              items:
+                                type: string
+                              type: array
+                            maxSkew:
+                              format: int32
+                              minimum: 1.0
+                              type: integer
+                            minDomains:
+                              format: int32
+                              minimum: 1.0
+                              type: integer
+                            nodeAffinityPolicy:
+                              enum:
+                              - Honor
+                              - Ignore
+                              type: string
+                            nodeTaintsPolicy:
+                              enum:
+                              - Honor
+                              - Ignore
+                              type: string
+                            topologyKey:
+                              minLength: 1
+                              type: string
+                            whenUnsatisfiable:
+                              enum:
+                              - DoNotSchedule
+                              - ScheduleAnyway
+                              type: string
+                          required:
+                          - maxSkew
+                          - topologyKey
+                          - whenUnsatisfiable
+                          type: object
+                        type: array
+                    type: object
+                required:
+                - count
                 type: object
               remediation:
                 default:
@@ -1650,6 +1855,22 @@ spec:
                 - nextPosition
                 - seenAt
                 type: object
+              readReplicas:
+                description: The read replicas. Absent without them.
+                nullable: true
+                properties:
+                  readyReplicas:
+                    description: The number of pods that serve reads.
+                    format: int32
+                    type: integer
+                  replicas:
+                    description: The number of pods.
+                    format: int32
+                    type: integer
+                required:
+                - readyReplicas
+                - replicas
+                type: object
               readyReplicas:
                 default: 0
                 description: The number of ready pods.
@@ -2000,6 +2221,8 @@ spec:
           rule: size(self.metadata.name) <= 52
         - message: "metadata.name must start with a letter and consist of lower-case letters, digits and '-': Services are named after it"
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: "metadata.name must have at most 47 characters with spec.readReplicas: their StatefulSet is <name>-read"
+          rule: "!has(self.spec.readReplicas) || size(self.metadata.name) <= 47"
         - message: "spec.restoreFrom is immutable: only a new store can be restored"
           rule: >-
             has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) &&

@@ -92,7 +92,10 @@ async fn one_trace_leads_from_append_to_sink() {
     }
     store.at_newest_level().await;
     let (leader, learner) = (&store.nodes[0], &store.nodes[1]);
-    reckon(leader, &["subscription", "create", "mirror", "--sink-url", &format!("{url}/sink")]);
+    reckon(
+        leader,
+        &["subscription", "create", "mirror", "--all", "--sink-url", &format!("{url}/sink")],
+    );
     let mut sink = tokio::process::Command::new(command_line());
     sink.args(["sink", "mirror", "--endpoint", &leader.endpoint()]).envs(variables);
     let _sink = sink.stderr(Stdio::null()).kill_on_drop(true).spawn().unwrap();

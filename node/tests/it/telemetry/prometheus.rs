@@ -32,7 +32,7 @@ async fn alerts_are_valid_and_dashboard_has_data() {
 
     let (store, client) = one_node(&["node.store_name=orders"]).await;
     let node = &store.nodes[0];
-    reckon(node, &["subscription", "create", "audit"]);
+    reckon(node, &["subscription", "create", "audit", "--all"]);
     let (folder, ports) = (tempfile::TempDir::new().unwrap(), Ports::reserve());
     let targets = json!({"targets": [format!("127.0.0.1:{}", node.http)], "labels": {"namespace": "shop", "pod": "orders-0"}});
     let job = json!({"job_name": "nodes", "scrape_interval": "1s", "static_configs": [targets]});
