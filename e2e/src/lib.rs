@@ -3,6 +3,8 @@
 //!
 //! Without the feature `kubernetes` it only starts stores on loopback and builds images.
 
+#[cfg(feature = "kubernetes")]
+pub mod application;
 pub mod cache;
 #[cfg(feature = "kubernetes")]
 pub mod cluster;

@@ -3,12 +3,14 @@
 use std::{path::Path, sync::Arc};
 
 use anyhow::{Context, Result, bail};
+use reckon_api::{Client, client::Options};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::{Arguments, Deployment, READY_LIMIT, loopback, verify_events, write_and_kill};
 use crate::{
+    application,
     cache::Cache,
     cluster::Machine,
     images::{Programs, workspace},
@@ -25,6 +27,9 @@ use crate::{
 /// The namespace of the demonstration in a local cluster. In an existing cluster each run has a namespace of its own,
 /// with this prefix.
 const NAMESPACE: &str = "demo";
+
+/// The pod with the sidecar.
+const APPLICATION: &str = "checkout";
 
 /// The label of all namespaces of demonstrations.
 const NAMESPACE_LABEL: &str = "reckon.dev/demo";
@@ -106,7 +111,10 @@ async fn in_cluster(kubernetes: &Kubernetes, kills: u32, progress: Progress) -> 
     })
     .await?;
     progress.print(format_args!("clients use TLS and a token of the account {store}-admin"));
-    let consuming = RunningConsumer::start(&client, &subscription);
+    let sidecar = start_application(kubernetes, namespace, &store, progress).await?;
+    let plain = sidecar.as_ref().map(|it| Client::new(Options::new([it.address()]))).transpose()?;
+    let application = plain.as_ref().unwrap_or(&client);
+    let consuming = RunningConsumer::start(application, &subscription);
     let ledger = Arc::new(Ledger::default());
     let stop = CancellationToken::new();
     let feed = tokio::spawn(feed_events(
@@ -117,7 +125,7 @@ async fn in_cluster(kubernetes: &Kubernetes, kills: u32, progress: Progress) -> 
     ));
     let deployment = Store { kubernetes, namespace, name: &store };
     progress.print("step 3 of 3: killing the leader while clients append and consume events");
-    let leaderless = write_and_kill(&deployment, &client, &ledger, kills, progress).await?;
+    let leaderless = write_and_kill(&deployment, application, &ledger, kills, progress).await?;
     stop.cancel();
     let events_fed = feed.await.context("the feed of Kubernetes Events panicked")??;
     progress.print(format_args!("appended {events_fed} Kubernetes Events"));
@@ -130,6 +138,58 @@ async fn in_cluster(kubernetes: &Kubernetes, kills: u32, progress: Progress) -> 
     report.next_commands =
         next_commands(kubernetes, namespace, &store, programs.as_ref(), &endpoint);
     Ok(report)
+}
+
+/// Starts a pod with a sidecar, and returns the address of its loopback. `None` in an existing cluster, which may be too
+/// old to inject one.
+async fn start_application(
+    kubernetes: &Kubernetes,
+    namespace: &str,
+    store: &str,
+    progress: Progress,
+) -> Result<Option<Endpoint>> {
+    if kubernetes.local().is_none() {
+        return Ok(None);
+    }
+    let grant = json!({"to": {"serviceAccount": "default"}, "can": ["stream/*", "subscription/*", "cluster/read"], "scopes": ["*"]});
+    let patch = json!({"spec": {"access": {"grants": [grant]}}}).to_string();
+    kubernetes
+        .kubectl(&[
+            "--namespace",
+            namespace,
+            "patch",
+            "evs",
+            store,
+            "--type=merge",
+            "--patch",
+            &patch,
+        ])
+        .await?;
+    kubernetes.apply(
+        namespace,
+        &application::pod(APPLICATION, store, &["watch", "--timeout=3m"]).to_string(),
+    )?;
+    kubernetes
+        .kubectl(&[
+            "--namespace",
+            namespace,
+            "wait",
+            "--for=condition=Ready",
+            "pod",
+            APPLICATION,
+            "--timeout=3m",
+        ])
+        .await?;
+    let endpoint = kubernetes.loopback_endpoint(namespace, APPLICATION).await?;
+    let client = Client::new(Options::new([endpoint.address()]))?;
+    wait_until("the sidecar reaches the store", READY_LIMIT, || async {
+        Ok(Some(client.members().await?))
+    })
+    .await?;
+    progress.print(format_args!(
+        "the pod {APPLICATION} got a sidecar: writers and the consumer use plain gRPC to its localhost:7430"
+    ));
+    Ok(Some(endpoint))
 }
 
 /// A store in a cluster.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use reckon_api::{Client, client::Options};
 use reckon_e2e::{
-    images::VERSION,
+    application::pod,
     wait::wait_until,
     workload::{Ledger, RunningConsumer, is_user_event, read_everything, start_writers, verify},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
     failures::{leader, wait_for_appends, wait_for_new_leader},
@@ -152,21 +152,4 @@ impl Applications<'_> {
             .kubectl(&[&["--namespace", &self.namespace], arguments].concat())
             .await
     }
-}
-
-/// A pod that runs one command of the command line, without credentials, and ends as the pod of a Job does.
-fn pod(name: &str, store: &str, arguments: &[&str]) -> Value {
-    json!({
-        "apiVersion": "v1", "kind": "Pod",
-        "metadata": {"name": name, "labels": {"reckon.dev/store-client": store}},
-        "spec": {
-            "restartPolicy": "Never", "automountServiceAccountToken": false, "terminationGracePeriodSeconds": 3,
-            "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
-            "containers": [{
-                "name": "application", "image": format!("reckon.dev/node:{VERSION}"),
-                "command": ["/reckon"], "args": arguments,
-                "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
-            }],
-        },
-    })
 }

@@ -3,14 +3,15 @@
 //! | bytes | what |
 //! |---|---|
 //! | 1 | version, 1 |
-//! | 1 | kind: 1 blank, 2 group, 3 membership |
+//! | 1 | kind: 1 blank, 2 group, 3 membership, 4 membership with read replicas (from feature level 7) |
 //! | 8 | term |
 //! | 8 | index |
 //! | rest | group: the proposer's bytes, unchanged; membership: see below; blank: nothing |
 //!
 //! A membership is a count of configurations, each a count and the ids of its voters; then a count of nodes, each an id
-//! and four texts: name, peer address, client address, volume id. Numbers are little-endian, counts and lengths have 32
-//! bits. The frame or message that contains the entry has the checksum.
+//! and four texts: name, peer address, client address, volume id. In kind 4 each node ends with a byte: 1 for a read
+//! replica. Numbers are little-endian, counts and lengths have 32 bits. The frame or message that contains the entry has
+//! the checksum.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +24,7 @@ const VERSION: u8 = 1;
 const KIND_BLANK: u8 = 1;
 const KIND_GROUP: u8 = 2;
 const KIND_MEMBERSHIP: u8 = 3;
+const KIND_MEMBERSHIP_WITH_REPLICAS: u8 = 4;
 /// Version, kind, term and index.
 const PREFIX_BYTES: usize = 18;
 
@@ -74,6 +76,7 @@ pub fn encode_into(entry: &Entry, bytes: &mut Vec<u8>) {
     bytes.put_u8(match &entry.payload {
         Payload::Blank => KIND_BLANK,
         Payload::Normal(_) => KIND_GROUP,
+        Payload::Membership(it) if has_replicas(it) => KIND_MEMBERSHIP_WITH_REPLICAS,
         Payload::Membership(_) => KIND_MEMBERSHIP,
     });
     bytes.put_u64_le(entry.log_id.committed_leader_id().term);
@@ -110,7 +113,8 @@ pub fn decode(mut bytes: Bytes) -> Result<Entry, EntryError> {
     let payload = match kind {
         KIND_BLANK => Payload::Blank,
         KIND_GROUP => return Ok(Entry { log_id, payload: Payload::Normal(Group(bytes)) }),
-        KIND_MEMBERSHIP => Payload::Membership(get_membership(&mut bytes)?),
+        KIND_MEMBERSHIP => Payload::Membership(get_membership(&mut bytes, false)?),
+        KIND_MEMBERSHIP_WITH_REPLICAS => Payload::Membership(get_membership(&mut bytes, true)?),
         _ => return Err(EntryError::Kind(kind)),
     };
     match bytes.len() {
@@ -135,6 +139,10 @@ fn put_count(bytes: &mut Vec<u8>, count: usize) {
     bytes.put_u32_le(u32::try_from(count).expect("a membership has few members"));
 }
 
+fn has_replicas(membership: &Membership) -> bool {
+    membership.nodes().any(|(_, node)| node.read_replica)
+}
+
 fn put_membership(bytes: &mut Vec<u8>, membership: &Membership) {
     put_count(bytes, membership.get_joint_config().len());
     for config in membership.get_joint_config() {
@@ -150,14 +158,13 @@ fn put_membership(bytes: &mut Vec<u8>, membership: &Membership) {
             put_count(bytes, text.len());
             bytes.extend_from_slice(text.as_bytes());
         }
-    }
-    // The ids of read replicas fill the rest. Without any, members below feature level 7 can read the entry.
-    for (id, _) in membership.nodes().filter(|(_, node)| node.read_replica) {
-        bytes.put_u64_le(*id);
+        if has_replicas(membership) {
+            bytes.put_u8(node.read_replica.into());
+        }
     }
 }
 
-fn get_membership(bytes: &mut Bytes) -> Result<Membership, EntryError> {
+fn get_membership(bytes: &mut Bytes, has_replicas: bool) -> Result<Membership, EntryError> {
     // No memory is reserved for the counts: with a damaged count, reading fails at the end of the bytes.
     let mut configs = Vec::new();
     for _ in 0..bytes.try_get_u32_le()? {
@@ -175,13 +182,9 @@ fn get_membership(bytes: &mut Bytes) -> Result<Membership, EntryError> {
             peer_address: get_text(bytes)?,
             client_address: get_text(bytes)?,
             volume_id: get_text(bytes)?,
-            read_replica: false,
+            read_replica: has_replicas && bytes.try_get_u8()? != 0,
         };
         nodes.insert(id, node);
-    }
-    while let Ok(id) = bytes.try_get_u64_le() {
-        let unknown = || EntryError::Membership(format!("the read replica {id} is not a member"));
-        nodes.get_mut(&id).ok_or_else(unknown)?.read_replica = true;
     }
     Membership::new(configs, nodes).map_err(|error| EntryError::Membership(error.to_string()))
 }

@@ -472,11 +472,11 @@ impl Node {
                 "the node has no identity: it must be initialised or join a store".to_owned()
             );
         };
+        self.check_lag()?;
         self.recovered()?;
         if !self.shared.caught_up.load(Ordering::SeqCst) {
             return Err("the node is catching up with its store".to_owned());
         }
-        self.check_lag()?;
         if member.installer().busy() {
             return Err("the node is installing a checkpoint".to_owned());
         }

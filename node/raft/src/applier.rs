@@ -82,10 +82,10 @@ impl Applier {
     }
 
     /// Sets a damaged file aside that apply needs. The member cannot continue without it: it ends, and fetches the file
-    /// at the next start. In a store of one member no other member has the file, so it stays.
+    /// at the next start. In a store of one member it stays: the start must not depend on a read replica.
     fn set_aside(&self, error: &ApplyError) {
         let Some(file) = error.damaged_file() else { return };
-        if self.membership.nodes().count() < 2 {
+        if self.membership.nodes().filter(|(_, node)| !node.read_replica).count() < 2 {
             return;
         }
         match self.store.set_aside(file) {

@@ -230,9 +230,12 @@ impl Repairer {
     }
 
     fn other_members(&self, membership: &StoredMembership) -> Vec<SourceMember> {
-        membership
-            .nodes()
-            .filter(|(id, _)| **id != self.identity.node_id)
+        let mut others: Vec<_> =
+            membership.nodes().filter(|(id, _)| **id != self.identity.node_id).collect();
+        // A read replica that hangs must not delay the request to a voter.
+        others.sort_by_key(|(_, node)| node.read_replica);
+        others
+            .into_iter()
             .map(|(id, node)| SourceMember {
                 address: node.peer_address.clone(),
                 envelope: wire::envelope(&self.identity, *id),

@@ -67,11 +67,8 @@ impl Admission {
     /// Returns the member, or the reason why this node does not serve clients.
     pub fn open_store(&self) -> Result<Arc<Member>, Status> {
         let member = self.node.require_member().or_status()?;
+        check_serving(&self.node)?;
         self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
-        self.node.check_lag().map_err(|why| Reason::NotReady.plain(why))?;
-        if self.node.draining() {
-            return Err(stopping_status());
-        }
         Ok(member)
     }
 
@@ -139,7 +136,15 @@ pub fn stopping_status() -> Status {
     Reason::NotReady.plain("the node is stopping; use another node")
 }
 
-/// Returns the status with which calls end that wait for events: the node stops, or is a read replica that lags.
+/// Refuses requests and further pages if the node stops, or is a read replica that lags.
+pub fn check_serving(node: &Node) -> Result<(), Status> {
+    if node.draining() {
+        return Err(stopping_status());
+    }
+    node.check_lag().map_err(|why| Reason::NotReady.plain(why))
+}
+
+/// Returns the refusal of [`check_serving`] once there is one.
 pub async fn interruption(node: &Node) -> Status {
     tokio::select! {
         biased;

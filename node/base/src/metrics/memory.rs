@@ -49,6 +49,9 @@ impl MemoryMetrics {
             level_changes: LEVEL_CHANGES.register(registry),
         };
         metrics.set_level(MemoryLevel::Normal);
+        for (_, label) in LEVELS {
+            metrics.level_changes.with([label]).reset();
+        }
         metrics
     }
 

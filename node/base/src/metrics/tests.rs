@@ -50,6 +50,9 @@ fn metrics_with_all_values() -> Metrics {
     metrics.record_backup(1_000_000, 64, Duration::from_secs(2));
     metrics.count_backup_failure(&status(Reason::BackupFailed));
     metrics.count_restart("recorder");
+    for method in ["Subscriptions/Create", "Links/Stop", "Schemas/Register"] {
+        metrics.changes().count_call(method);
+    }
     metrics.aggregates().count_events(5);
     metrics.aggregates().count_restart();
     metrics.imports().count_events(2, 1);

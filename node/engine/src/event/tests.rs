@@ -194,7 +194,7 @@ fn empty_and_malformed_records_are_refused() {
         damage(&mut bytes);
         RecordView::new(Bytes::from(bytes)).unwrap_err()
     };
-    assert_eq!(damaged(|bytes| bytes[0] = 2), CorruptRecord::UnknownVersion(2));
+    assert_eq!(damaged(|bytes| bytes[0] = 3), CorruptRecord::UnknownVersion(3));
     assert_eq!(damaged(|bytes| bytes.push(0)), CorruptRecord::Malformed(Malformed::Trailing));
     assert_eq!(damaged(Vec::clear), CorruptRecord::Malformed(Malformed::Short));
     assert_eq!(encode_record("", &[]).unwrap_err(), CorruptRecord::NoStream);

@@ -114,6 +114,7 @@ impl Watch {
         caught_up: &mut bool,
     ) -> Result<(), End> {
         loop {
+            admission::check_serving(&self.node).map_err(End::Failed)?;
             let (reader, from, scope) = (self.member.reader(), self.next, self.scope);
             let page = self
                 .member

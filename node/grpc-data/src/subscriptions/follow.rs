@@ -197,9 +197,7 @@ impl Follower {
                     }
                 }
                 Step::Read => {
-                    if self.node.draining() {
-                        return Err(admission::stopping_status());
-                    }
+                    admission::check_serving(&self.node)?;
                     let WirePage { events, to_upcast, caught_up, overtaken, next_position } =
                         self.page().await?;
                     (self.to_upcast, self.is_overtaken) = (to_upcast, overtaken);

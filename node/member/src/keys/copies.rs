@@ -1,5 +1,5 @@
 //! Updates the key tables beside backups after erasures and rotations. The leader updates object stores. Every member
-//! updates `file://` locations, because each may have its own folder there.
+//! except read replicas updates `file://` locations, because each may have its own folder there.
 //!
 //! New keys cause no update: the next backup writes them.
 
@@ -58,7 +58,7 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
         let Some(member) = node.member().filter(|_| node.ready().is_ok()) else { continue };
         let keys = local.recent(&member);
         let mut urls = keys.locations().clone();
-        urls.retain(|url| is_local(url) || member.leads());
+        urls.retain(|url| (is_local(url) && !node.is_read_replica()) || member.leads());
         local.copies.lock().retain(|url, _| urls.contains(url));
         running.retain(|url, task| urls.contains(url) && !task.is_finished());
         urls.retain(|url| !running.contains_key(url));

@@ -34,7 +34,7 @@ impl Node {
                 lag.as_millis(),
                 maximum.as_millis()
             )),
-            None => Err("the read replica is catching up with its store".to_owned()),
+            None => Err("the read replica has not caught up since its start: it is fetching data, or no leader answers".to_owned()),
         }
     }
 

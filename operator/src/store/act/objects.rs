@@ -84,10 +84,10 @@ pub(super) async fn shape_read_replicas(
     let view = &seen.observed.read_replicas;
     let (replicas, wanted) = match (shape, &seen.store.spec.read_replicas) {
         (ReplicaShape::Pods(replicas), Some(wanted)) => (replicas, wanted),
-        (ReplicaShape::Pods(_) | ReplicaShape::Deleted, _) => {
+        (ReplicaShape::Deleted, _) => {
             return delete_read_replicas(context, seen, APPLY).await;
         }
-        (ReplicaShape::Unchanged, _) => return Ok(()),
+        (ReplicaShape::Unchanged | ReplicaShape::Pods(_), _) => return Ok(()),
     };
     let size = wanted_size(&seen.store);
     let inputs = inputs(context, seen, Shape { replicas, available_min: 0 }, &size);

@@ -3,8 +3,8 @@
 
 use super::verdict::{Finding, reason};
 use super::{
-    Action, ClaimView, ManagementMode, Member, Observed, PodView, SetView, ordinal, remediation,
-    volumes,
+    Action, ClaimView, ManagementMode, Member, NodeView, Observed, PodView, SetView, ordinal,
+    remediation, volumes,
 };
 
 /// The first feature level with read replicas.
@@ -44,7 +44,7 @@ pub struct ReplicasPlan {
 /// so the image is accepted.
 pub fn plan(observed: &Observed, may_apply: bool) -> Option<ReplicasPlan> {
     let view = &observed.read_replicas;
-    let has_leftovers = view.set.is_some() || !view.pods.is_empty();
+    let has_leftovers = view.set.is_some() || !view.pods.is_empty() || !view.claims.is_empty();
     if view.count.is_none() && !has_leftovers && members(observed).next().is_none() {
         return None;
     }
@@ -55,7 +55,12 @@ pub fn plan(observed: &Observed, may_apply: bool) -> Option<ReplicasPlan> {
         Some(ReplicasPlan { shape, actions: Vec::new(), finding })
     };
     if observed.desired.mode == ManagementMode::Hibernation {
-        return waiting(ReplicaShape::Pods(0), "The store hibernates.");
+        let shape = if may_apply && view.count.is_some() {
+            ReplicaShape::Pods(0)
+        } else {
+            ReplicaShape::Unchanged
+        };
+        return waiting(shape, "The store hibernates.");
     }
     if observed.feature_level() < Some(FEATURE_LEVEL_OF_REPLICAS) {
         let why = format!("Read replicas need feature level {FEATURE_LEVEL_OF_REPLICAS}.");
@@ -99,9 +104,21 @@ fn actions(observed: &Observed, wanted: i32) -> Vec<Action> {
         let Member { name, node_id, .. } = membership.read_replicas.iter().find(is_surplus)?;
         Some(Action::Remove { name: name.clone(), node_id: *node_id, seen: membership.seen })
     }));
+    let (used, unused): (Vec<&ClaimView>, Vec<_>) = view
+        .claims
+        .iter()
+        .filter(|claim| !claim.deleting)
+        .partition(|claim| claim.ordinal < wanted);
+    // Kubernetes deletes a claim only together with its pod, and a hibernating store has none.
+    let bound = view.set.as_ref().map_or(0, |set| set.replicas);
+    let left = unused
+        .iter()
+        .filter(|it| it.ordinal >= bound && view.pods.iter().all(|pod| pod.ordinal != it.ordinal));
+    actions
+        .extend(left.map(|it| Action::DeleteClaim { claim: it.name.clone(), uid: it.uid.clone() }));
     let bytes = observed.volume_bytes();
-    let can_grow = |claim: &&ClaimView| claim.capacity_bytes > 0 && !claim.deleting;
-    let small = view.claims.iter().filter(can_grow).filter(|claim| claim.requested_bytes < bytes);
+    let small =
+        used.iter().filter(|claim| claim.capacity_bytes > 0 && claim.requested_bytes < bytes);
     actions.extend(small.map(|claim| Action::GrowClaim {
         claim: claim.name.clone(),
         uid: claim.uid.clone(),
@@ -110,15 +127,22 @@ fn actions(observed: &Observed, wanted: i32) -> Vec<Action> {
     actions
 }
 
-/// Lets a pod with the data of another epoch or store start empty. Its data stays on its volume. A replica of an old
-/// epoch fences itself.
+/// Lets a pod with the data of another epoch or store, or with a stale volume, start empty. Its data stays on its
+/// volume. A replica that is fenced for another reason may have events that the store lacks, so a person decides.
 fn renew(observed: &Observed, pod: &PodView) -> Option<Action> {
     let node = pod.node.as_ref().filter(|node| node.node_id != 0 && !pod.deleting)?;
     let (pod, volume_id) = (pod.name.clone(), node.volume_id.clone());
+    let is_foreign = observed.status.cluster_id.as_ref() != Some(&node.cluster_id);
     if let Some(fence) = &node.fence {
-        return Some(Action::SetAside { pod, volume_id, nonce: fence.nonce.clone() });
+        let is_outdated =
+            is_foreign || Some(node.epoch) < observed.status.epoch || fence.stale_volume;
+        return is_outdated.then(|| Action::SetAside {
+            pod,
+            volume_id,
+            nonce: fence.nonce.clone(),
+        });
     }
-    (observed.status.cluster_id.as_ref() != Some(&node.cluster_id)).then(|| Action::Fence {
+    is_foreign.then(|| Action::Fence {
         pod,
         volume_id,
         nonce: "other-store".to_owned(),
@@ -134,6 +158,9 @@ fn assess(view: &ReplicasView, wanted: i32) -> Finding {
             None => "has no pod",
             Some(PodView { start_problem: Some(problem), .. }) => problem,
             Some(PodView { node: None, .. }) => "does not answer",
+            Some(PodView { node: Some(NodeView { fence: Some(fence), .. }), .. }) => {
+                &format!("is fenced: {}", fence.reason)
+            }
             Some(pod) if !pod.ready => "has not caught up",
             Some(pod) if pod.revision.as_ref() != newest => "waits for its replacement",
             Some(_) => return None,

@@ -48,8 +48,10 @@ fn surplus_replica_is_removed_after_its_pod() {
     check_replicas(&observed, ReplicaShape::Pods(1), &[], "are removed");
     observed.read_replicas.pods.pop();
     check_replicas(&observed, ReplicaShape::Pods(1), &["Remove"], "All 1");
+    observed.read_replicas.set = Some(set(1));
+    check_replicas(&observed, ReplicaShape::Pods(1), &["Remove", "DeleteClaim"], "All 1");
     observed.read_replicas.count = None;
-    check_replicas(&observed, ReplicaShape::Deleted, &["Remove"], "are removed");
+    check_replicas(&observed, ReplicaShape::Deleted, &["Remove", "DeleteClaim"], "are removed");
 }
 
 #[test]
@@ -68,7 +70,9 @@ fn replicas_wait_for_the_level_and_hibernate() {
     check_replicas(&observed, ReplicaShape::Unchanged, &[], "feature level 7");
     observed.desired.mode = ManagementMode::Hibernation;
     check_replicas(&observed, ReplicaShape::Pods(0), &[], "hibernates");
-    let mut observed = with_replicas(Some(1), formed(3, 3));
+    let mut observed = with_replicas(None, observed);
+    check_replicas(&observed, ReplicaShape::Unchanged, &[], "hibernates");
+    observed.read_replicas.count = Some(1);
     observed.desired.mode = ManagementMode::Paused;
     check_replicas(&observed, ReplicaShape::Unchanged, &[], "");
 }
@@ -83,6 +87,8 @@ fn foreign_data_is_set_aside_and_volumes_grow() {
     observed.read_replicas.pods[0].node.as_mut().unwrap().fence =
         Some(FenceView { nonce, reason, last_committed, stale_volume: false });
     check_replicas(&observed, ReplicaShape::Pods(2), &["SetAside", "GrowClaim"], "");
+    observed.read_replicas.pods[0].node.as_mut().unwrap().cluster_id = UID.to_owned();
+    check_replicas(&observed, ReplicaShape::Pods(2), &["GrowClaim"], "orders-read-0: is fenced");
     check(&observed, &[], reason::READY);
 }
 
