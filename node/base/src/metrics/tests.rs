@@ -119,6 +119,7 @@ fn all_definitions() -> impl Iterator<Item = &'static &'static Definition> {
         .chain(&schemas::ALL)
         .chain(&security::ALL)
         .chain(&snapshots::ALL);
+    let own = own.chain(&changes::ALL).chain(&storage::ALL);
     own.chain(&subscriptions::ALL).chain(&upcasts::ALL).chain(&process::ALL)
 }
 

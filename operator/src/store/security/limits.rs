@@ -25,6 +25,8 @@ pub const ROLLOVER_DELAY_SCHEDULED_S: u64 = 30 * DAY_S;
 
 /// Each possible pod has a certificate, so scaling changes no file.
 pub const PODS_MAX: usize = 7;
+/// The same for a store with read replicas.
+pub const READ_REPLICAS_MAX: usize = 8;
 
 /// From this feature level on, no version without TLS can run the store.
 pub const FEATURE_LEVEL_OF_TLS: u32 = 4;

@@ -9,7 +9,7 @@ use reckon_security::authority::{Authority, AuthorityError, Issued, Usage};
 use reckon_security::{certificate, files};
 
 use super::keyring::{Facts, Keyring};
-use super::limits::{PODS_MAX, certificate_validity, is_due};
+use super::limits::{PODS_MAX, READ_REPLICAS_MAX, certificate_validity, is_due};
 use super::policy::{self, Callers};
 use super::settings::{Loading, Settings, Stage};
 use super::{Files, read_text};
@@ -138,7 +138,10 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Result<Plan, AuthorityEr
     let mut next = Files::from([(files::AUTHORITIES.to_owned(), keyring.trusted().into_bytes())]);
     let shared = shared_names(store, &mut problems);
     let mut member_names = vec![domain.clone()];
-    for pod in &members {
+    let replicas = read_replicas(store).into_iter();
+    let replicas =
+        replicas.flat_map(|set| (0..READ_REPLICAS_MAX).map(move |it| format!("{set}-{it}")));
+    for pod in &members.into_iter().chain(replicas).collect::<Vec<_>>() {
         let (file, host) = (files::of_node(pod), format!("{pod}.{domain}"));
         let mut names = vec![host.clone(), domain.clone()];
         names.extend_from_slice(&shared);
@@ -182,11 +185,18 @@ pub fn plan_client(
     ]))
 }
 
+/// The name of the `StatefulSet` and the Service of the read replicas, while the store has any or should have some.
+fn read_replicas(store: &EventStore) -> Option<String> {
+    let had_some = store.status.as_ref().is_some_and(|status| status.read_replicas.is_some());
+    (store.spec.read_replicas.is_some() || had_some)
+        .then(|| Names::read_replicas(&store.name_any()))
+}
+
 /// The DNS names of the Services for clients.
 pub fn service_names(store: &EventStore) -> Vec<String> {
     let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
     let mut names = Vec::new();
-    for service in [name.clone(), Names::leader(&name)] {
+    for service in [name.clone(), Names::leader(&name)].into_iter().chain(read_replicas(store)) {
         let suffixes = ["", ".svc", ".svc.cluster.local"];
         names.extend(suffixes.map(|suffix| format!("{service}.{namespace}{suffix}")));
         names.push(service);

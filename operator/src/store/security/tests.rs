@@ -327,3 +327,13 @@ fn old_nodes_get_no_newer_actions() {
     assert!(!world.read(files::ACCESS).contains("key/erase"));
     assert!(world.rights_of("web").allows(Action::StreamRead, Resource::Stream("a")));
 }
+
+#[test]
+fn read_replicas_get_certificates_for_their_service() {
+    let mut world = World::start(strict_spec(), Stage::New);
+    assert!(!world.observed.files.contains_key("orders-read-0.pem"));
+    world.store.spec.read_replicas = serde_json::from_value(json!({"count": 1})).unwrap();
+    world.reconcile(false);
+    let pem = str::from_utf8(&world.observed.files["orders-read-7.pem"]).unwrap();
+    assert!(certificate::describe(pem).unwrap().names.contains(&"orders-read".to_owned()));
+}
