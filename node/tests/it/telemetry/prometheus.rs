@@ -30,9 +30,12 @@ async fn alerts_are_valid_and_dashboard_has_data() {
         promtool.args(["check", "rules"]).arg(files.join("alerts.yaml")).output().await.unwrap();
     assert!(checked.status.success(), "{checked:?}");
 
-    let (store, client) = one_node(&["node.store_name=orders"]).await;
+    let (store, client) =
+        one_node(&["node.store_name=orders", "subscriptions.health_interval_ms=1000"]).await;
     let node = &store.nodes[0];
     reckon(node, &["subscription", "create", "audit", "--all"]);
+    client.append(new_append("orders")).await.unwrap();
+    reckon(node, &["consume", "audit", "--until-caught-up"]);
     let (folder, ports) = (tempfile::TempDir::new().unwrap(), Ports::reserve());
     let targets = json!({"targets": [format!("127.0.0.1:{}", node.http)], "labels": {"namespace": "shop", "pod": "orders-0"}});
     let job = json!({"job_name": "nodes", "scrape_interval": "1s", "static_configs": [targets]});
