@@ -47,7 +47,7 @@ pub struct OtlpSpec {
     /// A Secret in the same namespace. Its keys, such as `OTEL_EXPORTER_OTLP_HEADERS`, become environment variables of
     /// the nodes and sinks at their start. Another name restarts them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[schemars(length(min = 1, max = 253), regex(pattern = "^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$"))]
     pub credentials: Option<String>,
 }
 

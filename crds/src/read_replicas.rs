@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::event_store::{Resources, Scheduling};
+use crate::status::MemberStatus;
 use crate::{duration, schema};
 
 /// Pods that have all events, serve reads and forward appends. They never vote.
@@ -41,11 +42,14 @@ fn max_lag_default() -> Duration {
 }
 
 /// The pods of the read replicas.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ReadReplicasStatus {
     /// The number of pods.
     pub replicas: i32,
     /// The number of pods that serve reads.
     pub ready_replicas: i32,
+    /// The read replicas in the membership. Without a leader, the last known ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<MemberStatus>,
 }

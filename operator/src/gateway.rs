@@ -92,7 +92,12 @@ fn entry(store: &EventStore, serves_open_stores: bool) -> Entry {
     let configuration = json!({"replicas": spec.replicas, "image": spec.image, "storage": spec.storage, "resources": spec.resources});
     let known = v1::Store {
         name: format!("{name}.{namespace}"),
-        members: status.members.iter().map(place).collect(),
+        members: status
+            .members
+            .iter()
+            .chain(status.read_replicas.iter().flat_map(|it| &it.members))
+            .map(place)
+            .collect(),
         created_us: store.creation_timestamp().map_or(0, |at| at.0.as_microsecond().unsigned_abs()),
         configuration: configuration.to_string(),
         ..v1::Store::default()

@@ -14,7 +14,7 @@ const FINALIZER_ORPHAN: &str = "orphan";
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{kind} {name} exists but does not belong to this store{}. The operator does not change it. \
-     Delete it, or choose another name for the store",
+     Delete it if it is not needed, or choose another name for the store",
     owner.as_ref().map(|owner| format!(" (it belongs to {owner})")).unwrap_or_default()
 )]
 pub struct Foreign {

@@ -516,6 +516,7 @@ spec:
                         maxLength: 253
                         minLength: 1
                         nullable: true
+                        pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                         type: string
                       endpoint:
                         description: Its base URL, such as `http://collector.monitoring:4318`.
@@ -1859,6 +1860,54 @@ spec:
                 description: The read replicas. Absent without them.
                 nullable: true
                 properties:
+                  members:
+                    description: The read replicas in the membership. Without a leader, the last known ones.
+                    items:
+                      description: A member of the store.
+                      properties:
+                        awaySince:
+                          description: >-
+                            Since when the member has been unavailable while the store had a leader. Absent
+                            if it is available.
+                          format: date-time
+                          type: string
+                        kubernetesNode:
+                          description: The Kubernetes node of the member's pod.
+                          nullable: true
+                          type: string
+                        name:
+                          description: The name of the member, which is the name of its pod.
+                          type: string
+                        nodeID:
+                          description: The member's node id. Ids are never reused.
+                          format: int64
+                          minimum: 1.0
+                          type: integer
+                        ready:
+                          description: Whether the pod is ready and runs this member.
+                          type: boolean
+                        role:
+                          description: "The member's Raft role: `Leader`, `Follower` (votes) or `Learner` (does not vote)."
+                          enum:
+                          - Leader
+                          - Follower
+                          - Learner
+                          type: string
+                        version:
+                          description: The member's version. Absent if it did not answer.
+                          nullable: true
+                          type: string
+                        volumeID:
+                          description: The id of the member's volume.
+                          nullable: true
+                          type: string
+                      required:
+                      - name
+                      - nodeID
+                      - ready
+                      - role
+                      type: object
+                    type: array
                   readyReplicas:
                     description: The number of pods that serve reads.
                     format: int32

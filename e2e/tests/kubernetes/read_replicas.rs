@@ -21,7 +21,7 @@ pub async fn read_replicas_serve_without_affecting_the_store(fixture: Arc<Fixtur
     let (kubernetes, namespace) = (&fixture.kubernetes, &fixture.namespace);
     kubernetes.apply(namespace, &manifest("orders", 1, SPECIFICATION))?;
     fixture.wait_ready("orders").await?;
-    wait_for_replicas(&fixture, 2).await?;
+    wait_for_replicas(&fixture).await?;
     let log = fixture.kubectl(&["logs", "orders-read-0"]).await?;
     ensure!(log.contains("reckon_node::raft=debug"), "{log}");
 
@@ -33,7 +33,7 @@ pub async fn read_replicas_serve_without_affecting_the_store(fixture: Arc<Fixtur
     }
     writers.during(wait_for_appends(&ledger, 100)).await?;
     writers.finish().await?;
-    wait_for_replicas(&fixture, 2).await?;
+    wait_for_replicas(&fixture).await?;
     let replicas = kubernetes.endpoint(namespace, "orders-read").await?;
     verify(&fixture.login("orders").await?.client([replicas.address()])?, &ledger).await?;
 
@@ -55,11 +55,12 @@ pub async fn read_replicas_serve_without_affecting_the_store(fixture: Arc<Fixtur
     .await
 }
 
-/// Fails if the store is not ready meanwhile.
-async fn wait_for_replicas(fixture: &Fixture, count: u64) -> Result<()> {
+/// Waits for both read replicas. Fails if the store is not ready meanwhile.
+async fn wait_for_replicas(fixture: &Fixture) -> Result<()> {
     let all_ready = wait_until("the read replicas are ready", READY_LIMIT, || async {
         let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
-        let has_all = store["status"]["readReplicas"]["readyReplicas"] == count
+        let has_all = store["status"]["readReplicas"]["readyReplicas"] == 2
+            && store["status"]["readReplicas"]["members"][1]["kubernetesNode"].is_string()
             && condition(&store, "ReadReplicasReady") == Some("True");
         Ok((has_all || !is_ready(&store)).then_some(store))
     });

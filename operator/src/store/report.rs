@@ -138,6 +138,7 @@ pub fn status(
         members_ready: Some(format!("{voters_ready}/{}", observed.desired.replicas)),
         members,
         read_replicas: plan.read_replicas.as_ref().map(|_| ReadReplicasStatus {
+            members: read_replica_members(observed),
             replicas: count(replicas.len()),
             ready_replicas: count(replicas.iter().filter(|pod| pod.ready && !pod.deleting).count()),
         }),
@@ -243,6 +244,26 @@ pub(crate) fn members(observed: &Observed) -> Vec<MemberStatus> {
         .collect();
     members.sort_by_key(|member| member.node_id);
     members
+}
+
+fn read_replica_members(observed: &Observed) -> Vec<MemberStatus> {
+    let Some(membership) = &observed.membership else {
+        return observed.status.read_replicas.clone().unwrap_or_default().members;
+    };
+    let describe = |member: &Member| {
+        let pod = observed.read_replicas.pods.iter().find(|pod| pod.name == member.name);
+        MemberStatus {
+            node_id: member.node_id,
+            name: member.name.clone(),
+            role: MemberRole::Learner,
+            ready: pod.is_some_and(|pod| pod.ready && !pod.deleting),
+            volume_id: Some(member.volume_id.clone()),
+            kubernetes_node: pod.and_then(|pod| pod.machine.clone()),
+            version: pod.and_then(|pod| Some(pod.node.as_ref()?.version.clone())),
+            away_since: None,
+        }
+    };
+    membership.read_replicas.iter().map(describe).collect()
 }
 
 /// The conditions. A failed action overrides the plan's verdict in `Ready`, `Reconciling` and `Stalled`.

@@ -168,7 +168,10 @@ async fn check_claims(
             claim.labels.as_ref().and_then(|labels| labels.get(LABEL_STORE)) == Some(&store)
         };
         if let Some(foreign) = found.filter(|claim| !is_ours(claim)) {
-            return Err(ownership::foreign_error::<PersistentVolumeClaim>(&foreign).into());
+            let other = foreign.labels.as_ref().and_then(|labels| labels.get(LABEL_STORE));
+            let mut error = ownership::foreign_error::<PersistentVolumeClaim>(&foreign);
+            error.owner = other.map(|name| format!("EventStore {name}")).or(error.owner);
+            return Err(error.into());
         }
     }
     Ok(())

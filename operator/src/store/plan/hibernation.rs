@@ -8,10 +8,16 @@ pub fn plan(observed: &Observed) -> Plan {
     let gone =
         observed.pods.is_empty() && observed.set.as_ref().is_none_or(|set| set.replicas == 0);
     let verdict = if gone {
+        let except = match observed.read_replicas.pods.len() {
+            0 => String::new(),
+            left => format!(" except {left} of read replicas (see ReadReplicasReady)"),
+        };
         Verdict::as_wanted(
             reason::HIBERNATED,
-            "spec.hibernate is set: the store has no pods; its volumes, configuration and \
-             identity are kept.",
+            format!(
+                "spec.hibernate is set: the store has no pods{except}; its volumes, configuration \
+                 and identity are kept."
+            ),
         )
     } else {
         let pods: Vec<&str> = observed.pods.iter().map(|pod| pod.name.as_str()).collect();
