@@ -124,6 +124,7 @@ async fn serve(
         () = signals.received() => return Ok(()),
     };
 
+    check_role(&node)?;
     *node.keys().new_place.lock() = new_place;
 
     // `stop` ends the service of clients; `closed` ends that of peers and probes, once Raft has stopped.
@@ -180,6 +181,18 @@ async fn serve(
     // Raft has stopped, so a connection that is still open has nothing to send.
     let _ = tokio::time::timeout(limits::CONNECTIONS_CLOSE_TIMEOUT, rest).await;
     ended
+}
+
+/// Refuses to run a read replica without its limit of the lag.
+fn check_role(node: &Node) -> anyhow::Result<()> {
+    let Some(metrics) = node.member().map(|member| member.metrics()) else { return Ok(()) };
+    let is_listed =
+        metrics.membership_config.get_node(&metrics.id).is_some_and(|it| it.read_replica);
+    anyhow::ensure!(
+        node.is_read_replica() || !is_listed,
+        "the data folder is that of a read replica: set formation.mode to `replica`, or use an empty data folder"
+    );
+    Ok(())
 }
 
 /// Starts the tasks that change the membership without an operator.

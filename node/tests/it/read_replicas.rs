@@ -97,6 +97,10 @@ async fn removed_and_emptied_replicas_join_again() {
     assert_eq!(replica_ids(&store.nodes[0]).await, [2]);
 
     store.nodes[1].kill();
+    store.nodes[1].set("formation.mode=operator");
+    store.nodes[1].start();
+    assert!(!store.nodes[1].wait_for_exit().await, "a replica must not run without its mode");
+    store.nodes[1].set("formation.mode=replica");
     std::fs::remove_dir_all(&store.nodes[1].data).unwrap();
     store.nodes[1].start();
     wait_for_events(&store.nodes[1], 1).await;

@@ -27,7 +27,7 @@ use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Forwarder, Route};
 use reckon_requests::refusals::OrStatus as _;
-use reckon_requests::{outcome_or_status, serve};
+use reckon_requests::{consistency, outcome_or_status, serve};
 use reckon_retention::archive::Archiver;
 use repetition::Repetition;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -211,6 +211,14 @@ impl BackupsService {
         let cluster_id = self.cluster_id(request.cluster_id);
         let point = id_or_latest(request.backup_id)?;
         let member = self.node.member().filter(|member| member.identity().cluster_id == cluster_id);
+        if let Some(member) = &member {
+            // An erasure that this member lacks would look like damage. A voter also verifies without a quorum.
+            let caught_up =
+                consistency::ensure(member, None, Instant::now() + limits::LEADER_WAIT).await;
+            if self.node.is_read_replica() {
+                caught_up?;
+            }
+        }
         let (store, keyring) =
             (member.map(|it| it.reader()), self.node.environment().keyring.clone());
         self.run_job(request.url, told, move |repository, mut job| async move {

@@ -219,6 +219,14 @@ impl Callers {
         } else {
             Box::pin(verifier.verify(token, now, origin, &self.environment().offload)).await?
         };
+        // A read replica that lags may lack a revocation. Before it has caught up once, it is treated like any member.
+        if let Some(Revocations { node, .. }) = &self.shared.revocations
+            && origin == Origin::NewCall
+            && node.is_read_replica()
+            && node.replica_lag().is_some()
+        {
+            node.check_lag().map_err(|why| Refusal::new(Reason::NotReady, why))?;
+        }
         let mut known = self.applied_revocations().await?;
         if known.progress != Progress::Complete {
             known = Box::pin(self.wait_for_revocations(&caller, origin)).await?;

@@ -2,6 +2,7 @@
 
 mod consumer;
 mod proxies;
+mod read_replica;
 mod rights;
 pub mod store;
 mod tls;

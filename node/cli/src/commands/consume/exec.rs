@@ -65,9 +65,10 @@ impl Exec {
                 command.env(name, value);
             }
         }
-        if !event.traceparent.is_empty() {
-            command.env(TRACE_VARIABLE, &event.traceparent);
-        }
+        match event.traceparent.as_str() {
+            "" => command.env_remove(TRACE_VARIABLE),
+            context => command.env(TRACE_VARIABLE, context),
+        };
         let mut child = command.spawn()?;
         let mut line = serde_json::to_vec(&Printed::from(event)).map_err(io::Error::from)?;
         line.push(b'\n');
