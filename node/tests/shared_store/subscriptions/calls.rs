@@ -67,7 +67,10 @@ impl FollowerStream {
             self.0.message().await?.expect("the server does not end a follower stream").message;
         Ok(match message {
             Some(Message::Events(batch)) => {
-                assert!(!batch.events.is_empty(), "a batch has at least one event");
+                assert!(
+                    batch.overtaken || !batch.events.is_empty(),
+                    "a batch has events or a notice"
+                );
                 FollowMessage::Events(batch.events)
             }
             Some(Message::CaughtUp(caught_up)) => FollowMessage::CaughtUp(caught_up.next_position),
