@@ -66,6 +66,9 @@ impl Sidecar {
         if let Some(store) = self.store.as_ref().filter(|_| self.print) {
             return output.bytes(store.manifest(&self.image, port).as_bytes());
         }
+        // Some systems use huge pages without being asked. A failure only costs memory.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::thread::disable_transparent_huge_pages(true);
         let stop = termination_signal()?;
         logging::init(output.format(), self.log_level);
         let (name, open): (_, Box<dyn Fn() -> _ + Send + Sync>) = if let Some(store) = self.store {
