@@ -2,7 +2,8 @@
 
 use std::io;
 
-use futures::Stream;
+use futures::{Stream, TryStreamExt as _};
+use reckon_api::connect::Coalesced;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
@@ -92,7 +93,7 @@ where
         .add_service(reflection().build_v1()?)
         // Postman and grpcui use this version.
         .add_service(reflection().build_v1alpha()?)
-        .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
+        .serve_with_incoming_shutdown(incoming.map_ok(Coalesced::new), stop.cancelled_owned())
         .await?;
     Ok(())
 }

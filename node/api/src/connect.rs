@@ -6,6 +6,7 @@
 //!
 //! This module must not depend on the protocol of a connection or on its other end.
 
+mod coalesced;
 pub mod tls;
 mod verifier;
 
@@ -31,6 +32,8 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
+
+pub use self::coalesced::Coalesced;
 
 /// The timeout of one DNS query to one name server. The usual default of five seconds is longer than an election, and a
 /// lost datagram must not delay a connection that much.
@@ -350,6 +353,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 pub trait Tunnel: fmt::Debug + Send + Sync {
     /// Opens a connection to the node with this host and port, in the form in which nodes advertise their addresses.
     fn open(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>>;
+}
+
+/// Creates a channel without TLS that connects when it is first used, and after a connection is lost.
+pub(crate) fn direct(endpoint: &Endpoint, mut connector: Connector) -> Channel {
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
+        connector.call(uri).map_ok(|stream| TokioIo::new(Coalesced::new(stream.into_inner())))
+    }))
 }
 
 /// Creates a channel that opens its connections through a tunnel: when it is first used, and after a connection is

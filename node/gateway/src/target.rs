@@ -14,7 +14,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use reckon_api::Reason;
 use reckon_api::client::{OptionsError, endpoint_uri};
 use reckon_api::connect::tls::Tls;
-use reckon_api::connect::{Connector, Resolver, Stream};
+use reckon_api::connect::{Coalesced, Connector, Resolver, Stream};
 use reckon_api::proxy::LEADER_SERVICE;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -140,7 +140,7 @@ impl Target {
             .max_header_list_size(limits::HEADERS_BYTES_MAX)
             .initial_stream_window_size(limits::CALL_WINDOW_BYTES)
             .initial_connection_window_size(limits::ANSWERS_WINDOW_BYTES)
-            .handshake(TokioIo::new(stream));
+            .handshake(TokioIo::new(Coalesced::new(stream)));
         let (sender, connection) = handshake.await?;
         // Each call reports an error of the connection.
         self.connections.execute(connection);

@@ -309,7 +309,7 @@ impl Channels {
         let timeout = self.connect_timeout;
         let connector = Connector::new(self.resolver.clone(), timeout);
         let channel = match (self.tls(address), self.tunnel.clone()) {
-            (None, None) => endpoint.connect_with_connector_lazy(connector),
+            (None, None) => connect::direct(&endpoint, connector),
             (None, Some(tunnel)) => connect::through(&endpoint, tunnel, timeout),
             (Some(tls), None) => tls.channel(&endpoint, connector),
             (Some(tls), Some(tunnel)) => tls.through(&endpoint, tunnel, timeout),

@@ -195,7 +195,7 @@ impl Tls {
                     let message = format!("the TLS handshake took longer than {limit} ms");
                     io::Error::new(io::ErrorKind::TimedOut, message)
                 };
-                secured.map_err(late)?.map(TokioIo::new)
+                secured.map_err(late)?.map(super::Coalesced::new).map(TokioIo::new)
             }
         });
         endpoint.clone().origin(origin).connect_with_connector_lazy(connector)
