@@ -1,7 +1,11 @@
 //! Requests the read index from the leader, which is this member or another one.
 
+use openraft::ServerState;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::metrics::RaftMetrics;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
+use reckon_log::types::TypeConfig;
 use tonic::Status;
 
 use super::network::{Connections, InvalidAddress};
@@ -27,6 +31,10 @@ pub enum RequestError {
 
 /// Requests the read index once.
 pub async fn request(member: &Member, connections: &Connections) -> Result<u64, RequestError> {
+    let known = index_of_sole_member(&member.raft().metrics().borrow_watched());
+    if let Some(index) = known {
+        return Ok(index);
+    }
     if member.leads() {
         return Ok(member.reads().next().await?);
     }
@@ -42,6 +50,18 @@ pub async fn request(member: &Member, connections: &Connections) -> Result<u64, 
             Err(RequestError::Unreachable)
         }
     }
+}
+
+/// A leader without other members cannot be replaced, and answers each command after it has applied it. Once it has
+/// applied this membership and an entry of its term, no member has answered from a newer state than its own. A
+/// restart always begins a new term, because `enable_leader_restore` is off.
+fn index_of_sole_member(metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
+    let (membership, applied) = (&metrics.membership_config, metrics.last_applied?);
+    let is_current = metrics.state == ServerState::Leader
+        && membership.nodes().map(|(id, _)| *id).eq([metrics.id])
+        && *membership.log_id() <= Some(applied)
+        && applied.committed_leader_id().term == metrics.current_term;
+    is_current.then(|| applied.index())
 }
 
 /// Waits until this member has caught up with the store after its start. It requests the read index once, and retries
