@@ -7,6 +7,7 @@ mod cause;
 mod consume;
 mod load;
 mod mixed;
+mod orders;
 mod payload;
 mod read;
 mod report;
@@ -24,6 +25,7 @@ use cause::CauseArgs;
 use consume::{ConsumeArgs, DeliverArgs, FollowArgs};
 use load::LoadArgs;
 use mixed::MixedArgs;
+use orders::{CommandsArgs, OrdersArgs};
 use read::{ReadAllArgs, ReadStreamArgs};
 
 /// Measure how fast the store appends, reads and delivers events.
@@ -78,6 +80,14 @@ enum Workload {
     /// Append to streams and read them at the same time.
     #[command(after_help = "Examples:\n  reckon bench mixed --reads-percent 80")]
     Mixed(Measured<MixedArgs>),
+    /// Create the streams for `commands`: orders of ten events with random ids, ten orders in each append.
+    #[command(after_help = "Examples:\n  reckon bench orders --operations 10000")]
+    Orders(Measured<OrdersArgs>),
+    /// Handle commands as an ordinary service does: read a random order, then append an event with its version.
+    #[command(
+        after_help = "Examples:\n  reckon bench orders --operations 10000\n  reckon bench commands --orders 100000 --connections 4"
+    )]
+    Commands(Measured<CommandsArgs>),
 }
 
 /// A workload and its load.
@@ -134,6 +144,14 @@ impl Bench {
             Workload::Mixed(Measured { load, workload, connections }) => {
                 let clients = clients(connections, connect)?;
                 load.run("mixed", workload.workload(clients)?, output).await
+            }
+            Workload::Orders(Measured { load, workload, connections }) => {
+                let clients = clients(connections, connect)?;
+                load.run("orders", workload.workload(clients)?, output).await
+            }
+            Workload::Commands(Measured { load, workload, connections }) => {
+                let workload = workload.workload(clients(connections, connect)?, load.clients())?;
+                load.run("commands", workload, output).await
             }
         }
     }

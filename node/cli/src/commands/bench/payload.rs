@@ -14,6 +14,9 @@ const VARIANTS_BYTES_MAX: usize = 64 << 20;
 /// The type of all events.
 const EVENT_TYPE: &str = "Benched";
 
+/// The size of an array with one line of [`realistic_data`].
+const ORDER_LINE_BYTES: usize = 224;
+
 const WORDS: [&str; 7] =
     ["order ", "customer ", "payment ", "shipped ", "42 ", "returned ", "item "];
 
@@ -32,6 +35,26 @@ pub struct PayloadArgs {
     /// Give each event one of this many different tags, in turn. With 0, events have no tags.
     #[arg(long, default_value_t = 0)]
     pub tag_values: u64,
+    /// Give the events random ids, as most applications do, instead of ids that are ordered by time.
+    #[arg(long)]
+    random_ids: bool,
+    /// Use JSON with ids, prices and times as data. It compresses to about a half, and the default data to a fifth.
+    #[arg(long)]
+    realistic_data: bool,
+}
+
+impl PayloadArgs {
+    /// Events as an ordinary service writes them. The caller names the streams.
+    pub fn realistic() -> Self {
+        Self {
+            event_bytes: ORDER_LINE_BYTES,
+            streams: 1,
+            prefix: String::new(),
+            tag_values: 0,
+            random_ids: true,
+            realistic_data: true,
+        }
+    }
 }
 
 /// Creates events.
@@ -51,6 +74,7 @@ impl Payload {
             )));
         }
         let variants = VARIANTS.min((VARIANTS_BYTES_MAX / bytes.max(1)) as u64).max(1);
+        let data = if args.realistic_data { realistic_data } else { data };
         Ok(Self { variants: (0..variants).map(|number| data(number, bytes)).collect(), args })
     }
 
@@ -59,14 +83,16 @@ impl Payload {
         stream(&self.args.prefix, number, self.args.streams)
     }
 
-    /// Creates an event. The client adds its id.
+    /// Creates an event. Without an id, it gets one from the client.
     pub fn event(&self, number: u64) -> v1::NewEvent {
         let variant = number % self.variants.len() as u64;
         let tags = match self.args.tag_values {
             0 => Vec::new(),
             values => vec![tag(number % values)],
         };
+        let event_id = self.args.random_ids.then(|| Uuid::new_v4().to_string());
         v1::NewEvent {
+            event_id,
             event_type: EVENT_TYPE.to_owned(),
             data: self.variants[variant as usize].clone(),
             tags,
@@ -85,7 +111,27 @@ pub fn tag(number: u64) -> String {
     format!("bench:{number}")
 }
 
-/// Creates text that compresses like the data of an application: neither constant nor random.
+/// Creates a JSON array with as many lines of an order as fit, and fills the rest with spaces.
+fn realistic_data(number: u64, bytes: usize) -> Bytes {
+    let line = |_| {
+        let (customer, product) = (Uuid::new_v4(), Uuid::new_v4());
+        let random = Uuid::new_v4().as_u64_pair().1;
+        let (quantity, cents, nanoseconds) = (random % 9 + 1, random % 100, random % 1_000_000_000);
+        let (euros, warehouse) = (100 + (random >> 32) % 900, (random >> 44) % 200);
+        format!(
+            r#"{{"customerId":"{customer}","productId":"{product}","quantity":{quantity},"unitPrice":{euros}.{cents:02},"currency":"EUR","warehouse":"W-{warehouse:03}","addedAt":"2026-01-01T12:00:00.{nanoseconds:09}Z"}}"#
+        )
+    };
+    let lines: Vec<_> = (0..bytes / ORDER_LINE_BYTES).map(line).collect();
+    if lines.is_empty() {
+        return data(number, bytes);
+    }
+    let mut data = format!("[{}]", lines.join(",")).into_bytes();
+    data.resize(bytes, b' ');
+    data.into()
+}
+
+/// Creates text that is neither constant nor random.
 fn data(number: u64, bytes: usize) -> Bytes {
     let mut data = format!("{{\"number\":{number},\"id\":\"{}\",\"text\":\"", Uuid::new_v4());
     while data.len() + 2 < bytes {
@@ -100,6 +146,15 @@ fn data(number: u64, bytes: usize) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn realistic_data_is_json_of_requested_size() {
+        for bytes in [100, ORDER_LINE_BYTES, 256, 2 * ORDER_LINE_BYTES, 65_536] {
+            let data = realistic_data(1, bytes);
+            assert_eq!(data.len(), bytes);
+            serde_json::from_slice::<serde_json::Value>(&data).unwrap();
+        }
+    }
 
     #[test]
     fn data_has_the_requested_size() {

@@ -1,0 +1,118 @@
+"""The load of an ordinary service on Reckon and on a table in PostgreSQL: read an order, then append to it."""
+
+import argparse
+import os
+import re
+import shutil
+import statistics
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from stores import Reckon
+
+EVENTS_PER_ORDER = 10
+ORDERS_PER_APPEND = 10
+CONNECTIONS = 4
+POSTGRES_PORT = 15432
+
+DATA = """json_build_array(json_build_object('customerId', gen_random_uuid(), 'productId', gen_random_uuid(),
+  'quantity', 3, 'unitPrice', 119.99, 'currency', 'EUR', 'warehouse', 'W-001', 'addedAt', clock_timestamp()))::text"""
+TABLE = """create table events (position bigserial primary key, id uuid unique, stream text, version int, type text,
+  data text, at timestamptz default now(), unique (stream, version))"""
+INSERT = "insert into events (id, stream, version, type, data) select gen_random_uuid()"
+ORDER = "'bench-' || md5(:order::int::text)"
+
+# Commands per second, for a number of clients.
+Handler = Callable[[int], float]
+
+
+def postgres_programs() -> Path | None:
+    """The folder of Debian's newest PostgreSQL server."""
+    return max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
+
+
+@contextmanager
+def postgres(options: argparse.Namespace, programs: Path, orders: int) -> Iterator[Handler]:
+    # The server refuses to run as root.
+    user = "postgres" if os.geteuid() == 0 else None
+    address = ["--host", "127.0.0.1", "--port", POSTGRES_PORT, "--username", "postgres"]
+    options.data.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=options.data) as folder:
+
+        def run(program: str, *arguments: object) -> str:
+            command = [str(part) for part in (programs / program, *arguments)]
+            return subprocess.check_output(command, cwd=folder, user=user, text=True)
+
+        def handle(clients: int) -> float:
+            share = orders // clients
+            Path(folder, "command.sql").write_text(
+                f"\\set order :client_id * {share} + random(0, {share - 1})\n"
+                f"select * from events where stream = {ORDER} order by version;\n"
+                f"{INSERT}, {ORDER}, max(version) + 1, 'Benched', {DATA} from events where stream = {ORDER};\n"
+            )
+            load = ("--client", clients, "--time", options.seconds, "--file", "command.sql")
+            report = run("pgbench", *address, "--no-vacuum", "--protocol", "prepared", *load)
+            return float(re.findall(r"tps = ([\d.]+)", report)[0])
+
+        if user:
+            shutil.chown(folder, user)
+        run("initdb", "--pgdata", "data", "--auth", "trust", "--username", "postgres")
+        settings = f"-h 127.0.0.1 -p {POSTGRES_PORT} -k {folder} -c max_wal_size=4GB"
+        run("pg_ctl", "--pgdata", "data", "--log", "log", "--wait", "--options", settings, "start")
+        try:
+            fill = (
+                f"{INSERT}, 'bench-' || md5((n / {EVENTS_PER_ORDER})::text), n % {EVENTS_PER_ORDER}, 'Benched', {DATA}"
+                f" from generate_series(0, {orders * EVENTS_PER_ORDER - 1}) n"
+            )
+            for statement in (TABLE, fill, "vacuum analyze", "checkpoint"):
+                run("psql", *address, "--command", statement)
+            yield handle
+        finally:
+            run("pg_ctl", "--pgdata", "data", "--mode", "immediate", "stop")
+
+
+def add_orders(reckon: Reckon, existing: int, orders: int) -> float:
+    """Returns events per second."""
+    load = ("--clients", 32, "--connections", CONNECTIONS, "--operations", orders // ORDERS_PER_APPEND)
+    return float(reckon.bench("orders", "--existing", existing, *load)["events_per_second"])
+
+
+def handler(reckon: Reckon, orders: int) -> Handler:
+    def handle(clients: int) -> float:
+        report = reckon.bench("commands", "--orders", orders, "--clients", clients, "--connections", CONNECTIONS)
+        return float(report["operations_per_second"])
+
+    return handle
+
+
+def print_row(row: str, rounds: int, clients: int, reckon: Handler, peer: tuple[str, Handler]) -> None:
+    """Prints the median rates of alternating rounds, and the median and range of their ratios."""
+    name, other = peer
+    rates: dict[Handler, list[float]] = {reckon: [], other: []}
+    for number in range(rounds):
+        for side in list(rates)[:: 1 if number % 2 else -1]:
+            rates[side].append(side(clients))
+    ratios = [ours / theirs for ours, theirs in zip(*rates.values(), strict=True)]
+    print(
+        f"{row} reckon={statistics.median(rates[reckon]):.0f} peer={name}:{statistics.median(rates[other]):.0f}"
+        f" ratio={statistics.median(ratios):.2f} range={min(ratios):.2f}..{max(ratios):.2f}",
+        flush=True,
+    )
+
+
+def compare(options: argparse.Namespace, wants: Callable[[str], bool]) -> None:
+    """Measures the wanted rows on a million events."""
+    rows = {row: clients for clients in (64, 1) if wants(row := f"commands c{clients}")}
+    programs, orders = postgres_programs(), 100_000
+    if not rows:
+        return
+    if programs is None:
+        print("# postgres is left out: Debian's package postgresql is not installed", flush=True)
+        return
+    with Reckon(options, 1) as reckon, postgres(options, programs, orders) as table:
+        add_orders(reckon, 0, orders)
+        for row, clients in rows.items():
+            print_row(row, options.rounds, clients, handler(reckon, orders), ("postgres", table))
