@@ -181,6 +181,25 @@ pub const READ_BATCH_BYTES_MAX: usize = 2 * READ_PAGE_BYTES_MAX;
 /// Most records and index entries that are examined for such a batch.
 pub const READ_BATCH_WORK_MAX: usize = 1_000;
 
+/// Most stored bytes that a read decodes on a thread that serves requests. They take about a millisecond.
+pub const READ_IN_PLACE_BYTES_MAX: usize = 256 << 10;
+
+/// How long such a read waits for apply before it is passed to another thread. Most groups are applied in less time.
+pub const READ_IN_PLACE_LOCK_WAIT: Duration = Duration::from_micros(300);
+
+/// Bytes of a block of a run before compression. A look-up reads, decompresses and caches one block.
+pub const RUN_BLOCK_BYTES: usize = 4 << 10;
+
+/// Most stored bytes of an index that are read to list the records of streams with a common prefix. Each batch lists
+/// them again, which takes about as long as reading its records.
+pub const PREFIX_LIST_BYTES_MAX: u64 = 1 << 20;
+
+/// Streams with at least one part in this many of a layer are found faster by reading all records than by an index.
+pub const DENSE_STREAMS_PART: u64 = 16;
+
+/// Most removals of streams that a count by the index looks up. With more, it reads the records.
+pub const TALLY_REMOVALS_MAX: usize = 10_000;
+
 /// Most tasks that may read files at once. Each one occupies a thread; waiting tasks occupy none. Fewer tasks
 /// already keep a disk busy.
 pub const OFFLOADED_WORK_MAX: usize = 32;

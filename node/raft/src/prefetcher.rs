@@ -45,7 +45,7 @@ impl Prefetcher {
     /// Queues a group to be read ahead, if that probably helps and the queue is not full.
     pub fn offer(&self, group: &Bytes) {
         let commands = u64::from(engine::commands_in(group));
-        if self.misses.are_likely(self.store.blocks_read(), commands) {
+        if self.misses.are_likely(self.store.disk_reads(), commands) {
             // When the queue is full, apply reads the blocks itself.
             let _ = self.groups.try_send(group.clone());
         }

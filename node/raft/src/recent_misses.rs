@@ -1,4 +1,4 @@
-//! Detects whether commands recently had to read blocks of sealed files. If nearly all blocks are in memory, reading
+//! Detects whether commands recently had to wait for the disk. If nearly all blocks are in memory, reading
 //! ahead and changing threads cost more than they save.
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -106,7 +106,7 @@ impl StateMachine {
     /// Whether applying an entry may delay heartbeats and votes, and so must run on the apply thread.
     fn may_take_long(&self, entry: &Entry) -> bool {
         let EntryPayload::Normal(Group(group)) = &entry.payload else { return false };
-        let misses = self.misses.are_likely(self.store.blocks_read(), 1);
+        let misses = self.misses.are_likely(self.store.disk_reads(), 1);
         misses || group.len() > limits::APPLY_IN_PLACE_BYTES_MAX || has_scavenge(group)
     }
 }

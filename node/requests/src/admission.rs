@@ -8,6 +8,7 @@ use reckon_api::{Reason, v1};
 use reckon_base::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
 use reckon_engine::engine::{ReadError, StateReader};
 use reckon_engine::filter::Filter;
+use reckon_engine::storage::without_waiting;
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use tokio::sync::OwnedSemaphorePermit;
@@ -130,6 +131,19 @@ where
             "the deadline passed before the read was complete; request less data or set a longer deadline",
         )),
     }
+}
+
+/// Like [`read_state`], for a read of one page that evaluates no expression. It runs on this thread, unless it has to
+/// wait for apply or for the disk. In that case it may run twice.
+pub async fn read_page<T, F>(member: &Member, deadline: Instant, read: F) -> Result<T, Status>
+where
+    F: Fn(&StateReader) -> Result<T, ReadError> + Send + 'static,
+    T: Send + 'static,
+{
+    if let Some(found) = without_waiting(|| read(&member.reader())) {
+        return found.map_err(wire::read_failed);
+    }
+    Box::pin(read_state(member, deadline, read)).await
 }
 
 pub fn stopping_status() -> Status {

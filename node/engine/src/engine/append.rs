@@ -33,11 +33,12 @@ pub(super) fn decide(
     appends: &[StreamAppend],
     condition: Option<&AppendCondition>,
     schema_revision: u64,
+    ids_in_files: &[[u8; 16]],
 ) -> Result<Decision, ReadError> {
     if let Some(refusal) = refuse_malformed(appends) {
         return Ok(refusal.into());
     }
-    match find_known_ids(engine, appends)? {
+    match find_known_ids(engine, appends, ids_in_files)? {
         KnownIds::None => {}
         KnownIds::All(locations) => {
             let any_spelling = engine.level().has_canonical_ids();
@@ -149,13 +150,21 @@ enum KnownIds {
     All(Vec<(StoredRecord, u32)>),
 }
 
-fn find_known_ids(engine: &Engine, appends: &[StreamAppend]) -> Result<KnownIds, ReadError> {
+fn find_known_ids(
+    engine: &Engine,
+    appends: &[StreamAppend],
+    ids_in_files: &[[u8; 16]],
+) -> Result<KnownIds, ReadError> {
     let mut events = 0;
     let mut first = None;
     let mut locations = Vec::new();
     for event_id in appends.iter().flat_map(|append| event_ids(&append.record)) {
         events += 1;
-        if let Some(location) = engine.find_event(&event_id)? {
+        let found = match ids_in_files.binary_search(&event_id) {
+            Ok(_) => engine.find_event(&event_id)?,
+            Err(_) => engine.find_unsealed_event(&event_id)?,
+        };
+        if let Some(location) = found {
             first = first.or(Some(event_id));
             locations.push(location);
         }

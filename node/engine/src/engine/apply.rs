@@ -30,6 +30,7 @@ impl Engine {
         let (epoch_us, commands) = decode(group)?;
         self.layers
             .expect_commands(&commands, |stream_id| self.active.head_here(stream_id).is_some());
+        let ids_in_files = self.layers.ids_in_files(&commands);
         let position_before = self.state.next_position;
         self.state.epoch_us = self.state.epoch_us.max(epoch_us);
         let mut outcomes = Vec::with_capacity(commands.len());
@@ -44,7 +45,7 @@ impl Engine {
             let seal = command == Command::Seal;
             seals |= seal;
             self.changed |= !seal;
-            match self.apply(command, schema_revision) {
+            match self.apply(command, schema_revision, &ids_in_files) {
                 Ok(outcome) => outcomes.push(outcome),
                 Err(source) => {
                     self.poisoned = true;
@@ -68,10 +69,17 @@ impl Engine {
         Ok(outcomes)
     }
 
-    fn apply(&mut self, command: Command, schema_revision: u64) -> Result<Outcome, ReadError> {
+    /// `ids_in_files`: see [`super::Layers::ids_in_files`].
+    fn apply(
+        &mut self,
+        command: Command,
+        schema_revision: u64,
+        ids_in_files: &[[u8; 16]],
+    ) -> Result<Outcome, ReadError> {
         Ok(match command {
             Command::Append { appends, condition } => {
-                match append::decide(self, &appends, condition.as_ref(), schema_revision)? {
+                let condition = condition.as_ref();
+                match append::decide(self, &appends, condition, schema_revision, ids_in_files)? {
                     Decision::Assign(heads) => Outcome::Appended(self.assign(appends, heads)),
                     Decision::Repeated(appended) => Outcome::Appended(appended),
                     Decision::Refused(refusal) => Outcome::Refused(refusal),
@@ -164,7 +172,23 @@ impl Engine {
         &self,
         event_id: &[u8; 16],
     ) -> Result<Option<(StoredRecord, u32)>, ReadError> {
-        for layer in self.ascending().rev() {
+        self.find_event_in_newest(usize::MAX, event_id)
+    }
+
+    /// Like [`Self::find_event`], for an id that no sealed layer has.
+    pub(super) fn find_unsealed_event(
+        &self,
+        event_id: &[u8; 16],
+    ) -> Result<Option<(StoredRecord, u32)>, ReadError> {
+        self.find_event_in_newest(1 + self.layers.frozen().len(), event_id)
+    }
+
+    fn find_event_in_newest(
+        &self,
+        layers: usize,
+        event_id: &[u8; 16],
+    ) -> Result<Option<(StoredRecord, u32)>, ReadError> {
+        for layer in self.ascending().rev().take(layers) {
             let Some(location) = layer.event_location(event_id)? else { continue };
             // An id can be used again only after its event was removed, so the newest event with the id decides.
             // Nodes may differ in whether they still have the bytes of a removed event, but not in the stream's head.

@@ -29,6 +29,14 @@ pub(super) enum Wanted<'a> {
     Postings(&'a [Posting<'a>]),
 }
 
+/// The first positions of some records.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum RecordList<'a> {
+    Indexed(Posting<'a>),
+    /// In ascending order.
+    Positions(&'a [u64]),
+}
+
 /// The result of one step of the iteration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
@@ -52,7 +60,7 @@ impl<'a> Candidates<'a> {
         Self { layer, direction, items, from, seeks: 0 }
     }
 
-    /// Like [`Self::new`], for the records that have any of the postings.
+    /// Like [`Self::new`], for the records that have any of the postings, or for all if there are none.
     pub fn with_any(
         layer: &'a dyn Layer,
         postings: &[Posting<'a>],
@@ -60,8 +68,16 @@ impl<'a> Candidates<'a> {
         from: u64,
     ) -> Self {
         let any_of = postings.iter().copied().map(Term::new).collect();
-        let item = ItemCursor { any_of, tags: Vec::new(), at: Some(from), is_candidate: false };
+        let item = ItemCursor { any_of, all_of: Vec::new(), at: Some(from), is_candidate: false };
         Self { layer, direction, items: vec![item], from, seeks: 0 }
+    }
+
+    /// Excludes the records that are not in a list. Only before the first step.
+    pub fn within(mut self, list: Option<RecordList<'a>>) -> Self {
+        for item in &mut self.items {
+            item.all_of.extend(list.map(|list| Term { list, found: Found::NotSearched }));
+        }
+        self
     }
 
     /// Number of look-ups so far.
@@ -98,7 +114,7 @@ struct ItemCursor<'a> {
     /// A candidate has one of these postings; none: any record.
     any_of: Vec<Term<'a>>,
     /// A candidate has all of these postings.
-    tags: Vec<Term<'a>>,
+    all_of: Vec<Term<'a>>,
     /// The item has no candidate before this position; `None`: it has no further candidate.
     at: Option<u64>,
     /// Whether the record at `at` is a candidate.
@@ -108,8 +124,8 @@ struct ItemCursor<'a> {
 impl<'a> ItemCursor<'a> {
     fn new(item: &'a QueryItem, from: u64) -> Self {
         let any_of = item.types.iter().map(|name| Term::new(Posting::Type(name))).collect();
-        let tags = item.tags.iter().map(|tag| Term::new(Posting::Tag(tag))).collect();
-        Self { any_of, tags, at: Some(from), is_candidate: false }
+        let all_of = item.tags.iter().map(|tag| Term::new(Posting::Tag(tag))).collect();
+        Self { any_of, all_of, at: Some(from), is_candidate: false }
     }
 
     /// Looks up every term once and advances to the furthest posting that was found. If `at` does not change, all
@@ -122,7 +138,7 @@ impl<'a> ItemCursor<'a> {
         seeks: &mut usize,
     ) -> Result<(), ReadError> {
         let mut at = Some(from);
-        if self.any_of.is_empty() && self.tags.is_empty() {
+        if self.any_of.is_empty() && self.all_of.is_empty() {
             *seeks += 1;
             at = seek_record(layer, direction, from)?;
         }
@@ -134,7 +150,7 @@ impl<'a> ItemCursor<'a> {
             }
             at = nearest;
         }
-        for term in &mut self.tags {
+        for term in &mut self.all_of {
             let Some(so_far) = at else { break };
             at = term.seek(layer, direction, so_far, seeks)?;
         }
@@ -162,10 +178,10 @@ fn seek_record(
     Ok(found.map(|stored| stored.first_position))
 }
 
-/// One type or tag, and the last posting that was found for it.
+/// A list of records, and the last one that was found in it.
 #[derive(Debug)]
 struct Term<'a> {
-    posting: Posting<'a>,
+    list: RecordList<'a>,
     found: Found,
 }
 
@@ -178,7 +194,7 @@ enum Found {
 
 impl<'a> Term<'a> {
     const fn new(posting: Posting<'a>) -> Self {
-        Self { posting, found: Found::NotSearched }
+        Self { list: RecordList::Indexed(posting), found: Found::NotSearched }
     }
 
     /// The first posting at the position or further on in the direction. Reuses the last result where possible.
@@ -195,9 +211,19 @@ impl<'a> Term<'a> {
             Found::At(_) | Found::NotSearched => {}
         }
         *seeks += 1;
-        let found = match direction {
-            Direction::Forward => layer.posting_from(self.posting, position)?,
-            Direction::Backward => layer.posting_to(self.posting, position)?,
+        let found = match (self.list, direction) {
+            (RecordList::Indexed(posting), Direction::Forward) => {
+                layer.posting_from(posting, position)?
+            }
+            (RecordList::Indexed(posting), Direction::Backward) => {
+                layer.posting_to(posting, position)?
+            }
+            (RecordList::Positions(all), Direction::Forward) => {
+                all.get(all.partition_point(|it| *it < position)).copied()
+            }
+            (RecordList::Positions(all), Direction::Backward) => {
+                all[..all.partition_point(|it| *it <= position)].last().copied()
+            }
         };
         self.found = found.map_or(Found::NoMore, Found::At);
         Ok(found)

@@ -21,6 +21,9 @@ pub enum ReadError {
     /// The entries about keys contradict each other although the checksums of their blocks are correct.
     #[error("the index of the encryption keys has an invalid entry")]
     KeyIndex,
+    /// A read [without waiting](storage::without_waiting) has met a running apply. Its caller discards this error.
+    #[error("the state is being changed")]
+    Locked,
     /// The read's filter cannot evaluate an event.
     #[error(transparent)]
     Select(#[from] SelectError),

@@ -26,6 +26,8 @@ pub enum Posting<'a> {
     Correlation(&'a str),
     /// Records that create a stream, or open a deleted one again.
     Created,
+    /// Records of the streams in this category. Only a layer that [has categories](Layer::has_categories) finds them.
+    Category(&'a str),
 }
 
 /// The location of an event.
@@ -73,6 +75,15 @@ pub trait Layer: Debug + Send + Sync {
         version: u64,
     ) -> Result<Option<StoredRecord>, ReadError>;
 
+    /// Like [`Self::stream_record_from`], and faster, for a version that is not inside a record.
+    fn stream_record_after(
+        &self,
+        stream_id: &str,
+        version: u64,
+    ) -> Result<Option<StoredRecord>, ReadError> {
+        self.stream_record_from(stream_id, version)
+    }
+
     /// The stream's last record that begins at or before the version.
     fn stream_record_to(
         &self,
@@ -85,6 +96,16 @@ pub trait Layer: Debug + Send + Sync {
 
     /// The last entry at or before the position.
     fn posting_to(&self, posting: Posting<'_>, position: u64) -> Result<Option<u64>, ReadError>;
+
+    /// Whether all records are indexed by the category of their stream.
+    fn has_categories(&self) -> Result<bool, ReadError> {
+        Ok(false)
+    }
+
+    /// The first positions of the records whose streams begin with a text, in order. `None`: they are too many.
+    fn records_with_prefix(&self, _prefix: &str) -> Result<Option<Vec<u64>>, ReadError> {
+        Ok(None)
+    }
 
     /// The stream's snapshots at the end of the layer; `None` if they did not change in it.
     fn snapshots(&self, stream_id: &str) -> Result<Option<Arc<SnapshotList>>, ReadError>;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::absent_keys::AbsentKeys;
+use super::append::event_ids;
 use super::command::Command;
 use super::error::ReadError;
 use super::head::Head;
@@ -15,15 +15,17 @@ use super::keys::KeyCommand;
 use super::layer::Layer;
 use super::overlay::Overlay;
 use super::page::Direction;
+use super::recent_look_ups::RecentLookUps;
 use super::snapshots::SnapshotList;
-use crate::storage::{KeyEntries, Sealed, keys};
+use crate::event::RecordView;
+use crate::storage::{KeyEntries, Sealed, SealedLayer, keys};
 
 /// Layers in the order of positions: the sealed layers, then the frozen overlays. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Layers {
     sealed: Arc<Sealed>,
     /// Valid only for `sealed`.
-    absent: Arc<AbsentKeys>,
+    recent: Arc<RecentLookUps>,
     frozen: Arc<[Arc<Overlay>]>,
     frozen_keys: Arc<[FrozenKeys]>,
 }
@@ -64,7 +66,7 @@ impl Layers {
         self.frozen = self.frozen.iter().filter(|frozen| frozen.end() > end).cloned().collect();
         self.frozen_keys =
             self.frozen_keys.iter().filter(|it| it.seal > sealed.seal).cloned().collect();
-        (self.sealed, self.absent) = (sealed, Arc::default());
+        (self.sealed, self.recent) = (sealed, Arc::default());
     }
 
     /// The sealed layers.
@@ -128,7 +130,10 @@ impl Layers {
                 return Ok(Some(head));
             }
         }
-        self.absent.find(&keys::head(stream_id), self.sealed.layers.len(), || {
+        if !self.has_files() {
+            return Ok(None);
+        }
+        self.recent.head(&keys::head(stream_id), || {
             self.sealed_newest_first()
                 .find_map(|layer| layer.head(stream_id).transpose())
                 .transpose()
@@ -138,13 +143,9 @@ impl Layers {
     /// Prepares the look-ups of the new streams and keys of a group, which costs less for all of them together.
     /// `is_known`: whether a stream is in memory.
     pub fn expect_commands(&self, commands: &[(Command, u64)], is_known: impl Fn(&str) -> bool) {
-        let appends = commands.iter().flat_map(|(command, _)| match command {
-            Command::Append { appends, .. } => appends.as_slice(),
-            _ => &[],
-        });
-        let streams = appends.map(|append| append.record.stream_id()).filter(|it| !is_known(it));
+        let streams = appended(commands).map(RecordView::stream_id).filter(|it| !is_known(it));
         let runs = self.sealed.layers.iter().rev().map(|layer| &layer.run);
-        self.absent.rule_out(streams.map(keys::head), runs);
+        self.recent.rule_out(streams.map(keys::head), runs);
         let created = commands.iter().flat_map(|(command, _)| match command {
             Command::Key(KeyCommand::Create(created)) => created.as_slice(),
             _ => &[],
@@ -154,15 +155,37 @@ impl Layers {
         }));
     }
 
+    /// The event ids in the appends of a group that a sealed layer may have, in order. The filters exclude nearly all
+    /// new ids, at a lower cost for many together. A filter that cannot be read excludes none.
+    pub fn ids_in_files(&self, commands: &[(Command, u64)]) -> Vec<[u8; 16]> {
+        if !self.has_files() {
+            return Vec::new();
+        }
+        let mut ids: Vec<_> = appended(commands).flat_map(event_ids).collect();
+        ids.sort_unstable_by_key(|id| u128::from_be_bytes(*id));
+        ids.dedup();
+        let keys: Vec<_> = ids.iter().map(keys::event_id).collect();
+        let mut absent: Vec<_> = keys.iter().map(<[u8; 17]>::as_slice).collect();
+        for SealedLayer { run, .. } in &self.sealed.layers {
+            let may_have_any = ids.iter().any(|id| run.may_have_id(id).unwrap_or(true));
+            if may_have_any && run.retain_absent(&mut absent).is_err() {
+                return ids;
+            }
+        }
+        let mut absent = absent.into_iter().peekable();
+        ids.retain(|id| absent.next_if(|key| key.ends_with(id)).is_none());
+        ids
+    }
+
     /// Prepares the look-ups of entries that the key runs probably lack.
     pub fn expect_key_entries(&self, keys: impl Iterator<Item = Vec<u8>>) {
-        self.absent.rule_out(keys, self.sealed.key_runs.iter().rev());
+        self.recent.rule_out(keys, self.sealed.key_runs.iter().rev());
     }
 
     /// The newest value of an entry in the key runs.
     pub fn sealed_key_entry(&self, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
         let runs = &self.sealed.key_runs;
-        self.absent.find(key, runs.len(), || {
+        self.recent.find(key, runs.len(), || {
             for run in runs.iter().rev() {
                 if run.may_contain(key)?
                     && let Some(value) = run.get(key)?
@@ -183,6 +206,15 @@ impl Layers {
         }
         Ok(Arc::default())
     }
+}
+
+/// The records of the appends among the commands.
+fn appended(commands: &[(Command, u64)]) -> impl Iterator<Item = &RecordView> {
+    let appends = commands.iter().flat_map(|(command, _)| match command {
+        Command::Append { appends, .. } => appends.as_slice(),
+        _ => &[],
+    });
+    appends.map(|append| &append.record)
 }
 
 /// The position after the last record of sealed layers.

@@ -10,7 +10,6 @@
 
 #![deny(clippy::disallowed_methods)]
 
-mod absent_keys;
 mod append;
 mod apply;
 pub mod archives;
@@ -38,6 +37,7 @@ mod page;
 mod prefetch;
 mod query;
 mod reader;
+mod recent_look_ups;
 mod refusal;
 mod removals;
 mod removed_events;
@@ -83,7 +83,8 @@ pub use prefetch::prefetch;
 pub use query::{AppendCondition, Query, QueryItem};
 pub use reader::{
     AllRead, ConditionScan, Counted, Found, Listing, NoticePage, NoticeScope, Recent, RecentStream,
-    Referrers, Snapshot, SnapshotInfo, SnapshotPage, StateReader, StreamRead, StreamState, Totals,
+    Referrers, Snapshot, SnapshotInfo, SnapshotPage, StateReader, StreamRead, StreamState, Tallied,
+    Totals,
 };
 pub use refusal::Refusal;
 use removals::Removals;

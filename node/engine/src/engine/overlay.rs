@@ -44,6 +44,8 @@ pub struct Overlay {
     names: BTreeSet<Arc<str>>,
     ids: HashMap<[u8; 16], EventRef>,
     types: Postings,
+    /// The number of events of each type, without those of system streams.
+    tallies: HashMap<Box<str>, u64>,
     tags: Postings,
     causations: Postings,
     correlations: Postings,
@@ -118,8 +120,12 @@ impl Overlay {
         let number =
             u32::try_from(self.records.len()).expect("memory holds fewer than 2^32 records");
         self.bytes += RECORD_INDEX_BYTES;
+        let is_tallied = !stored.record.is_system();
         for (index, event) in (0..).zip(stored.record.events()) {
             self.index_event(number, index, &event);
+            if is_tallied {
+                self.tally(event.event_type);
+            }
         }
         self.set_head(stored.record.stream_id(), head);
         if let Some(stream) = self.streams.get_mut(stored.record.stream_id()) {
@@ -202,6 +208,15 @@ impl Overlay {
         let own = |name: &&Arc<str>| include_system || !is_system_stream(name);
         let heads = names.filter(own).filter_map(|name| Some((name, self.head_here(name)?)));
         heads.take(heads_max).map(|(name, head)| (name.to_string(), *head)).collect()
+    }
+
+    fn tally(&mut self, event_type: &str) {
+        if let Some(events) = self.tallies.get_mut(event_type) {
+            *events += 1;
+        } else {
+            self.tallies.insert(event_type.into(), 1);
+            self.bytes += KEY_INDEX_BYTES + event_type.len() as u64;
+        }
     }
 
     fn index_event(&mut self, number: u32, index: u32, event: &EventView<'_>) {

@@ -27,8 +27,9 @@ pub fn prefetch(group: &Bytes, reader: &StateReader) {
     // A group that cannot be decoded changes nothing; apply reports the error.
     let Ok((_, commands)) = decode(group) else { return };
     layers.expect_commands(&commands, |_| false);
+    // Read errors are ignored here: apply reports a damaged block if it needs one.
+    let _ = read_for_ids(layers.ids_in_files(&commands).into_iter(), &layers);
     for (command, _) in commands {
-        // Read errors are ignored here: apply reports a damaged block if it needs one.
         let _ = read_for(&command, &layers);
     }
 }
@@ -36,7 +37,7 @@ pub fn prefetch(group: &Bytes, reader: &StateReader) {
 fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
     match command {
         Command::Append { appends, condition } => {
-            appends.iter().try_for_each(|append| read_for_record(&append.record, layers))?;
+            appends.iter().try_for_each(|append| read_for_stream(&append.record, layers))?;
             condition.iter().try_for_each(|condition| read_for_condition(condition, layers))
         }
         Command::Delete { stream_id, .. } | Command::Tombstone { stream_id, .. } => {
@@ -124,12 +125,21 @@ fn read_for_snapshot(command: &SnapshotCommand, layers: &Layers) -> Result<(), R
 }
 
 fn read_for_record(record: &RecordView, layers: &Layers) -> Result<(), ReadError> {
+    read_for_stream(record, layers)?;
+    read_for_ids(event_ids(record), layers)
+}
+
+fn read_for_stream(record: &RecordView, layers: &Layers) -> Result<(), ReadError> {
     let head = layers.head(record.stream_id())?;
     // Most keys have the name of their stream. The key of a new stream is offered, and so in memory.
     if head.is_some() && record.key_id(record.first_span()).is_some() {
         layers.key_named(record.stream_id())?;
     }
-    for event_id in event_ids(record) {
+    Ok(())
+}
+
+fn read_for_ids(ids: impl Iterator<Item = [u8; 16]>, layers: &Layers) -> Result<(), ReadError> {
+    for event_id in ids {
         for layer in layers.sealed_newest_first() {
             if let Some(location) = layer.event_location(&event_id)? {
                 record_at(layer, location.record_position)?;

@@ -8,6 +8,7 @@
 //! The overlay is the part of the state that is still in memory.
 
 mod all;
+mod by_name;
 mod causation;
 mod condition;
 mod decryption;
@@ -20,12 +21,14 @@ mod retry;
 mod snapshots;
 mod stream;
 mod subscriptions;
+mod tallies;
 mod times;
 mod visibility;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::RwLockReadGuard;
 use uuid::Uuid;
 
 use super::error::ReadError;
@@ -36,6 +39,7 @@ use super::page::{RecordedEvent, StreamSummary};
 use super::removals::Removals;
 use super::{Engine, SharedEngine};
 use crate::encryption::Keyring;
+use crate::storage::read_lock;
 
 pub use all::{AllRead, Counted, Found};
 pub use causation::Referrers;
@@ -46,6 +50,7 @@ pub use notices::{NoticePage, NoticeScope};
 pub use recent::{Recent, RecentStream};
 pub use snapshots::{Snapshot, SnapshotInfo, SnapshotPage};
 pub use stream::StreamRead;
+pub use tallies::Tallied;
 use visibility::Visibility;
 
 /// A handle for reads of the engine. Cheap to clone.
@@ -112,6 +117,11 @@ impl StateReader {
     /// The position of the next event. Every event below it can be read.
     pub fn next_position(&self) -> u64 {
         self.engine.read().next_position()
+    }
+
+    /// Like [`Self::next_position`], for a read [without waiting](crate::storage::without_waiting).
+    pub fn try_next_position(&self) -> Result<u64, ReadError> {
+        Ok(self.lock()?.next_position())
     }
 
     /// The number of events and the end of the store, at the same moment.
@@ -222,6 +232,11 @@ impl StateReader {
         Ok(self.read_all(&read)?.events.pop())
     }
 
+    /// Takes the engine's lock for a step that may be part of a read without waiting.
+    pub(super) fn lock(&self) -> Result<RwLockReadGuard<'_, Engine>, ReadError> {
+        read_lock(&self.engine).ok_or(ReadError::Locked)
+    }
+
     /// The layers below the active overlay; `None` if none of them is sealed.
     pub(super) fn layers_with_files(&self) -> Option<Layers> {
         let engine = self.engine.read();
@@ -229,7 +244,7 @@ impl StateReader {
     }
 
     pub(super) fn head(&self, stream_id: &str) -> Result<Option<Head>, ReadError> {
-        let engine = self.engine.read();
+        let engine = self.lock()?;
         if let Some(head) = engine.active.head_here(stream_id) {
             return Ok(Some(*head));
         }

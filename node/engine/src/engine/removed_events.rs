@@ -168,7 +168,7 @@ fn file_at(layer: &SealedLayer, position: u64) -> Option<usize> {
 
 /// Visits the records of a stream that have versions below `first_version`: their positions, and how many such versions
 /// they have.
-fn visit_removed_records(
+pub(super) fn visit_removed_records(
     layer: &SealedLayer,
     stream_id: &str,
     first_version: u64,

@@ -13,6 +13,7 @@ use super::head::Head;
 use super::layer::{EventLocation, Layer, Posting};
 use super::snapshots::SnapshotList;
 use crate::event::StoredRecord;
+use crate::limits::{DENSE_STREAMS_PART, PREFIX_LIST_BYTES_MAX, RUN_BLOCK_BYTES};
 use crate::storage::{SealedLayer, keys};
 
 impl Layer for SealedLayer {
@@ -75,20 +76,18 @@ impl Layer for SealedLayer {
         {
             return Ok(Some(stored));
         }
-        let mut next = version.checked_add(1);
-        while let Some(version) = next {
-            let found = self.run.seek(&keys::version(stream_id, version))?;
-            let Some((found, value)) = found.filter(|(found, _)| equal_except_number(found, &key))
-            else {
-                break;
-            };
-            if let Some(stored) = self.stream_record(stream_id, &found, &value)? {
-                return Ok(Some(stored));
-            }
-            // The record was reclaimed. Its key leaves later.
-            next = keys::trailing_number(&found).and_then(|version| version.checked_add(1));
+        version.checked_add(1).map_or(Ok(None), |next| self.next_stream_record(stream_id, next))
+    }
+
+    fn stream_record_after(
+        &self,
+        stream_id: &str,
+        version: u64,
+    ) -> Result<Option<StoredRecord>, ReadError> {
+        if !self.run.may_contain(keys::filter_key(&keys::version(stream_id, version)))? {
+            return Ok(None);
         }
-        Ok(None)
+        self.next_stream_record(stream_id, version)
     }
 
     /// If this record was reclaimed, so were all earlier ones: a removal always begins with the stream's first event.
@@ -125,6 +124,27 @@ impl Layer for SealedLayer {
         Ok(found.and_then(|(found, _)| keys::trailing_number(&found)))
     }
 
+    fn has_categories(&self) -> Result<bool, ReadError> {
+        let positions = |range: &Range<u64>| range.end.saturating_sub(range.start);
+        let tallied: u64 = self.run.tallied_seals()?.iter().map(positions).sum();
+        Ok(tallied == positions(&self.positions))
+    }
+
+    fn records_with_prefix(&self, prefix: &str) -> Result<Option<Vec<u64>>, ReadError> {
+        let ((first, last), all) =
+            (keys::versions_with_prefix(prefix), keys::versions_with_prefix(""));
+        let bytes = self.run.bytes_between(&first, &last)?;
+        // A few keys can be in two blocks.
+        let dense_bytes = self.run.bytes_between(&all.0, &all.1)? / DENSE_STREAMS_PART;
+        if bytes > dense_bytes.clamp(RUN_BLOCK_BYTES as u64, PREFIX_LIST_BYTES_MAX) {
+            return Ok(None);
+        }
+        let mut positions = Vec::new();
+        self.run.visit_numbers(&first, &mut |_version, position| positions.push(position))?;
+        positions.sort_unstable();
+        Ok(Some(positions))
+    }
+
     fn snapshots(&self, stream_id: &str) -> Result<Option<Arc<SnapshotList>>, ReadError> {
         let found = self.value(&keys::snapshots(stream_id))?;
         let decode = |value: Bytes| {
@@ -143,6 +163,26 @@ impl SealedLayer {
     /// The value of a key; `None` if there is none. Checks the filter first.
     fn value(&self, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
         Ok(if self.run.may_contain(keys::filter_key(key))? { self.run.get(key)? } else { None })
+    }
+
+    /// The stream's first record that begins at or after the version.
+    fn next_stream_record(
+        &self,
+        stream_id: &str,
+        version: u64,
+    ) -> Result<Option<StoredRecord>, ReadError> {
+        let mut next = Some(version);
+        while let Some(version) = next {
+            let key = keys::version(stream_id, version);
+            let found = self.run.seek(&key)?.filter(|(found, _)| equal_except_number(found, &key));
+            let Some((found, value)) = found else { break };
+            if let Some(stored) = self.stream_record(stream_id, &found, &value)? {
+                return Ok(Some(stored));
+            }
+            // The record was reclaimed. Its key leaves later.
+            next = keys::trailing_number(&found).and_then(|version| version.checked_add(1));
+        }
+        Ok(None)
     }
 
     /// The record to which an entry in the index of versions refers; `None` if it was reclaimed.
@@ -175,6 +215,7 @@ fn posting_key(posting: Posting<'_>, position: u64) -> Vec<u8> {
         Posting::Causation(id) => keys::posting(keys::Posting::Causation, id, position),
         Posting::Correlation(id) => keys::posting(keys::Posting::Correlation, id, position),
         Posting::Created => keys::created(position),
+        Posting::Category(name) => keys::posting(keys::Posting::Category, name, position),
     }
 }
 

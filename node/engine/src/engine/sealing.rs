@@ -47,7 +47,7 @@ impl Sealing {
 
     /// The keys and values of the run over the records, strictly ascending by key.
     pub fn index(&self) -> impl Iterator<Item = IndexEntry> + '_ {
-        self.overlay.index()
+        self.overlay.index(self.state.level)
     }
 }
 

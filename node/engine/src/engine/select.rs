@@ -11,6 +11,11 @@ pub trait Select: Debug + Send + Sync {
     /// the indexes contain for these items. `None`: the indexes cannot help, and every event is checked.
     fn candidates(&self) -> Option<&[QueryItem]>;
 
+    /// The text with which the names of all selected streams begin. The engine then reads only their records.
+    fn stream_prefix(&self) -> &str {
+        Default::default()
+    }
+
     /// Whether the encoded event is certainly not selected. It is called first, for every event of a record, so it
     /// must be fast.
     fn rules_out(&self, _event: &[u8]) -> bool {

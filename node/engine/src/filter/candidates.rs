@@ -18,6 +18,17 @@ pub(super) fn candidates(terms: &[Term]) -> Option<Vec<QueryItem>> {
     Some(items)
 }
 
+/// The text with which the names of all streams begin that fulfil the terms.
+pub(super) fn stream_prefix(terms: &[Term]) -> String {
+    let positive = terms.iter().filter(|term| !term.negate);
+    let prefixes = positive.filter_map(|term| match &term.condition {
+        Condition::StreamPrefix(prefix) => Some(prefix.clone()),
+        Condition::StreamPattern(pattern) => Some(pattern.literal_prefix()),
+        _ => None,
+    });
+    prefixes.max_by_key(String::len).unwrap_or_default()
+}
+
 /// The longest tag or type that every event matching any of the items has. A long name excludes the most events.
 pub(super) fn common_name(items: &[QueryItem]) -> Option<&str> {
     let (first, rest) = items.split_first()?;

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use memchr::{memchr, memmem};
 use reckon_api::v1;
 
-use super::candidates::{candidates, common_name};
+use super::candidates::{candidates, common_name, stream_prefix};
 use super::error::{FilterError, Limit};
 use super::expression::{EventValues, OverBudget};
 use super::failures::Failures;
@@ -25,6 +25,7 @@ pub struct Filter {
     /// The cheapest terms first.
     terms: Vec<Term>,
     candidates: Option<Vec<QueryItem>>,
+    stream_prefix: String,
     /// Bytes that every selected event contains.
     needle: Option<memmem::Finder<'static>>,
     /// Bytes that every selected event contains, unless it has a backslash or is UTF-16. Other JSON contains
@@ -59,7 +60,8 @@ impl Filter {
         let verbatim = strings.filter(|(_, string)| !string.contains(char::REPLACEMENT_CHARACTER));
         let string = verbatim.max_by_key(|(selectivity, string)| (*selectivity, string.len()));
         let json_needle = string.map(|(_, string)| finder(&string));
-        Self { terms, candidates, needle, json_needle, failures: Failures::default() }
+        let (stream_prefix, failures) = (stream_prefix(&terms), Failures::default());
+        Self { terms, candidates, stream_prefix, needle, json_needle, failures }
     }
 
     /// The events since the last call for which an expression could not be evaluated. `None`: there are none.
@@ -90,15 +92,12 @@ impl Filter {
         selects
     }
 
-    /// The text with which the names of all selected streams begin.
-    pub(crate) fn stream_prefix(&self) -> String {
-        let positive = self.terms.iter().filter(|term| !term.negate);
-        let prefixes = positive.filter_map(|term| match &term.condition {
-            Condition::StreamPrefix(prefix) => Some(prefix.clone()),
-            Condition::StreamPattern(pattern) => Some(pattern.literal_prefix()),
+    /// The types that the filter selects, if it has no other term.
+    pub fn only_types(&self) -> Option<&[String]> {
+        match self.terms.as_slice() {
+            [Term { negate: false, condition: Condition::Types(types) }] => Some(types),
             _ => None,
-        });
-        prefixes.max_by_key(String::len).unwrap_or_default()
+        }
     }
 
     /// Whether the filter parses JSON, which takes time in proportion to the size of the event.
@@ -110,6 +109,10 @@ impl Filter {
 impl Select for Filter {
     fn candidates(&self) -> Option<&[QueryItem]> {
         self.candidates.as_deref()
+    }
+
+    fn stream_prefix(&self) -> &str {
+        &self.stream_prefix
     }
 
     fn rules_out_stream(&self, stream_id: &str) -> bool {

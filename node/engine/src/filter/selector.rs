@@ -114,11 +114,6 @@ impl Selector {
         self.stream.as_deref()
     }
 
-    /// The text with which the names of all selected streams begin. Empty if there is none, or with [`Self::stream`].
-    pub fn stream_prefix(&self) -> String {
-        self.filter.stream_prefix()
-    }
-
     /// Whether events of the server's own streams are included.
     pub const fn includes_system(&self) -> bool {
         self.includes_system
@@ -150,7 +145,9 @@ impl Selector {
             return Interest::Stream(stream.clone());
         }
         let by_name = match self.stream_prefix() {
-            prefix if !prefix.is_empty() && !self.includes_system => Interest::Prefix(prefix),
+            prefix if !prefix.is_empty() && !self.includes_system => {
+                Interest::Prefix(prefix.to_owned())
+            }
             _ => Interest::Everything { system: self.includes_system },
         };
         // The indexes include the server's own records, but notifications about them go only to interests in
@@ -174,6 +171,10 @@ impl Selector {
 impl Select for Selector {
     fn candidates(&self) -> Option<&[QueryItem]> {
         self.filter.candidates()
+    }
+
+    fn stream_prefix(&self) -> &str {
+        self.filter.stream_prefix()
     }
 
     fn rules_out_stream(&self, stream_id: &str) -> bool {

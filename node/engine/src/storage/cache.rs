@@ -1,4 +1,4 @@
-//! One cache of decoded blocks for all files, with one limit in bytes. Up to half of the limit is reserved for the
+//! One cache of decoded blocks for all files, with one limit in bytes. Up to three quarters of it are reserved for the
 //! resident parts of filters, which their readers hold.
 
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::entries::Entries;
 /// one.
 const SHARDS: usize = 8;
 /// The expected memory of an average block. It sets the initial size of the cache's tables.
-const BLOCK_BYTES_EXPECTED: u64 = 16 << 10;
+const BLOCK_BYTES_EXPECTED: u64 = 8 << 10;
 /// Memory for each cached block in addition to its bytes: its entry, shared pointers, and the allocator's
 /// rounding.
 const BLOCK_OVERHEAD_BYTES: usize = 128;
@@ -65,6 +65,7 @@ pub struct BlockCache {
     resizing: Mutex<()>,
     files: AtomicU64,
     missed: AtomicU64,
+    disk_reads: AtomicU64,
 }
 
 impl BlockCache {
@@ -78,13 +79,22 @@ impl BlockCache {
             .expect("every required option is set");
         let blocks =
             Cache::with_options(options, ByBytes, FixedState::default(), Lifecycle::default());
-        let (reserved, resizing, files, missed) = Default::default();
-        Self { blocks, capacity: bytes.into(), reserved, resizing, files, missed }
+        let (reserved, resizing, files, missed, disk_reads) = Default::default();
+        Self { blocks, capacity: bytes.into(), reserved, resizing, files, missed, disk_reads }
     }
 
     /// How often a requested block was not in the cache.
     pub fn missed(&self) -> u64 {
         self.missed.load(Ordering::Relaxed)
+    }
+
+    /// How many of the missed blocks the system did not have in memory either.
+    pub fn disk_reads(&self) -> u64 {
+        self.disk_reads.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn count_disk_read(&self) {
+        self.disk_reads.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Memory of the cached blocks and the resident filters, in bytes.
@@ -106,7 +116,7 @@ impl BlockCache {
 
     /// Whether more parts of filters may become resident.
     pub(super) fn has_room_for_filters(&self) -> bool {
-        self.reserved.load(Ordering::Relaxed) < self.capacity() / 2
+        self.reserved.load(Ordering::Relaxed) < self.capacity() / 4 * 3
     }
 
     /// Removes a block that has become resident, and reserves its memory.

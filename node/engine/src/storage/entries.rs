@@ -152,8 +152,19 @@ impl Entries {
     }
 
     /// The offsets of an entry in the block.
+    #[inline]
     pub fn spans(&self, slot: usize) -> Spans {
-        let mut reader = Reader::starting_at(&self.bytes, self.starts[slot] as usize);
+        let start = self.starts[slot] as usize;
+        // Both lengths of an index entry nearly always take one byte.
+        if let [key_bytes @ 0..0x80, value_bytes @ 0..0x80, ..] = self.bytes[start..] {
+            let value = start + 2 + usize::from(key_bytes);
+            return Spans { key: start + 2, value, end: value + usize::from(value_bytes) };
+        }
+        self.long_spans(start)
+    }
+
+    fn long_spans(&self, start: usize) -> Spans {
+        let mut reader = Reader::starting_at(&self.bytes, start);
         let mut length =
             || reader.varint().expect("`parse` read the lengths of every entry") as usize;
         let (key_bytes, value_bytes) = (length(), length());

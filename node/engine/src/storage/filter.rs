@@ -7,8 +7,9 @@
 
 use twox_hash::XxHash3_64;
 
-/// Bits per key. About one in a hundred absent keys passes the filter.
-const BITS_PER_KEY: usize = 10;
+/// Bits per key. About one in 400 absent keys passes the filter. Each new event id is tested against every run, and
+/// costs the read of a block if it passes.
+const BITS_PER_KEY: usize = 14;
 /// The size of a page: one read of a disk.
 const PAGE_BYTES: usize = 4 << 10;
 const PAGE_KEYS: usize = PAGE_BYTES * 8 / BITS_PER_KEY;
@@ -35,7 +36,7 @@ pub(super) struct FilterPage {
     pub bits: Vec<u8>,
 }
 
-/// The size of a [`FixedFilter`]. It suffices for 800,000 keys at the usual number of bits.
+/// The size of a [`FixedFilter`]. It suffices for 600,000 keys at the usual number of bits.
 const FIXED_BYTES: usize = 1 << 20;
 
 /// A filter in memory, to which keys are added in any order. Its size is fixed: the more keys it has, the fewer absent

@@ -184,6 +184,10 @@ impl VolumeFile for GuardedFile {
         self.inner.read_at(offset, buffer)
     }
 
+    fn read_from_memory(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        self.inner.read_from_memory(offset, buffer)
+    }
+
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         check_poison(&self.poison)?;
         self.check_free_space(bytes.len())?;

@@ -13,6 +13,9 @@
 //! | `D` stream `00` | encoded by the engine | the removed events of a stream |
 //! | `S` stream `00` | encoded by the engine | the snapshots of a stream |
 //! | `X` `00` position | encoded by the engine | the snapshot whose first record is at the position, if it is removed |
+//! | `A` category `00` position | | the records of the streams in a [`category`] |
+//! | `U` type `00` position | number | how many events of a type the seal that begins at the position had |
+//! | `W` `00` position | end position | the positions of a seal that has written the keys `A` and `U` |
 //!
 //! A key run has other keys. They describe the encryption keys of the store, each of which has a number.
 //!
@@ -43,6 +46,9 @@ const KEY_OF_ID: u8 = b'J';
 const KEY: u8 = b'K';
 const KEY_OF_NAME: u8 = b'N';
 const KEY_CHANGE: u8 = b'Q';
+const TALLY: u8 = b'U';
+const TALLIED_SEAL: u8 = b'W';
+const CATEGORY: u8 = Posting::Category as u8;
 const TYPE: u8 = Posting::Type as u8;
 const TAG: u8 = Posting::Tag as u8;
 const CAUSATION: u8 = Posting::Causation as u8;
@@ -64,6 +70,8 @@ pub enum Posting {
     Causation = b'C' as isize,
     /// Events with a correlation id.
     Correlation = b'R' as isize,
+    /// Events of the streams in a [`category`].
+    Category = b'A' as isize,
 }
 
 /// The location of the event with an id.
@@ -115,16 +123,38 @@ pub fn version(stream: &str, first_version: u64) -> Vec<u8> {
     with_number(text_key(VERSION, stream), first_version)
 }
 
+/// The bounds of the keys of all records whose streams begin with a text.
+pub fn versions_with_prefix(prefix: &str) -> (Vec<u8>, Vec<u8>) {
+    let first = [&[VERSION], prefix.as_bytes()].concat();
+    // UTF-8 has no such byte.
+    let last = [first.as_slice(), &[u8::MAX]].concat();
+    (first, last)
+}
+
+/// The category of a stream: its name before the first hyphen. `None`: it has no hyphen.
+pub fn category(stream: &str) -> Option<&str> {
+    stream.split_once('-').map(|(category, _)| category)
+}
+
+/// The key of the number of events with a type in the seal that begins at the position.
+pub fn tally(event_type: &str, position: u64) -> Vec<u8> {
+    with_number(text_key(TALLY, event_type), position)
+}
+
+/// The key of a seal that begins at the position, and has categories and tallies.
+pub fn tallied_seal(position: u64) -> Vec<u8> {
+    with_number(text_key(TALLIED_SEAL, ""), position)
+}
+
 /// The key of a posting.
 pub fn posting(kind: Posting, value: &str, position: u64) -> Vec<u8> {
     with_number(text_key(kind as u8, value), position)
 }
 
 /// The key of an event's id.
-pub fn event_id(id: &[u8; 16]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(1 + id.len());
-    key.push(EVENT_ID);
-    key.extend_from_slice(id);
+pub fn event_id(id: &[u8; 16]) -> [u8; 17] {
+    let mut key = [EVENT_ID; 17];
+    key[1..].copy_from_slice(id);
     key
 }
 
@@ -202,7 +232,9 @@ impl Target {
                 Self::Event(position.checked_add(u64::from(index))?)
             }
             VERSION => Self::Record(read_position(value)?),
-            TYPE | TAG | CAUSATION | CORRELATION | CREATED => Self::Record(trailing_number(key)?),
+            TYPE | TAG | CAUSATION | CORRELATION | CATEGORY | CREATED => {
+                Self::Record(trailing_number(key)?)
+            }
             REMOVED_SNAPSHOT => Self::RemovedSnapshot(trailing_number(key)?),
             _ => Self::Other,
         })
@@ -215,14 +247,14 @@ pub(super) fn id_of(key: &[u8]) -> Option<&[u8; 16]> {
     if *kind == EVENT_ID { id.try_into().ok() } else { None }
 }
 
-/// The value for the key of a version.
+/// The value for the key of a version, a tally or a seal.
 pub fn position_value(position: u64) -> Vec<u8> {
     let mut value = Vec::with_capacity(NUMBER_BYTES);
     put_varint(&mut value, position);
     value
 }
 
-/// Decodes the value for the key of a version; `None` if it is invalid.
+/// Decodes such a value; `None` if it is invalid.
 pub fn read_position(value: &[u8]) -> Option<u64> {
     let mut reader = Reader::new(value);
     let position = reader.varint().ok()?;
@@ -315,8 +347,8 @@ mod tests {
             (removed_snapshot(60), Vec::new(), Some(Target::RemovedSnapshot(60))),
             (version("s", 3), position_value(70), Some(Target::Record(70))),
             (posting(Posting::Tag, "t", 80), Vec::new(), Some(Target::Record(80))),
-            (event_id(&[3; 16]), location_value(place), Some(Target::Event(10_299))),
-            (event_id(&[3; 16]), Vec::new(), None),
+            (event_id(&[3; 16]).to_vec(), location_value(place), Some(Target::Event(10_299))),
+            (event_id(&[3; 16]).to_vec(), Vec::new(), None),
         ];
         for (key, value, target) in targets {
             assert_eq!(Target::of(&key, &value), target, "{key:?}");

@@ -31,6 +31,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 pub mod volume;
+mod waiting;
 
 pub use aside::SetAside;
 pub use cache::BlockCache;
@@ -51,3 +52,5 @@ pub use store::{
     RemovedPart, RemovedPartOf, SealInput, SealedFile, Share, Staged, Store, StoreError,
 };
 pub use table::Summary;
+pub(crate) use waiting::read_lock;
+pub use waiting::without_waiting;

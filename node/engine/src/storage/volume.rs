@@ -6,13 +6,14 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::fs::FlockOperation;
+use rustix::io::ReadWriteFlags;
 
 use crate::limits;
 use crate::open_files::{self, open_when_possible};
@@ -52,6 +53,10 @@ pub trait VolumeFile: fmt::Debug + Send + Sync + 'static {
     fn bytes(&self) -> io::Result<u64>;
     /// Reads from `offset` until `buffer` is full. Fails with `UnexpectedEof` if the file ends before.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
+    /// Like [`Self::read_at`], if the system has these bytes in memory. Returns false otherwise, and after an error.
+    fn read_from_memory(&self, _offset: u64, _buffer: &mut [u8]) -> bool {
+        false
+    }
     /// Writes all of `bytes` at `offset`. The file grows as needed.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Sets the size of the file. It is cut, or extended with zeroes.
@@ -210,6 +215,11 @@ impl VolumeFile for RealFile {
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         self.0.read_exact_at(buffer, offset)
+    }
+
+    fn read_from_memory(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        let (bytes, buffers) = (buffer.len(), &mut [IoSliceMut::new(buffer)]);
+        rustix::io::preadv2(&self.0, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(bytes)
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {

@@ -1,10 +1,12 @@
 //! `Count`, `Any` and `HasEvents`: calls that search events but do not return them.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
+use reckon_engine::engine::{AllRead, Tallied};
 use reckon_raft::Member;
 use reckon_requests::wire::{Positions, Start, Times};
 use reckon_requests::{admission, wire};
@@ -79,16 +81,21 @@ impl StreamsService {
         if let Some(events) = begun.known {
             return Ok(v1::CountResponse { events, removed, next_position, filter_failures: None });
         }
-        let mut events = 0;
-        let mut cursor = begun.scan.first();
-        while let Some(from) = cursor {
-            let scan = Arc::clone(&begun.scan);
-            let counted = admission::read_state(&begun.member, deadline, move |reader| {
-                reader.count(&scan.read(from, limits::READ_PAGE_EVENTS_MAX))
-            });
-            let counted = counted.await?;
-            events += counted.events;
-            cursor = counted.next;
+        let scan = Arc::clone(&begun.scan);
+        let tallying = admission::read_state(&begun.member, deadline, move |it| scan.tally(it));
+        let Tallied { mut events, rest } = tallying.await?;
+        for Range { start, end } in rest {
+            let mut cursor = Some(start);
+            while let Some(from) = cursor {
+                let scan = Arc::clone(&begun.scan);
+                let counted = admission::read_state(&begun.member, deadline, move |reader| {
+                    let read = scan.read(from, limits::READ_PAGE_EVENTS_MAX);
+                    reader.count(&AllRead { last: end - 1, ..read })
+                });
+                let counted = counted.await?;
+                events += counted.events;
+                cursor = counted.next;
+            }
         }
         let filter_failures = begun.scan.take_failures();
         let removed = begun.removed(deadline).await?;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::stream;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::ReadObserved;
@@ -68,6 +69,18 @@ where
         first: SentPage,
         batch: impl Fn(v1::EventBatch) -> T + Send + Sync + 'static,
     ) -> Pages<T> {
+        if first.next.is_none() || first.events.len() as u64 >= self.limit {
+            // A complete answer needs no task, and leaves in one frame.
+            observed.events(first.events.len());
+            observed.finish(&Ok(()));
+            let events = v1::EventBatch {
+                events: first.events,
+                filter_failures: self.filter.and_then(|filter| filter.take_failures()),
+                overtaken: first.overtaken,
+            };
+            let events = (events != v1::EventBatch::default()).then(|| batch(events));
+            return Box::pin(stream::iter([header].into_iter().chain(events).map(Ok)));
+        }
         let (answer, pages) = Answer::new(limits::READ_PAGES_AHEAD_MAX);
         tokio::spawn(async move {
             let _slot = slot;

@@ -1,11 +1,13 @@
 //! `Read` and `ReadAll`.
 
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 use reckon_api::proxy::RESUMED_HEADER;
 use reckon_api::v1;
 use reckon_base::metrics::{ReadKind, ReadObserved};
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::{Page, RecordedEvent, StateReader};
+use reckon_engine::engine::{Page, ReadError, RecordedEvent, StateReader};
 use reckon_requests::answer::Pages;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire::Positions;
@@ -35,14 +37,15 @@ impl StreamsService {
         let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
         let (observed, admitted) = continue_read(observed, admitted)?;
         let upcaster = admitted.as_ref().map(Upcasting::current);
-        let convert = page_converter(upcaster, |event| event.version);
+        let convert = Arc::new(page_converter(upcaster, |event| event.version));
 
         let stream_id = request.stream_id;
         let limit = wire::limit(request.limit);
-        let opened = admission::read_state(&member, deadline, move |reader| {
+        let convert_first = Arc::clone(&convert);
+        let open = move |reader: &StateReader| -> Result<_, ReadError> {
             loop {
                 // Must be read first, so that the following reads include all events below this position.
-                let next_position = reader.next_position();
+                let next_position = reader.try_next_position()?;
                 let before = reader.stream(&stream_id)?;
                 let part = match wire::require_live_stream(&stream_id, &before) {
                     Ok(summary) => {
@@ -51,23 +54,26 @@ impl StreamsService {
                     Err(status) => return Ok(Err(status)),
                 };
                 let first = first_page(part.begin(reader, start)?, limit, |from, events_max| {
-                    part.page(reader, from, events_max).map(&convert)
+                    part.page(reader, from, events_max).map(&*convert_first)
                 });
                 let header = part.header(next_position, part.removed(reader, start, limit)?);
                 // Repeat if events were removed meanwhile, because header and events would reflect different states.
                 if !reader.stream(&stream_id)?.was_removed_or_reopened_since(&before) {
-                    return Ok(first.map(|first| (header, part, convert, first)));
+                    return Ok(first.map(|first| (header, part, first)));
                 }
             }
-        });
-        let (observed, (header, part, convert, first)) =
-            continue_read(observed, opened.await.flatten())?;
+        };
+        let opened = match admitted {
+            None => admission::read_page(&member, deadline, open).await,
+            Some(_) => Box::pin(admission::read_state(&member, deadline, open)).await,
+        };
+        let (observed, (header, part, first)) = continue_read(observed, opened.flatten())?;
         let pages = PageSource {
             member,
             limit,
             filter: None,
             read: move |reader: &_, from, events_max| {
-                part.page(reader, from, events_max).map(&convert)
+                part.page(reader, from, events_max).map(&*convert)
             },
         };
         let header = v1::read_response::Message::Header(header);

@@ -1,10 +1,11 @@
 //! A scan over all streams: the range of positions and the filter of `ReadAll`, `Count`, `Any` and aggregations.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_base::limits;
-use reckon_engine::engine::{AllRead, Direction, Page, ReadError, Select, StateReader};
+use reckon_engine::engine::{AllRead, Direction, Page, ReadError, Select, StateReader, Tallied};
 use reckon_engine::event::is_system_stream;
 use reckon_engine::filter::Filter;
 use reckon_requests::wire::{self, Positions, Start, Times};
@@ -118,6 +119,16 @@ impl Scan {
             select: self.filter.as_deref().map(|filter| filter as &dyn Select),
             events_max,
             bytes_max: limits::READ_PAGE_BYTES_MAX,
+        }
+    }
+
+    /// Counts the events of the scan, as far as the index can.
+    pub fn tally(&self, reader: &StateReader) -> Result<Tallied, ReadError> {
+        let Some((first, last)) = self.bounds else { return Ok(Tallied::default()) };
+        let positions = Range { start: first, end: last + 1 };
+        match self.filter.as_deref().and_then(Filter::only_types) {
+            Some(types) if !self.include_system => reader.count_by_tallies(types, positions),
+            _ => Ok(Tallied { events: 0, rest: vec![positions] }),
         }
     }
 

@@ -193,7 +193,7 @@ pub fn read_failed(error: impl Borrow<ReadError>) -> Status {
             ),
         ReadError::KeyUnavailable(_) => Reason::KeyUnavailable.plain(message),
         ReadError::VersionMissing { .. } => Reason::Damaged.plain(message),
-        ReadError::File(_) | ReadError::Index { .. } | ReadError::KeyIndex => {
+        ReadError::File(_) | ReadError::Index { .. } | ReadError::KeyIndex | ReadError::Locked => {
             Reason::Internal.plain(message)
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use reckon_delivery::definition::Definition;
 use reckon_delivery::links::definition::source_of;
 use reckon_delivery::source::Start;
-use reckon_engine::engine::StateReader;
+use reckon_engine::engine::{Select as _, StateReader};
 use reckon_engine::filter::selector::Selector;
 
 use super::needs::NeedsError;
@@ -69,7 +69,7 @@ impl Holders {
         } else {
             let prefix = selector.map(Selector::stream_prefix).unwrap_or_default();
             self.prefix_lengths.insert(prefix.len());
-            self.by_prefix.entry(prefix)
+            self.by_prefix.entry(prefix.to_owned())
         };
         let number = *entry.or_insert_with(|| {
             self.groups.push(Vec::new());

@@ -39,7 +39,7 @@ impl KeyLookUp for Engine {
 
 impl KeyLookUp for StateReader {
     fn key_entry(&self, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        let engine = self.engine.read();
+        let engine = self.lock()?;
         if let Some(value) = engine.state.keys.entries.get(key) {
             return Ok(Some(Bytes::copy_from_slice(value)));
         }

@@ -3,6 +3,7 @@
 //! The overlay is the part of the state that is still in memory. A run is a sealed index file.
 
 use super::{EventRef, HashMap, Overlay, Postings};
+use crate::engine::level::FeatureLevel;
 use crate::engine::snapshots::removed::RemovedSnapshot;
 use crate::storage::keys;
 
@@ -12,9 +13,13 @@ pub type IndexEntry = (Vec<u8>, Vec<u8>);
 impl Overlay {
     /// All entries of the run for this overlay, strictly ascending by key. Each kind of entry is sorted only when the
     /// iterator reaches it, so that there are never sorted copies of all kinds in memory.
-    pub fn index(&self) -> impl Iterator<Item = IndexEntry> + '_ {
+    pub fn index(&self, level: FeatureLevel) -> impl Iterator<Item = IndexEntry> + '_ {
+        let is_tallied = level >= FeatureLevel::SEALED_KEYS && !self.records.is_empty();
+        let tallied = move || is_tallied.then_some(self).into_iter();
         // In the order of the first letters of the keys.
-        lazily(|| self.postings(keys::Posting::Causation, &self.causations))
+        tallied()
+            .flat_map(Self::categories)
+            .chain(lazily(|| self.postings(keys::Posting::Causation, &self.causations)))
             .chain(lazily(|| self.removed()))
             .chain(lazily(|| self.postings(keys::Posting::Tag, &self.tags)))
             .chain(lazily(|| self.heads()))
@@ -23,8 +28,32 @@ impl Overlay {
             .chain(lazily(|| self.postings(keys::Posting::Correlation, &self.correlations)))
             .chain(lazily(|| self.snapshot_lists()))
             .chain(lazily(|| self.postings(keys::Posting::Type, &self.types)))
+            .chain(tallied().flat_map(Self::tallies))
             .chain(lazily(|| self.versions()))
+            .chain(tallied().map(Self::tallied_seal))
             .chain(lazily(|| self.removed_snapshots()))
+    }
+
+    /// Apply does not index them: reads examine all records of an overlay instead.
+    fn categories(&self) -> impl Iterator<Item = IndexEntry> + '_ {
+        let records = self.records.iter().filter(|stored| !stored.record.is_snapshot());
+        let mut postings: Vec<_> = records
+            .filter_map(|it| Some((keys::category(it.record.stream_id())?, it.first_position)))
+            .collect();
+        postings.sort_unstable();
+        postings.into_iter().map(|(category, position)| {
+            (keys::posting(keys::Posting::Category, category, position), Vec::new())
+        })
+    }
+
+    fn tallies(&self) -> impl Iterator<Item = IndexEntry> + '_ {
+        sorted_entries(&self.tallies).into_iter().map(|(event_type, events)| {
+            (keys::tally(event_type, self.start), keys::position_value(*events))
+        })
+    }
+
+    fn tallied_seal(&self) -> IndexEntry {
+        (keys::tallied_seal(self.start), keys::position_value(self.end()))
     }
 
     fn heads(&self) -> impl Iterator<Item = IndexEntry> + '_ {
@@ -56,7 +85,7 @@ impl Overlay {
         sorted_entries(&self.ids).into_iter().map(|(id, &EventRef { record, index })| {
             let position = self.record(record).first_position;
             let location = keys::EventLocation { position, index };
-            (keys::event_id(id), keys::location_value(location))
+            (keys::event_id(id).to_vec(), keys::location_value(location))
         })
     }
 

@@ -120,6 +120,7 @@ impl Overlay {
             Posting::Causation(id) => (&self.causations, id),
             Posting::Correlation(id) => (&self.correlations, id),
             Posting::Created => return &self.created,
+            Posting::Category(_) => return &[],
         };
         postings.get(key).map_or(&[], |numbers| numbers.as_slice())
     }

@@ -177,6 +177,7 @@ impl StateReader {
                 direction,
                 include_system: read.include_system,
                 wanted,
+                prefix: read.select.map_or("", Select::stream_prefix),
                 records_max,
             })?;
             for readable in &batch.records {

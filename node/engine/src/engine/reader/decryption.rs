@@ -133,7 +133,7 @@ pub(in crate::engine) struct WatchedKey {
 
 impl WatchedKey {
     fn look_up(reader: &StateReader, id: KeyId) -> Result<Self, ReadError> {
-        let erasures = Arc::clone(&reader.engine.read().erasures);
+        let erasures = Arc::clone(&reader.lock()?.erasures);
         let checked = AtomicU64::new(erasures.load(Ordering::SeqCst));
         let key = reader.key_with_id(id)?.ok_or(KeyUnavailable::Unknown(id))?;
         Ok(Self { key, engine: Arc::clone(&reader.engine), erasures, checked })

@@ -3,6 +3,7 @@
 
 use std::ops::ControlFlow;
 
+use super::by_name::ByName;
 use super::visibility::Visibility;
 use crate::engine::candidates::{Candidates, Step, Wanted};
 use crate::engine::error::ReadError;
@@ -22,6 +23,8 @@ pub(super) struct Walk<'a> {
     pub direction: Direction,
     pub include_system: bool,
     pub wanted: Wanted<'a>,
+    /// The text with which the names of all wanted streams begin.
+    pub prefix: &'a str,
     pub records_max: usize,
 }
 
@@ -92,16 +95,18 @@ pub(super) fn gather(
     visibility: &Visibility<'_>,
     walk: &Walk<'_>,
 ) -> Result<Batch, ReadError> {
-    let direction = walk.direction;
-    match walk.wanted {
-        Wanted::Every => gather_every(layer, visibility, walk),
-        Wanted::Items(items) => gather_candidates(layer, visibility, walk, |first| {
-            Candidates::new(layer, items, direction, first)
-        }),
-        Wanted::Postings(postings) => gather_candidates(layer, visibility, walk, |first| {
-            Candidates::with_any(layer, postings, direction, first)
-        }),
+    let (direction, by_name) = (walk.direction, ByName::find(layer, walk)?);
+    if by_name.is_none() && matches!(walk.wanted, Wanted::Every) {
+        return gather_every(layer, visibility, walk);
     }
+    gather_candidates(layer, visibility, walk, |first| {
+        let candidates = match walk.wanted {
+            Wanted::Every => Candidates::with_any(layer, &[], direction, first),
+            Wanted::Items(items) => Candidates::new(layer, items, direction, first),
+            Wanted::Postings(postings) => Candidates::with_any(layer, postings, direction, first),
+        };
+        candidates.within(by_name.as_ref().map(ByName::list))
+    })
 }
 
 fn gather_every(
@@ -265,7 +270,9 @@ fn add_readable(
         batch.work += stored.record.bytes().len() / SNAPSHOT_BYTES_PER_WORK;
         return Ok(());
     }
-    if stored.record.is_system() && !walk.include_system {
+    let lacks_prefix =
+        !walk.prefix.is_empty() && !stored.record.stream_id().starts_with(walk.prefix);
+    if lacks_prefix || (stored.record.is_system() && !walk.include_system) {
         return Ok(());
     }
     if let Some(first_version) = visibility.first_readable(&stored)? {

@@ -42,7 +42,7 @@ pub struct SnapshotPage {
 impl StateReader {
     /// The list of a stream's snapshots. It is empty if the stream is unknown or deleted.
     pub fn snapshots(&self, stream_id: &str) -> Result<Arc<SnapshotList>, ReadError> {
-        let engine = self.engine.read();
+        let engine = self.lock()?;
         if let Some(snapshots) = engine.active.snapshots_here(stream_id) {
             return Ok(Arc::clone(snapshots));
         }
@@ -132,7 +132,7 @@ impl StateReader {
 
     /// The record of a snapshot at a position; `None` if it was reclaimed.
     fn snapshot_record(&self, position: u64) -> Result<Option<RecordView>, ReadError> {
-        let engine = self.engine.read();
+        let engine = self.lock()?;
         if engine.active.positions().start <= position {
             return Ok(record_at(&engine.active, position)?.map(|stored| stored.record));
         }

@@ -57,9 +57,13 @@ impl StateReader {
         let mut events = Vec::new();
         let mut at = Some(from).filter(|&from| !direction.before(to, from));
         while let Some(version) = at {
-            let records_max = READ_BATCH_RECORDS_MAX.min(page.events_left());
+            let others = page.events_left() as u64 - 1;
+            let page_end = match direction {
+                Direction::Forward => version.saturating_add(others),
+                Direction::Backward => version.saturating_sub(others),
+            };
             let walk =
-                StreamWalk { stream_id: read.stream_id, from: version, to, direction, records_max };
+                StreamWalk { stream_id: read.stream_id, from: version, to, page_end, direction };
             let batch = self.gather_stream(&walk)?;
             for readable in &batch.records {
                 readable.put_events(direction, &mut events);
@@ -84,26 +88,25 @@ impl StateReader {
         Ok(page.finish(at))
     }
 
-    /// The next records of the walk, from the layer at its current version.
+    /// The next records of the walk, from the layer at its current version on.
     fn gather_stream(&self, walk: &StreamWalk<'_>) -> Result<Batch, ReadError> {
-        let engine = self.engine.read();
+        let engine = self.lock()?;
         if walk.begins_in(&engine.active)? {
-            return gather(&engine.active, walk);
+            return gather([&engine.active as &dyn Layer], walk);
         }
         let view = engine.view();
         drop(engine);
         // Check the overlays in memory first, to avoid reading files.
         for frozen in view.layers.frozen() {
             if walk.begins_in(frozen.as_ref())? {
-                return gather(frozen.as_ref(), walk);
+                return gather([frozen.as_ref() as &dyn Layer], walk);
             }
         }
         let batch = match walk.direction {
-            Direction::Forward => first_batch(view.layers.ascending(), walk),
-            Direction::Backward => first_batch(view.layers.newest_first(), walk),
+            Direction::Forward => gather(view.layers.ascending(), walk),
+            Direction::Backward => gather(view.layers.newest_first(), walk),
         }?;
-        let first = batch.records.first().map(|readable| &readable.stored);
-        if first.is_some_and(|first| first.has_version(walk.from)) {
+        if !batch.records.is_empty() {
             return Ok(batch);
         }
         // Versions have no gaps. So the first version was removed during this search, or the data is damaged.
@@ -129,8 +132,9 @@ struct StreamWalk<'a> {
     from: u64,
     /// The version to end at, inclusive.
     to: u64,
+    /// The last version that fits into the page.
+    page_end: u64,
     direction: Direction,
-    records_max: usize,
 }
 
 impl StreamWalk<'_> {
@@ -141,42 +145,41 @@ impl StreamWalk<'_> {
     }
 }
 
-/// The records of the first layer that has any.
-fn first_batch<'a>(
-    layers: impl Iterator<Item = &'a dyn Layer>,
+/// Collects adjacent records from layers in the direction of the walk. The versions alone determine whether more
+/// records follow.
+fn gather<'a>(
+    layers: impl IntoIterator<Item = &'a dyn Layer>,
     walk: &StreamWalk<'_>,
 ) -> Result<Batch, ReadError> {
+    let mut batch = Batch { next: Some(walk.from), ..Batch::default() };
     for layer in layers {
-        let batch = gather(layer, walk)?;
-        if !batch.records.is_empty() {
-            return Ok(batch);
+        while let Some(version) = batch.next {
+            if batch.is_full(READ_BATCH_RECORDS_MAX)
+                || walk.direction.before(walk.page_end, version)
+            {
+                return Ok(batch);
+            }
+            let is_first = batch.records.is_empty();
+            let found = match walk.direction {
+                Direction::Forward if is_first && version > 0 => {
+                    layer.stream_record_from(walk.stream_id, version)?
+                }
+                Direction::Forward => layer.stream_record_after(walk.stream_id, version)?,
+                Direction::Backward => layer.stream_record_to(walk.stream_id, version)?,
+            };
+            let Some(stored) = found else { break };
+            if !stored.has_version(version) {
+                return Ok(batch);
+            }
+            let next = match walk.direction {
+                Direction::Forward => Some(stored.last_version() + 1),
+                Direction::Backward => stored.first_version.checked_sub(1),
+            };
+            batch.next = next.filter(|&next| !walk.direction.before(walk.to, next));
+            batch.work += 1;
+            // The bounds of the read come from the stream's head, so they exclude removed events.
+            batch.add_record(stored, 0);
         }
     }
-    Ok(Batch::default())
-}
-
-/// Collects records from one layer. The versions alone determine whether more records follow in another layer.
-fn gather(layer: &dyn Layer, walk: &StreamWalk<'_>) -> Result<Batch, ReadError> {
-    let mut batch = Batch::default();
-    let mut at = Some(walk.from);
-    while let Some(version) = at.filter(|&at| !walk.direction.before(walk.to, at)) {
-        batch.next = Some(version);
-        if batch.is_full(walk.records_max) {
-            return Ok(batch);
-        }
-        let found = match walk.direction {
-            Direction::Forward => layer.stream_record_from(walk.stream_id, version)?,
-            Direction::Backward => layer.stream_record_to(walk.stream_id, version)?,
-        };
-        let Some(stored) = found else { return Ok(batch) };
-        at = match walk.direction {
-            Direction::Forward => Some(stored.last_version() + 1),
-            Direction::Backward => stored.first_version.checked_sub(1),
-        };
-        batch.work += 1;
-        // The bounds of the read come from the stream's head, so they exclude removed events.
-        batch.add_record(stored, 0);
-    }
-    batch.next = None;
     Ok(batch)
 }

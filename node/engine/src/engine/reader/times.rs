@@ -11,7 +11,7 @@ impl StateReader {
     /// The first position that is not older than a time (microseconds since 1970 UTC). A forward read from that time
     /// starts there. If everything is older, the position of the next event.
     pub fn first_position_at(&self, epoch_us: u64) -> Result<u64, ReadError> {
-        let engine = self.engine.read();
+        let engine = self.lock()?;
         let active = engine.active.position_at_time(epoch_us)?;
         let next_position = engine.next_position();
         let view = engine.view();
@@ -59,7 +59,7 @@ impl StateReader {
     /// Uses the layers of one moment for all look-ups. Otherwise an event that is appended meanwhile could be in the
     /// stream's head but not in the layers, or the other way round.
     fn first_version_where(&self, stream_id: &str, bound: LowerBound) -> Result<u64, ReadError> {
-        let engine = self.engine.read();
+        let engine = self.lock()?;
         let active_head = engine.active.head_here(stream_id).copied();
         let readable_from = active_head.map_or(0, |head| head.first_version);
         let active = first_version_in(&engine.active, stream_id, readable_from, bound)?;

@@ -56,7 +56,7 @@ pub(super) fn reclaim_share(tested: &Tested, store: &Store, share: Share) {
 }
 
 /// Executes all steps that are due.
-fn run(tested: &Tested, store: &Store, compaction: &mut Compaction) {
+pub(super) fn run(tested: &Tested, store: &Store, compaction: &mut Compaction) {
     while let Some(step) = compaction.next_step(store, ALLOWED).unwrap() {
         match step {
             Step::Planned => {}

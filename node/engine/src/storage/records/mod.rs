@@ -27,11 +27,9 @@ use crate::limits::SNAPSHOT_BYTES_PER_EVENT;
 
 const NUMBER_BYTES: usize = size_of::<u64>();
 
-/// Bytes of a block before compression. Larger blocks compress better; with smaller ones, a read of one event
-/// reads less. The size also avoids allocations from the kernel: with 64 KiB, a third of the time of a read
-/// was spent on zeroed pages. The effect on the size of files is not measured. A record that is larger than
-/// this has a block of its own.
-const BLOCK_BYTES: usize = 16 << 10;
+/// Bytes of a block before compression. Larger blocks compress better and need a smaller index; with smaller ones, a
+/// read of one event decodes less. A record that is larger than this has a block of its own.
+const BLOCK_BYTES: usize = 8 << 10;
 
 /// The contents of a record file, or a part of them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -2,13 +2,14 @@
 //!
 //! A run is a sealed index file.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::OnceLock;
 
 use bytes::Bytes;
 
 use super::super::error::ReadError;
 use super::super::files::Files;
+use super::super::keys;
 use super::super::table::{Kind, Scan, TableReader};
 use super::MISSING_EVENTS;
 use super::ids::IdBounds;
@@ -20,6 +21,7 @@ pub struct RunReader {
     /// The id bounds from the footer, once read. They are kept because every appended id is compared with
     /// those of every run.
     ids: OnceLock<IdBounds>,
+    tallied: OnceLock<Vec<Range<u64>>>,
 }
 
 /// A callback for a key and its value.
@@ -28,7 +30,8 @@ pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 impl RunReader {
     /// Creates a reader for a run with a size of `bytes`. It does not open the file yet.
     pub fn new(files: &Files, path: impl Into<String>, bytes: u64) -> Self {
-        Self { table: files.table(path.into(), Kind::Run, bytes), ids: OnceLock::new() }
+        let (ids, tallied) = Default::default();
+        Self { table: files.table(path.into(), Kind::Run, bytes), ids, tallied }
     }
 
     /// The file's path in the volume.
@@ -42,7 +45,7 @@ impl RunReader {
     }
 
     /// Whether the run may contain a key with this [filter key](super::super::keys::filter_key). `false` is
-    /// certain; about one in a hundred absent keys gives `true`.
+    /// certain; few absent keys give `true`.
     pub fn may_contain(&self, filter_key: &[u8]) -> Result<bool, ReadError> {
         self.table.may_contain(filter_key)
     }
@@ -93,6 +96,45 @@ impl RunReader {
             from.push(0);
         }
         Ok(())
+    }
+
+    /// Visits the keys that begin with `prefix`, whose values are numbers. `visit` gets the number at the end of the
+    /// key, and the value.
+    pub fn visit_numbers(
+        &self,
+        prefix: &[u8],
+        visit: &mut dyn FnMut(u64, u64),
+    ) -> Result<(), ReadError> {
+        let mut visited = Ok(());
+        self.visit_from(prefix, &mut |key, value| {
+            if !key.starts_with(prefix) {
+                return ControlFlow::Break(());
+            }
+            let Some((number, value)) = keys::trailing_number(key).zip(keys::read_position(value))
+            else {
+                visited = Err(self.table.damaged(0, "invalid index entry (number)"));
+                return ControlFlow::Break(());
+            };
+            visit(number, value);
+            ControlFlow::Continue(())
+        })?;
+        visited
+    }
+
+    /// The positions of the seals that have written categories and tallies, in order. Seals below feature level 7 have
+    /// not.
+    pub fn tallied_seals(&self) -> Result<&[Range<u64>], ReadError> {
+        if let Some(seals) = self.tallied.get() {
+            return Ok(seals);
+        }
+        let (first, mut seals) = (keys::tallied_seal(0), Vec::new());
+        self.visit_numbers(keys::filter_key(&first), &mut |start, end| seals.push(start..end))?;
+        Ok(self.tallied.get_or_init(|| seals))
+    }
+
+    /// About how many bytes of the file the keys from `first` to `last` take; 0 if they are in one block.
+    pub fn bytes_between(&self, first: &[u8], last: &[u8]) -> Result<u64, ReadError> {
+        self.table.bytes_between(first, last)
     }
 
     /// All keys and values in order. They are read in large pieces and not cached.

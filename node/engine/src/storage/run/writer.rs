@@ -8,9 +8,7 @@ use super::super::table::{Kind, Summary, TableWriter};
 use super::super::volume::Volume;
 use super::MISSING_EVENTS;
 use super::ids::IdBounds;
-
-/// Bytes of a block before compression. A look-up reads, decompresses and caches one block.
-const BLOCK_BYTES: usize = 16 << 10;
+use crate::limits::RUN_BLOCK_BYTES;
 
 /// Writes a run, one key at a time.
 #[derive(Debug)]
@@ -23,7 +21,7 @@ pub struct RunWriter {
 impl RunWriter {
     /// Creates the file. It must not exist yet.
     pub fn create(volume: &dyn Volume, path: &str) -> Result<Self, WriteError> {
-        let table = TableWriter::create(volume, path, Kind::Run, BLOCK_BYTES)?;
+        let table = TableWriter::create(volume, path, Kind::Run, RUN_BLOCK_BYTES)?;
         Ok(Self { table, ids: IdBounds::default(), missing: 0 })
     }
 

@@ -314,6 +314,11 @@ impl Store {
         self.shared.files.cache().missed()
     }
 
+    /// How many of [`Self::blocks_read`] had to wait for the disk.
+    pub fn disk_reads(&self) -> u64 {
+        self.shared.files.cache().disk_reads()
+    }
+
     /// Memory of the block cache, in bytes.
     pub fn cache_bytes(&self) -> u64 {
         self.shared.files.cache().bytes()

@@ -2,15 +2,15 @@
 //!
 //! A run is a sealed index file. Its keys leave when the following is gone from the record files:
 //!
-//! - types, tags, causation and correlation ids, versions and creations of streams: all events of their record. Apply
-//!   skips removed events anyway, because it compares each event with the head of its stream.
+//! - types, tags, categories, causation and correlation ids, versions and creations of streams: all events of their
+//!   record. Apply skips removed events anyway, because it compares each event with the head of its stream.
 //! - event ids: their event. An append is a retry only while its events are readable. The id of a removed event can be
 //!   used again, so apply does not need it.
 //! - removed snapshots: the records of their snapshot.
 //!
 //! Three kinds of keys stay as long as the store exists. Heads of streams decide on expected versions, tombstones and
 //! removed events, also for a stream without events. Removals say which streams have events to reclaim. Lists of
-//! snapshots decide which snapshots can be saved, also when they are empty.
+//! snapshots decide which snapshots can be saved, also when they are empty. The few tallies stay too.
 //!
 //! A record file is rewritten before its run. A crash in between leaves keys without a record, which every look-up
 //! permits, but never a record without its keys.

@@ -11,7 +11,7 @@ use super::writer::BlockWriter;
 use crate::event::codec::{Reader, put_varint};
 
 /// Bytes of an index block before compression. Each one refers to a few hundred lower blocks.
-const INDEX_BLOCK_BYTES: usize = 16 << 10;
+const INDEX_BLOCK_BYTES: usize = 8 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct IndexBuilder {

@@ -19,6 +19,7 @@ use super::super::filter;
 use super::super::handles::Handles;
 use super::super::reports::DamageReports;
 use super::super::volume::{Volume, VolumeFile};
+use super::super::waiting;
 use super::footer::{FOOTER_BYTES, Footer, Kind, PROPERTIES_BYTES, Root};
 use super::index::read_address;
 use super::resident::{FilterIndex, FilterPart, ResidentFilter};
@@ -117,6 +118,14 @@ impl TableReader {
             Some(root) => self.seek_below(root, seek),
             None => Ok(None),
         }
+    }
+
+    /// About how many bytes of the file the keys from `first` to `last` take; 0 if they are in one block.
+    pub fn bytes_between(&self, first: &[u8], last: &[u8]) -> Result<u64, ReadError> {
+        let Some(root) = self.footer()?.entries_root else { return Ok(0) };
+        let (first, last) = (self.leaf_of(root, first)?, self.leaf_of(root, last)?);
+        let offset = |leaf: Option<Handle>| leaf.map_or(0, |leaf| leaf.offset);
+        Ok(offset(last).saturating_sub(offset(first)))
     }
 
     /// Whether the filter may contain a key. `false` is certain. Always `true` if the table has no filter.
@@ -337,12 +346,22 @@ impl TableReader {
                 self.damaged(handle.offset, "an index entry refers to a block outside the file")
             );
         }
-        let mut stored = vec![0; bytes];
-        self.file()
-            .and_then(|file| file.read_at(handle.offset, &mut stored))
+        let stored = self
+            .read_bytes(handle.offset, bytes)
             .map_err(|source| self.io(handle.offset, source))?;
         block::decode(kind, handle.offset, &stored.into())
             .map_err(|what| self.damaged(handle.offset, what))
+    }
+
+    fn read_bytes(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        waiting::check_may_load(bytes)?;
+        let (file, mut stored) = (self.file()?, vec![0; bytes]);
+        if !file.read_from_memory(offset, &mut stored) {
+            waiting::check_may_wait()?;
+            self.cache.count_disk_read();
+            file.read_at(offset, &mut stored)?;
+        }
+        Ok(stored)
     }
 
     fn footer(&self) -> Result<&Footer, ReadError> {
@@ -350,7 +369,7 @@ impl TableReader {
             return Ok(footer);
         }
         let failed = |source| self.io(0, source);
-        let file = self.file().map_err(failed)?;
+        let file = waiting::check_may_wait().and_then(|()| self.file()).map_err(failed)?;
         let bytes = file.bytes().map_err(failed)?;
         if bytes != self.bytes {
             let what = format!("the file has {bytes} bytes instead of {}", self.bytes);
@@ -369,7 +388,8 @@ impl TableReader {
     }
 
     fn file(&self) -> io::Result<Arc<dyn VolumeFile>> {
-        self.handles.get(self.number, || self.volume.open(&self.path))
+        let open = || waiting::check_may_wait().and_then(|()| self.volume.open(&self.path));
+        self.handles.get(self.number, open)
     }
 }
 

@@ -87,7 +87,7 @@ pub fn index(records: &[StoredRecord]) -> BTreeMap<Vec<u8>, Vec<u8>> {
         index.insert(version, keys::position_value(position));
         for (place, event) in (stored.removed..).zip(stored.record.events()) {
             let value = keys::location_value(EventLocation { position, index: place });
-            index.insert(keys::event_id(event.event_id.as_bytes()), value);
+            index.insert(keys::event_id(event.event_id.as_bytes()).to_vec(), value);
             index.insert(keys::posting(Posting::Type, event.event_type, position), Vec::new());
             for tag in event.tags.iter() {
                 index.insert(keys::posting(Posting::Tag, tag, position), Vec::new());

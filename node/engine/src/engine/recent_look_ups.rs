@@ -1,5 +1,5 @@
-//! Remembers index keys that no sealed file has. The leader, the prefetch and apply each look up a new stream or key,
-//! and only the first of them has to ask the filter of every run.
+//! Remembers the heads of streams that were found in the sealed files, and index keys that none of them has. A read, the
+//! leader, the prefetch and apply look up the same stream or key, and only the first of them has to search the runs.
 
 use std::sync::{Arc, OnceLock};
 
@@ -7,27 +7,45 @@ use parking_lot::Mutex;
 use twox_hash::XxHash3_64;
 
 use super::error::ReadError;
+use super::head::Head;
 use crate::storage::RunReader;
 
-/// More than the new names of all commands between their preparation and apply. They take 1 MiB.
+/// More than the new names of all commands between their preparation and apply. They take 1.5 MiB.
 const SLOTS: usize = 8 << 10;
 /// Longer keys are not remembered.
 const KEY_BYTES_MAX: usize = 126;
 /// The filter of a single run is as cheap as a slot.
 const RUNS_MIN: usize = 2;
 
-/// Keys that were recently not found in one set of files. A key replaces the one in its slot.
+/// Keys that were recently looked up in one set of files. A key replaces the one in its slot.
 #[derive(Debug, Default)]
-pub(super) struct AbsentKeys(OnceLock<Box<[Mutex<Slot>]>>);
+pub(super) struct RecentLookUps(OnceLock<Box<[Mutex<Slot>]>>);
 
 #[derive(Debug)]
 struct Slot {
     /// 0: the slot is empty.
     bytes: u8,
     key: [u8; KEY_BYTES_MAX],
+    /// `None`: no file has the key.
+    head: Option<Head>,
 }
 
-impl AbsentKeys {
+impl RecentLookUps {
+    /// Calls `search` for the key of a head, unless it was recently called for this key.
+    pub fn head(
+        &self,
+        key: &[u8],
+        search: impl FnOnce() -> Result<Option<Head>, ReadError>,
+    ) -> Result<Option<Head>, ReadError> {
+        let Some(slot) = self.slot(key) else { return search() };
+        let known = slot.lock();
+        if known.key() == key {
+            return Ok(known.head);
+        }
+        drop(known);
+        search().inspect(|head| slot.lock().set(key, *head))
+    }
+
     /// Calls `search`, unless it has recently found nothing for this key. `runs`: how many files it searches.
     pub fn find<T>(
         &self,
@@ -43,7 +61,7 @@ impl AbsentKeys {
         }
         let found = search()?;
         if found.is_none() {
-            slot.lock().set(key);
+            slot.lock().set(key, None);
         }
         Ok(found)
     }
@@ -64,13 +82,13 @@ impl AbsentKeys {
         let mut absent: Vec<_> = unknown.iter().map(Vec::as_slice).collect();
         if absent.len() > 1 && runs.all(|run| run.retain_absent(&mut absent).is_ok()) {
             for (key, slot) in absent.into_iter().filter_map(|key| Some((key, self.slot(key)?))) {
-                slot.lock().set(key);
+                slot.lock().set(key, None);
             }
         }
     }
 
     fn slot(&self, key: &[u8]) -> Option<&Mutex<Slot>> {
-        let empty = |_| Mutex::new(Slot { bytes: 0, key: [0; KEY_BYTES_MAX] });
+        let empty = |_| Mutex::new(Slot { bytes: 0, key: [0; KEY_BYTES_MAX], head: None });
         let slots = || self.0.get_or_init(|| (0..SLOTS).map(empty).collect());
         let index = XxHash3_64::oneshot(key) as usize % SLOTS;
         (1..=KEY_BYTES_MAX).contains(&key.len()).then(|| &slots()[index])
@@ -82,7 +100,8 @@ impl Slot {
         &self.key[..usize::from(self.bytes)]
     }
 
-    fn set(&mut self, key: &[u8]) {
+    fn set(&mut self, key: &[u8], head: Option<Head>) {
+        self.head = head;
         self.key[..key.len()].copy_from_slice(key);
         self.bytes = key.len() as u8;
     }
@@ -94,7 +113,7 @@ mod tests {
 
     #[test]
     fn only_absent_keys_skip_the_search() {
-        let (absent, mut searches) = (AbsentKeys::default(), 0);
+        let (absent, mut searches) = (RecentLookUps::default(), 0);
         let mut find = |number: usize| {
             let search = || {
                 searches += 1;
