@@ -37,6 +37,8 @@ pub struct Queue {
 struct Waiting {
     ops: Vec<Op>,
     closed: bool,
+    /// The writer's thread has written all that it has taken, and waits.
+    has_idle_thread: bool,
     waker: Option<Waker>,
     #[cfg(feature = "planted-bugs")]
     held_back: Option<Vote>,
@@ -86,6 +88,12 @@ impl Queue {
         self.notify_writer(waiting.waker.take());
     }
 
+    /// Whether the log is open, and its thread has written all operations.
+    pub fn is_idle(&self) -> bool {
+        let waiting = self.waiting.lock();
+        waiting.has_idle_thread && waiting.ops.is_empty() && !waiting.closed
+    }
+
     /// Returns all queued operations without waiting.
     pub fn take(&self) -> Vec<Op> {
         std::mem::take(&mut self.waiting.lock().ops)
@@ -95,8 +103,10 @@ impl Queue {
     pub fn wait(&self) -> Option<Vec<Op>> {
         let mut waiting = self.waiting.lock();
         while waiting.ops.is_empty() && !waiting.closed {
+            waiting.has_idle_thread = true;
             self.changed.wait(&mut waiting);
         }
+        waiting.has_idle_thread = false;
         Some(std::mem::take(&mut waiting.ops)).filter(|ops| !ops.is_empty())
     }
 

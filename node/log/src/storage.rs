@@ -1,17 +1,21 @@
 //! The log's interface for openraft.
 //!
 //! Each operation changes the state and is queued under one short lock. The writer makes operations durable later, in
-//! the same order.
+//! the same order. In a sole voter with a fast disk, the caller runs an idle writer itself: two changes of threads take
+//! longer than the sync.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::{fmt, io};
 
 use futures::channel::oneshot;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use parking_lot::Mutex;
+use reckon_base::limits;
 use reckon_base::offload::Offload;
 
+use crate::entry::encoded_bytes;
 use crate::files::Disk;
 use crate::queue::{Done, Op, Queue};
 use crate::reader::LogReader;
@@ -30,6 +34,9 @@ pub struct LogStore {
 
 struct Inner {
     queue: Arc<Queue>,
+    /// The driver owns it, so that a closed log releases its disk.
+    writer: Weak<Mutex<Writer>>,
+    in_place_bytes_max: AtomicUsize,
     thread: Mutex<Option<JoinHandle<()>>>,
     offload: Offload,
 }
@@ -57,8 +64,14 @@ impl LogStore {
         let shared = Arc::new(Mutex::new(state));
         let queue = Arc::new(Queue::default());
         let writer = Writer::new(disk, Arc::clone(&shared), file_bytes, options.on_fsync, tail);
-        let driver = Driver { writer, queue: Arc::clone(&queue) };
-        let inner = Inner { queue, thread: Mutex::new(None), offload: options.offload };
+        let driver = Driver { writer: Arc::new(Mutex::new(writer)), queue: Arc::clone(&queue) };
+        let inner = Inner {
+            queue,
+            writer: Arc::downgrade(&driver.writer),
+            in_place_bytes_max: AtomicUsize::new(0),
+            thread: Mutex::new(None),
+            offload: options.offload,
+        };
         Ok((Self { shared, inner: Arc::new(inner) }, driver))
     }
 
@@ -115,6 +128,12 @@ impl LogStore {
         self.shared.lock().set_applied(index);
     }
 
+    /// Lets appends of up to this many bytes block their caller for a sync. Only for a member whose heartbeats and votes
+    /// no other voter waits for.
+    pub fn set_in_place_bytes_max(&self, bytes: usize) {
+        self.inner.in_place_bytes_max.store(bytes, Ordering::Relaxed);
+    }
+
     /// Writes all queued operations and closes the log. Blocks until that is done. A second call does nothing.
     pub fn shutdown(&self) {
         self.inner.shutdown();
@@ -138,6 +157,13 @@ impl LogStore {
 }
 
 impl Inner {
+    /// The writer, if the caller may write these entries itself.
+    fn writer_for(&self, entries: &[Entry]) -> Option<Arc<Mutex<Writer>>> {
+        let bytes: u64 = entries.iter().map(encoded_bytes).sum();
+        let is_small = bytes <= self.in_place_bytes_max.load(Ordering::Relaxed) as u64;
+        (is_small && self.queue.is_idle()).then(|| self.writer.upgrade())?
+    }
+
     fn shutdown(&self) {
         self.queue.close();
         if let Some(thread) = self.thread.lock().take()
@@ -210,7 +236,18 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut state = self.shared.lock();
         state.check()?;
         state.append(&entries)?;
-        self.inner.queue.push(Op::Append { entries, done: callback })
+        let writer = self.inner.writer_for(&entries);
+        let op = Op::Append { entries, done: callback };
+        // The writer is locked before the state is released, so no later operation is written first.
+        let writer = writer.as_ref().and_then(|writer| writer.try_lock());
+        match writer.filter(|writer| writer.last_sync() <= limits::IN_PLACE_SYNC_MAX) {
+            Some(mut writer) => {
+                drop(state);
+                writer.run(vec![op]);
+                Ok(())
+            }
+            None => self.inner.queue.push(op),
+        }
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
@@ -240,27 +277,27 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
 /// Runs the writer for queued operations.
 pub struct Driver {
-    writer: Writer,
+    writer: Arc<Mutex<Writer>>,
     queue: Arc<Queue>,
 }
 
 impl Driver {
     /// Runs until the log is closed, as a thread.
-    pub fn run(mut self) {
+    pub fn run(self) {
         while let Some(group) = self.queue.wait() {
-            self.write(group);
+            self.writer.lock().run(group);
         }
-        self.writer.close();
+        self.writer.lock().close();
     }
 
     /// Runs until the log is closed, as a task of a simulation, whose disk does not block. Each group is written after
     /// a pause that `offload` determines.
-    pub async fn run_as_task(mut self, offload: Offload) {
+    pub async fn run_as_task(self, offload: Offload) {
         while let Some(group) = self.queue.next().await {
             offload.pause().await;
-            self.write(group);
+            self.writer.lock().run(group);
         }
-        self.writer.close();
+        self.writer.lock().close();
     }
 
     /// Writes all queued operations as one group. Returns false if there were none.
@@ -268,16 +305,9 @@ impl Driver {
         let group = self.queue.take();
         let waiting = !group.is_empty();
         if waiting {
-            self.write(group);
+            self.writer.lock().run(group);
         }
         waiting
-    }
-
-    /// Writes a group. An error is only logged here: the writer has already sent it to the callers of the operations.
-    fn write(&mut self, group: Vec<Op>) {
-        if let Err(error) = self.writer.run(group) {
-            tracing::error!(%error, "the log has failed; the node must stop");
-        }
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use openraft::storage::IOFlushed;
 
@@ -58,6 +58,7 @@ pub struct Writer {
     committed: Option<LogId>,
     /// The locations of this group's entries.
     located: Vec<(LogId, Location)>,
+    last_sync: Duration,
 }
 
 impl Writer {
@@ -79,17 +80,23 @@ impl Writer {
             dirty: false,
             committed: None,
             located: Vec::new(),
+            last_sync: Duration::MAX,
         }
     }
 
     /// Makes a group durable in order and completes it. An error is final: this group and all later ones fail.
-    pub fn run(&mut self, group: Vec<Op>) -> io::Result<()> {
+    pub fn run(&mut self, group: Vec<Op>) {
         let result = self.write_group(&group);
         if let Err(error) = &result {
             self.shared.lock().fail(error);
+            tracing::error!(%error, "the log has failed; the node must stop");
         }
         answer_callers(group, &result);
-        result
+    }
+
+    /// The duration of the last sync.
+    pub const fn last_sync(&self) -> Duration {
+        self.last_sync
     }
 
     /// Writes a final mark: everything before it is durable. So recovery can tell later damage of the last group from a
@@ -232,7 +239,8 @@ impl Writer {
         if self.dirty {
             let started = Instant::now();
             self.tail.file.file.sync_data()?;
-            (self.on_fsync)(started.elapsed());
+            self.last_sync = started.elapsed();
+            (self.on_fsync)(self.last_sync);
             self.dirty = false;
             self.durable = self.tail.next_sequence - 1;
         }

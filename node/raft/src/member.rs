@@ -282,6 +282,7 @@ impl Member {
         let disk = Arc::clone(&options.disk);
         tokio::spawn(watch_disk(disk, self.offload.clone(), Arc::clone(&self.intake)));
         tokio::spawn(release_applied(self.log.clone(), self.applied.clone()));
+        tokio::spawn(write_in_place_while_sole_voter(self.raft.clone(), self.log.clone()));
         tokio::spawn(self.levels.clone().run());
         tokio::spawn(checkpointer::run(
             self.raft.clone(),
@@ -586,6 +587,22 @@ async fn watch_disk(disk: Arc<dyn Disk>, offload: Offload, intake: Arc<Intake>) 
             intake.set_disk(space);
         }
         tokio::time::sleep(limits::DISK_SAMPLE_INTERVAL).await;
+    }
+}
+
+/// Lets the log block Raft's core while no other voter waits for this member.
+async fn write_in_place_while_sole_voter(raft: RaftCore, log: LogStore) {
+    let mut metrics = raft.server_metrics();
+    drop(raft);
+    loop {
+        let is_sole = {
+            let current = metrics.borrow_watched();
+            current.membership_config.voter_ids().eq([current.id])
+        };
+        log.set_in_place_bytes_max(if is_sole { limits::WRITE_IN_PLACE_BYTES_MAX } else { 0 });
+        if metrics.changed().await.is_err() {
+            return;
+        }
     }
 }
 

@@ -212,6 +212,8 @@ async fn run(
             // The caller has given up, and the command was never proposed.
             continue;
         }
+        // The answers of the last group leave first, and more commands can join this one.
+        tokio::task::yield_now().await;
         let mut group = Group::starting_with(first);
         while group.commands.len() < options.group_commands_max {
             let Some(next) = proposals.next_ready() else { break };

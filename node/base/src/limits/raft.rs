@@ -45,6 +45,11 @@ pub const APPLY_ENTRIES_MAX: usize = 64;
 /// takes longer than a change of threads, which costs a store of three members a seventh of the unary appends
 /// of 64 clients.
 pub const APPLY_IN_PLACE_BYTES_MAX: usize = 64 * 1024;
+
+/// Largest append that a sole voter writes to its log without the log's thread.
+pub const WRITE_IN_PLACE_BYTES_MAX: usize = 64 * 1024;
+/// It does so only if the last sync took at most this long. Beside a longer one, a change of threads costs little.
+pub const IN_PLACE_SYNC_MAX: Duration = Duration::from_millis(1);
 /// Most log bytes that a learner may lack to become a voter.
 pub const PROMOTION_LAG_BYTES_MAX: u64 = 1024 * 1024;
 /// Most log bytes that a voter may lack to receive the leadership: the contents of one request.

@@ -249,3 +249,27 @@ fn lag_counts_bytes_of_later_entries() {
     drive(&mut driver, store.clone().purge(log_id(1, 4))).unwrap();
     assert_eq!(store.bytes_behind(2), 600);
 }
+
+#[tokio::test]
+async fn appends_in_place_keep_their_order() {
+    let disk = ForgetfulDisk::default();
+    let store = LogStore::open(Arc::new(disk.clone()), options()).unwrap();
+    store.set_in_place_bytes_max(200);
+    let (mut written, mut in_place) = (Vec::new(), 0);
+    while in_place < 50 {
+        // The large entry goes to the thread, and the small one must not pass it.
+        let mut last = None;
+        for bytes in [300, 10] {
+            written.push(group(1, written.len() as u64, bytes));
+            last = Some(append(&store, written[written.len() - 1..].to_vec()).unwrap());
+        }
+        last.unwrap().await.unwrap().unwrap();
+        written.push(group(1, written.len() as u64, 10));
+        let mut flushed = append(&store, written[written.len() - 1..].to_vec()).unwrap();
+        let is_done = futures::FutureExt::now_or_never(&mut flushed).is_some();
+        in_place += usize::from(is_done);
+        assert!(written.len() < 300_000, "no append is written in place");
+    }
+    store.shutdown();
+    assert_eq!(read_all(&open(&disk).unwrap().0).await, written);
+}
