@@ -6,7 +6,7 @@
 //! ([`reckon_log::runtime::Randomness`]), and disks in [`reckon_member::node::Options`].
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fmt, io};
 
 use futures::FutureExt as _;
@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use reckon_api::connect::{Connector, Resolver};
 use reckon_engine::encryption::Keyring;
 use ring::rand::{SecureRandom as _, SystemRandom};
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
@@ -85,6 +86,18 @@ impl fmt::Debug for Environment {
             .field("memory", &self.memory)
             .finish_non_exhaustive()
     }
+}
+
+/// For how long an average thread of the current runtime has worked. Zero in a simulation, which has a single thread.
+pub fn busy_time() -> Duration {
+    let runtime = Handle::current();
+    if runtime.runtime_flavor() == RuntimeFlavor::CurrentThread {
+        return Duration::ZERO;
+    }
+    let metrics = runtime.metrics();
+    let workers = 0..metrics.num_workers();
+    let busy: Duration = workers.map(|it| metrics.worker_total_busy_duration(it)).sum();
+    busy / u32::try_from(metrics.num_workers()).unwrap_or(u32::MAX)
 }
 
 pub fn fill_random(bytes: &mut [u8]) {

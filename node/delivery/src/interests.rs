@@ -7,6 +7,7 @@
 //! be read, so a task that registered too late for a notification finds the record when it reads.
 
 mod dispatch;
+mod pace;
 mod registry;
 #[cfg(test)]
 mod tests;
@@ -17,8 +18,7 @@ pub use dispatch::dispatch;
 use parking_lot::Mutex;
 use reckon_engine::event::RecordView;
 use reckon_engine::filter::selector::Interest;
-use registry::Registry;
-use tokio::sync::Notify;
+use registry::{Registry, Round, Waiter};
 
 /// All registered interests. Cheap to clone; clones share the same registry.
 #[derive(Debug, Clone, Default)]
@@ -28,9 +28,9 @@ impl Interests {
     /// Registers an interest. A task that registers first, then reads to the end, and only then waits, misses no
     /// record.
     pub fn register(&self, interest: Interest) -> Registered {
-        let notify = Arc::new(Notify::new());
-        let id = self.0.lock().add(&interest, &notify);
-        Registered { interests: self.clone(), interest, id, notify }
+        let waiter = Arc::default();
+        let id = self.0.lock().add(&interest, &waiter);
+        Registered { interests: self.clone(), interest, id, waiter }
     }
 
     /// The number of registered interests.
@@ -45,9 +45,19 @@ impl Interests {
 
     /// Notifies all tasks that are interested in any of these records.
     pub fn notify(&self, records: &[RecordView]) {
+        let mut round = self.begin_round();
+        self.find(records, &mut round);
+        round.finish();
+    }
+
+    fn begin_round(&self) -> Round {
+        self.0.lock().begin_round()
+    }
+
+    fn find(&self, records: &[RecordView], round: &mut Round) {
         let registry = self.0.lock();
         for record in records {
-            registry.notify(record);
+            registry.find(record, round);
         }
     }
 
@@ -63,13 +73,13 @@ pub struct Registered {
     interests: Interests,
     interest: Interest,
     id: u64,
-    notify: Arc<Notify>,
+    waiter: Arc<Waiter>,
 }
 
 impl Registered {
     /// Waits for a notification. Returns at once if there was one since the last call returned.
     pub async fn notified(&self) {
-        self.notify.notified().await;
+        self.waiter.notify.notified().await;
     }
 }
 

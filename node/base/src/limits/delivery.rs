@@ -25,6 +25,15 @@ pub const LIVE_PAGE_EVENTS_MAX: usize = 256;
 /// without load, an event is not delayed. It is too short for a user or a service to notice.
 pub const NOTIFY_PAUSE: Duration = Duration::from_millis(2);
 
+/// The pause grows while the threads that serve requests work for more than this share of the time.
+pub const NOTIFY_BUSY_SHARE: f64 = 0.35;
+/// The shortest time over which that share is measured.
+pub const NOTIFY_PACE_INTERVAL: Duration = Duration::from_millis(25);
+/// The pause grows to at most this for each notified task, so a few subscriptions are not delayed.
+pub const NOTIFY_PAUSE_PER_TASK: Duration = Duration::from_millis(1);
+/// The longest pause.
+pub const NOTIFY_PAUSE_MAX: Duration = Duration::from_millis(400);
+
 const _: () = {
     // The key may be a stream id.
     assert!(DELIVERY_KEY_BYTES_MAX >= STREAM_ID_BYTES_MAX);

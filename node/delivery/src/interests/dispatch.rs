@@ -1,11 +1,15 @@
 //! The dispatcher checks every new record once, and notifies the tasks that are interested in it.
 
+use reckon_base::environment::busy_time;
 use reckon_base::limits;
 use reckon_engine::engine::StateReader;
 use reckon_raft::state_machine::Applied;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::Interests;
+use super::pace::Pace;
+use super::registry::Round;
 
 /// Notifies tasks about every record that is applied from now on. Returns when the member stops applying, after a last
 /// notification to all tasks.
@@ -17,22 +21,27 @@ pub async fn dispatch(
     let mut next = reader.next_position();
     // Tasks that registered earlier have to read the records that were applied before.
     interests.notify_all();
+    let mut pace = Pace::new(Instant::now(), busy_time());
     while applied.changed().await.is_ok() {
         let end = applied.borrow_and_update().next_position;
+        let mut round = interests.begin_round();
         while next < end {
-            next = notify_from(&interests, &reader, next);
-            // A notified task may need this thread.
-            tokio::task::yield_now().await;
+            next = find_from(&interests, &reader, next, &mut round);
+            if next < end {
+                // Other tasks may need this thread.
+                tokio::task::yield_now().await;
+            }
         }
         // A store under load applies thousands of groups per second. After the pause they are checked together, and
         // each notified task reads their events together.
-        tokio::time::sleep(limits::NOTIFY_PAUSE).await;
+        let notified = round.finish();
+        tokio::time::sleep(pace.pause(Instant::now(), busy_time(), notified)).await;
     }
     interests.notify_all();
 }
 
-/// Notifies tasks about some of the records from a position on. Returns the position at which to continue.
-fn notify_from(interests: &Interests, reader: &StateReader, from: u64) -> u64 {
+/// Finds the tasks for some of the records from a position on. Returns the position at which to continue.
+fn find_from(interests: &Interests, reader: &StateReader, from: u64, round: &mut Round) -> u64 {
     // Read this before `is_empty`: a task that registers after that check reads the records below this position itself.
     let next_position = reader.next_position();
     if interests.is_empty() {
@@ -47,7 +56,7 @@ fn notify_from(interests: &Interests, reader: &StateReader, from: u64) -> u64 {
             recent.next_position.max(from + 1)
         }
         Some(recent) if !recent.records.is_empty() => {
-            interests.notify(&recent.records);
+            interests.find(&recent.records, round);
             recent.next_position
         }
         Some(_) => next_position,

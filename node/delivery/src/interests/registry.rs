@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use foldhash::quality::RandomState;
 use reckon_engine::event::RecordView;
@@ -15,6 +16,7 @@ use super::Interest;
 pub(super) struct Registry {
     next_id: u64,
     len: usize,
+    rounds: u64,
     everything: Waiters,
     everything_with_system: Waiters,
     streams: ByName,
@@ -26,7 +28,44 @@ pub(super) struct Registry {
 }
 
 /// The tasks that wait for one name, in ascending order of their ids.
-type Waiters = Vec<(u64, Arc<Notify>)>;
+type Waiters = Vec<(u64, Arc<Waiter>)>;
+
+/// A task with an interest.
+#[derive(Debug, Default)]
+pub(super) struct Waiter {
+    pub notify: Notify,
+    /// The last round in which it was notified.
+    round: AtomicU64,
+}
+
+/// The tasks that a round of the dispatcher has found. Each is notified once, at the end of the round.
+#[derive(Debug)]
+pub(super) struct Round {
+    number: u64,
+    waiters: Vec<Arc<Waiter>>,
+}
+
+impl Round {
+    /// Notifies the tasks, and returns their number.
+    pub fn finish(self) -> usize {
+        self.waiters.iter().for_each(|waiter| waiter.notify.notify_one());
+        self.waiters.len()
+    }
+
+    fn add(&mut self, waiters: &Waiters) {
+        for (_, waiter) in waiters {
+            if waiter.round.swap(self.number, Ordering::Relaxed) != self.number {
+                self.waiters.push(Arc::clone(waiter));
+            }
+        }
+    }
+
+    fn add_named(&mut self, named: &ByName, name: &str) {
+        if let Some(waiters) = named.get(name) {
+            self.add(waiters);
+        }
+    }
+}
 
 type ByName = HashMap<Box<str>, Waiters, RandomState>;
 
@@ -38,11 +77,11 @@ enum Lists<'a> {
 
 impl Registry {
     /// Adds a waiting task and returns its id.
-    pub fn add(&mut self, interest: &Interest, notify: &Arc<Notify>) -> u64 {
+    pub fn add(&mut self, interest: &Interest, waiter: &Arc<Waiter>) -> u64 {
         let id = self.next_id;
         self.next_id += 1;
         self.len += 1;
-        let waiter = || (id, Arc::clone(notify));
+        let waiter = || (id, Arc::clone(waiter));
         match self.lists(interest) {
             Lists::All(waiters) => waiters.push(waiter()),
             Lists::Named(by_name, names) => {
@@ -92,18 +131,23 @@ impl Registry {
         self.streams.len() + self.prefixes.len() + self.types.len() + self.tags.len()
     }
 
-    /// Notifies all tasks that are interested in the record.
-    pub fn notify(&self, record: &RecordView) {
-        notify_waiters(&self.everything_with_system);
-        notify_named(&self.streams, record.stream_id());
+    pub const fn begin_round(&mut self) -> Round {
+        self.rounds += 1;
+        Round { number: self.rounds, waiters: Vec::new() }
+    }
+
+    /// Adds all tasks that are interested in the record.
+    pub fn find(&self, record: &RecordView, round: &mut Round) {
+        round.add(&self.everything_with_system);
+        round.add_named(&self.streams, record.stream_id());
         if record.is_system() {
             return;
         }
-        notify_waiters(&self.everything);
+        round.add(&self.everything);
         if !self.prefixes.is_empty() {
             let ends = 1..=self.prefix_bytes_max.min(record.stream_id().len());
             for prefix in ends.filter_map(|end| record.stream_id().get(..end)) {
-                notify_named(&self.prefixes, prefix);
+                round.add_named(&self.prefixes, prefix);
             }
         }
         if self.types.is_empty() && self.tags.is_empty() {
@@ -114,11 +158,11 @@ impl Registry {
             // Events of one append are often of one type.
             if event.event_type != last_type {
                 last_type = event.event_type;
-                notify_named(&self.types, event.event_type);
+                round.add_named(&self.types, event.event_type);
             }
             if !self.tags.is_empty() {
                 for tag in event.tags.iter() {
-                    notify_named(&self.tags, tag);
+                    round.add_named(&self.tags, tag);
                 }
             }
         }
@@ -132,11 +176,13 @@ impl Registry {
         let lists = named.chain([&self.everything, &self.everything_with_system]);
         let mut waiters: Waiters = lists.flatten().cloned().collect();
         waiters.sort_unstable_by_key(|(id, _)| *id);
-        notify_waiters(&waiters);
+        for (_, waiter) in waiters {
+            waiter.notify.notify_one();
+        }
     }
 }
 
-fn add_named(named: &mut ByName, name: &str, waiter: (u64, Arc<Notify>)) {
+fn add_named(named: &mut ByName, name: &str, waiter: (u64, Arc<Waiter>)) {
     match named.get_mut(name) {
         Some(waiters) => waiters.push(waiter),
         None => drop(named.insert(name.into(), vec![waiter])),
@@ -166,18 +212,5 @@ fn remove(waiters: &mut Waiters, id: u64) {
     }
     if waiters.capacity() > 64 && waiters.len() < waiters.capacity() / 8 {
         waiters.shrink_to(2 * waiters.len());
-    }
-}
-
-/// Notifies these tasks. A task that does not wait at the moment gets the notification at its next wait.
-fn notify_waiters(waiters: &Waiters) {
-    for (_, notify) in waiters {
-        notify.notify_one();
-    }
-}
-
-fn notify_named(named: &ByName, name: &str) {
-    if let Some(waiters) = named.get(name) {
-        notify_waiters(waiters);
     }
 }
