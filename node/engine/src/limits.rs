@@ -178,6 +178,16 @@ pub const READ_BATCH_RECORDS_MAX: usize = 256;
 /// Bytes of records after which such a batch ends.
 pub const READ_BATCH_BYTES_MAX: usize = 2 * READ_PAGE_BYTES_MAX;
 
+/// Bytes of records after which a batch of a read of all streams ends. They stay in the processor's cache until the
+/// filter has examined them.
+pub const WALK_BATCH_BYTES_MAX: usize = 128 << 10;
+
+/// A filtered read copies an event if the rest of its record is larger than this.
+pub const SHARED_RECORD_BYTES_MAX: usize = 8 << 10;
+
+/// This many events of a record count as one record towards the work of a filtered read.
+pub const READ_EVENTS_PER_WORK: usize = 8;
+
 /// Most records and index entries that are examined for such a batch.
 pub const READ_BATCH_WORK_MAX: usize = 1_000;
 
@@ -249,6 +259,9 @@ const _: () = assert!(LIST_PAGE_NAMES_MAX > LIST_PAGE_STREAMS_MAX);
 
 /// Most terms of one filter. Each term is checked on every event that the indexes do not exclude.
 pub const FILTER_TERMS_MAX: usize = 16;
+
+/// A filter that names more fields of the data decodes all of them, which is then faster than a search for each name.
+pub const FILTER_DATA_FIELDS_MAX: usize = 16;
 
 /// Most event types of one term or of one query item. Each type is an index list to iterate over.
 pub const FILTER_TYPES_MAX: usize = 100;

@@ -121,12 +121,17 @@ impl Overlay {
             u32::try_from(self.records.len()).expect("memory holds fewer than 2^32 records");
         self.bytes += RECORD_INDEX_BYTES;
         let is_tallied = !stored.record.is_system();
+        // The events of an append are often of one type.
+        let (mut event_type, mut events) = ("", 0);
         for (index, event) in (0..).zip(stored.record.events()) {
-            self.index_event(number, index, &event);
-            if is_tallied {
-                self.tally(event.event_type);
+            if event.event_type != event_type {
+                self.index_type(number, event_type, events, is_tallied);
+                (event_type, events) = (event.event_type, 0);
             }
+            events += 1;
+            self.index_event(number, index, &event);
         }
+        self.index_type(number, event_type, events, is_tallied);
         self.set_head(stored.record.stream_id(), head);
         if let Some(stream) = self.streams.get_mut(stored.record.stream_id()) {
             stream.records.push(number);
@@ -210,11 +215,19 @@ impl Overlay {
         heads.take(heads_max).map(|(name, head)| (name.to_string(), *head)).collect()
     }
 
-    fn tally(&mut self, event_type: &str) {
-        if let Some(events) = self.tallies.get_mut(event_type) {
-            *events += 1;
+    /// Indexes consecutive events of one type in a record.
+    fn index_type(&mut self, number: u32, event_type: &str, events: u64, is_tallied: bool) {
+        if events == 0 {
+            return;
+        }
+        add_posting(&mut self.types, event_type, number, &mut self.bytes);
+        if !is_tallied {
+            return;
+        }
+        if let Some(tally) = self.tallies.get_mut(event_type) {
+            *tally += events;
         } else {
-            self.tallies.insert(event_type.into(), 1);
+            self.tallies.insert(event_type.into(), events);
             self.bytes += KEY_INDEX_BYTES + event_type.len() as u64;
         }
     }
@@ -223,7 +236,6 @@ impl Overlay {
         self.bytes += EVENT_INDEX_BYTES;
         self.ids.insert(event.event_id.into_bytes(), EventRef { record: number, index });
         let bytes = &mut self.bytes;
-        add_posting(&mut self.types, event.event_type, number, bytes);
         for tag in event.tags.iter() {
             add_posting(&mut self.tags, tag, number, bytes);
         }

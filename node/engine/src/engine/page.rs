@@ -8,6 +8,7 @@ use super::reader::WatchedKey;
 use crate::event::{
     EventDraft, EventSpan, EventView, KeyId, RecordView, StoredRecord, encode_record,
 };
+use crate::limits::SHARED_RECORD_BYTES_MAX;
 
 /// The direction of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -167,6 +168,21 @@ impl RecordedEvent {
             .with_trace(self.record.trace());
         let changed = Self::from_record(record, self.version, self.position, self.epoch_us);
         Self { encrypted: self.encrypted.clone(), ..changed }
+    }
+
+    /// Copies a plain event out of a much larger record. A page of single events would keep all their records in memory.
+    pub(super) fn detached(self) -> Self {
+        let is_small_part =
+            self.record.bytes().len() > self.bytes().saturating_add(SHARED_RECORD_BYTES_MAX);
+        if !is_small_part || self.key_id().is_some() {
+            return self;
+        }
+        Self::from_record(
+            self.record.with_only(self.span),
+            self.version,
+            self.position,
+            self.epoch_us,
+        )
     }
 
     pub(super) const fn span(&self) -> EventSpan {

@@ -52,6 +52,9 @@ pub fn is_system_stream(stream_id: &str) -> bool {
 /// Whether a content type is JSON: `application/json`, its old name `text/json`, and every type that ends with `+json`,
 /// with any parameters. An empty content type also means JSON.
 pub fn is_json(content_type: &str) -> bool {
+    if content_type == DEFAULT_CONTENT_TYPE {
+        return true;
+    }
     let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     ["", DEFAULT_CONTENT_TYPE, "text/json"].contains(&essence.as_str())
         || essence.ends_with("+json")

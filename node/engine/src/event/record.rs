@@ -254,6 +254,17 @@ impl RecordView {
         Some(Self::new(buf.into()).expect("events that `new` checked make a record"))
     }
 
+    /// A copy of the record with only the event at this span.
+    pub(crate) fn with_only(&self, span: EventSpan) -> Self {
+        let mut buf =
+            Vec::with_capacity(self.events_start as usize + span.bytes() + size_of::<u32>());
+        buf.extend_from_slice(self.prefix());
+        put_prefixed(&mut buf, self.stream_bytes());
+        put_varint(&mut buf, 1);
+        put_prefixed(&mut buf, self.event_bytes(span));
+        Self::from_encoded(buf.into(), self.stream_len as usize, 1, self.plain_names)
+    }
+
     /// The id of an event, without decoding the rest.
     pub fn event_id(&self, span: EventSpan) -> [u8; EVENT_ID_BYTES] {
         self.event_bytes(span).first_chunk().copied().expect("`new` read the id of every event")

@@ -31,6 +31,8 @@ pub struct Filter {
     /// Bytes that every selected event contains, unless it has a backslash or is UTF-16. Other JSON contains
     /// strings verbatim.
     json_needle: Option<memmem::Finder<'static>>,
+    /// The fields of the data that the terms read. `None`: they may read all.
+    data_fields: Option<Vec<String>>,
     failures: Failures,
 }
 
@@ -61,7 +63,11 @@ impl Filter {
         let string = verbatim.max_by_key(|(selectivity, string)| (*selectivity, string.len()));
         let json_needle = string.map(|(_, string)| finder(&string));
         let (stream_prefix, failures) = (stream_prefix(&terms), Failures::default());
-        Self { terms, candidates, stream_prefix, needle, json_needle, failures }
+        let fields: Option<Vec<_>> =
+            terms.iter().map(|term| term.condition.data_fields()).collect();
+        let data_fields =
+            fields.map(|it| it.concat()).filter(|it| it.len() <= limits::FILTER_DATA_FIELDS_MAX);
+        Self { terms, candidates, stream_prefix, needle, json_needle, data_fields, failures }
     }
 
     /// The events since the last call for which an expression could not be evaluated. `None`: there are none.
@@ -101,7 +107,7 @@ impl Filter {
     }
 
     /// Whether the filter parses JSON, which takes time in proportion to the size of the event.
-    pub(crate) fn parses_json(&self) -> bool {
+    pub fn parses_json(&self) -> bool {
         self.terms.iter().any(|term| term.condition.parses_json())
     }
 }
@@ -132,7 +138,7 @@ impl Select for Filter {
             return Ok(true);
         }
         let view = event.event();
-        let values = EventValues::new(event, &view);
+        let values = EventValues::with_data_fields(event, &view, self.data_fields.as_deref());
         let mut holds = true;
         for term in &self.terms {
             holds = term.holds(event.stream_id(), &view, &values).map_err(

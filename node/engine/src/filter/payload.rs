@@ -50,6 +50,11 @@ impl Payload {
         Ok(Self { path, comparison: Comparison::new(&at, &condition.value, operator, value)? })
     }
 
+    /// The outermost field of the path.
+    pub fn data_field(&self) -> &str {
+        &self.path[0]
+    }
+
     pub fn holds(&self, values: &EventValues<'_>) -> bool {
         let mut found: &dyn Val = values.data();
         for name in &self.path {

@@ -218,6 +218,15 @@ impl Condition {
         }
     }
 
+    /// The fields of the data that the condition reads. `None`: it may read all.
+    pub fn data_fields(&self) -> Option<Vec<String>> {
+        match self {
+            Self::Payload(payload) => Some(vec![payload.data_field().to_owned()]),
+            Self::Expression(expression) => expression.data_fields(),
+            _ => (!self.parses_json()).then(Vec::new),
+        }
+    }
+
     /// Cheap terms are evaluated first, because most events fail early.
     pub fn cost_rank(&self) -> u8 {
         match self {

@@ -146,6 +146,12 @@ impl Entries {
         low
     }
 
+    /// The slot of the entry with this key.
+    pub fn slot_of(&self, key: &[u8]) -> Option<usize> {
+        let slot = self.partition_point(|found, _| found <= key).checked_sub(1)?;
+        (self.entry(slot).0 == key).then_some(slot)
+    }
+
     /// Memory in use, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.bytes.len() + size_of_val::<[u32]>(&self.starts)

@@ -82,10 +82,13 @@ impl Overlay {
     }
 
     fn event_ids(&self) -> impl Iterator<Item = IndexEntry> + '_ {
-        sorted_entries(&self.ids).into_iter().map(|(id, &EventRef { record, index })| {
+        // Copies are sorted and read much faster than references into the large map.
+        let mut ids: Vec<_> = self.ids.iter().map(|(id, event)| (*id, *event)).collect();
+        ids.sort_unstable_by_key(|(id, _)| u128::from_be_bytes(*id));
+        ids.into_iter().map(|(id, EventRef { record, index })| {
             let position = self.record(record).first_position;
             let location = keys::EventLocation { position, index };
-            (keys::event_id(id).to_vec(), keys::location_value(location))
+            (keys::event_id(&id).to_vec(), keys::location_value(location))
         })
     }
 

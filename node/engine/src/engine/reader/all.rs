@@ -15,7 +15,8 @@ use crate::engine::layer::Layer as _;
 use crate::engine::page::{Direction, Page, PageBuilder, RecordedEvent};
 use crate::engine::select::Select;
 use crate::limits::{
-    READ_BATCH_RECORDS_MAX, READ_PAGE_BYTES_MAX, READ_PAGE_EVENTS_MAX, READ_PAGE_WORK_MAX,
+    READ_BATCH_RECORDS_MAX, READ_EVENTS_PER_WORK, READ_PAGE_BYTES_MAX, READ_PAGE_EVENTS_MAX,
+    READ_PAGE_WORK_MAX,
 };
 
 /// A read of the whole store. All bounds are inclusive.
@@ -95,6 +96,7 @@ impl StateReader {
         let mut page = PageBuilder::new(read.events_max, read.bytes_max);
         let records_max = READ_BATCH_RECORDS_MAX.min(read.events_max);
         let next = self.visit_selected(read, wanted, records_max, &mut |event| {
+            let event = if read.select.is_some() { event.detached() } else { event };
             if page.offer(event) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         Ok(page.finish(next))
@@ -183,6 +185,9 @@ impl StateReader {
             for readable in &batch.records {
                 let stored = &readable.stored;
                 readable.put_events(direction, &mut events);
+                if read.select.is_some() {
+                    work += events.len() / READ_EVENTS_PER_WORK;
+                }
                 for &(index, span) in &events {
                     let position = stored.first_position + u64::from(index);
                     let outside = direction.before(position, at) || direction.before(to, position);

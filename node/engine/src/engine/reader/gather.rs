@@ -11,7 +11,9 @@ use crate::engine::layer::{Layer, record_at};
 use crate::engine::page::Direction;
 use crate::engine::snapshots::is_description;
 use crate::event::{EventSpan, StoredRecord};
-use crate::limits::{READ_BATCH_BYTES_MAX, READ_BATCH_WORK_MAX, SNAPSHOT_BYTES_PER_WORK};
+use crate::limits::{
+    READ_BATCH_BYTES_MAX, READ_BATCH_WORK_MAX, SNAPSHOT_BYTES_PER_WORK, WALK_BATCH_BYTES_MAX,
+};
 
 /// The range of positions and the kind of records that a read needs.
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +34,10 @@ impl Walk<'_> {
     /// Whether the position is not beyond the end of the walk.
     const fn reaches(&self, position: u64) -> bool {
         !self.direction.before(self.to, position)
+    }
+
+    fn is_full(&self, batch: &Batch) -> bool {
+        batch.is_full(self.records_max) || batch.bytes >= WALK_BATCH_BYTES_MAX
     }
 
     /// Whether an event of the record may be before the end of the walk.
@@ -128,7 +134,7 @@ fn gather_forward(
     let mut batch = Batch::default();
     let mut at = walk.from;
     while walk.reaches(at) {
-        if batch.is_full(walk.records_max) {
+        if walk.is_full(&batch) {
             batch.next = Some(at);
             return Ok(batch);
         }
@@ -143,7 +149,7 @@ fn gather_forward(
                 return ControlFlow::Break(());
             }
             added = add_readable(&mut batch, visibility, walk, stored);
-            if added.is_ok() && walk.reaches(at) && !batch.is_full(walk.records_max) {
+            if added.is_ok() && walk.reaches(at) && !walk.is_full(&batch) {
                 ControlFlow::Continue(())
             } else {
                 ControlFlow::Break(())
@@ -166,7 +172,7 @@ fn gather_backward(
     let mut batch = Batch::default();
     let mut at = Some(walk.from);
     while let Some(position) = at.filter(|&at| walk.reaches(at)) {
-        if batch.is_full(walk.records_max) {
+        if walk.is_full(&batch) {
             batch.next = Some(position);
             return Ok(batch);
         }
@@ -216,7 +222,7 @@ fn gather_candidates<'a>(
                 batch.next = resume_at(layer, walk, position, resume)?;
                 break;
             }
-            Step::At(_) if batch.is_full(walk.records_max) => {
+            Step::At(_) if walk.is_full(&batch) => {
                 batch.next = resume.filter(|&resume| walk.reaches(resume));
                 break;
             }

@@ -152,3 +152,21 @@ fn recently_read_stream_needs_no_more_blocks() {
     assert!(matches!(tested.reader.stream("a").unwrap(), StreamState::Live(_)));
     assert_eq!(store.blocks_read(), before);
 }
+
+#[test]
+fn selected_event_keeps_no_large_record() {
+    let mut tested = Tested::default();
+    let data = format!("\"{}\"", "x".repeat(1_000));
+    let of = |id: u128| Given { event_type: TYPES[usize::from(id == 7)], ..event(id, &data) };
+    let events: Vec<_> = (1..=100).map(of).collect();
+    tested.append(vec![part_of(Expectation::Any, "order-1", &events)]);
+    let filter = filter("order-", Some(TYPES[1]));
+    let [found] =
+        read(&tested, AllRead { select: Some(&filter), ..AllRead::default() }).try_into().unwrap();
+    let stored = read(&tested, AllRead::default()).swap_remove(6);
+    assert_eq!(
+        (found.stream_id(), found.position, found.event()),
+        ("order-1", stored.position, stored.event())
+    );
+    assert!(found.record().bytes().len() < 1_100);
+}

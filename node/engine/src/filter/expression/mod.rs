@@ -6,6 +6,7 @@
 //! event's data on first use, and a count of steps.
 
 mod arithmetic;
+mod comparisons;
 mod constants;
 mod environment;
 mod error;
@@ -32,6 +33,7 @@ use std::thread;
 use cel::common::ast::IdedExpr;
 use cel::{Context, ExecutionError, Value};
 
+use comparisons::Comparisons;
 use environment::{ENVIRONMENT, RegexValue};
 pub use error::{ExpressionError, OverBudget, TransformError};
 use functions::Dialect;
@@ -113,6 +115,7 @@ fn instrument_text(text: &str, dialect: Dialect) -> Result<Instrumented, Express
 #[derive(Debug)]
 pub struct Expression {
     root: IdedExpr,
+    comparisons: Option<Comparisons>,
     regexes: Vec<RegexValue>,
     /// Number of nodes: the steps of an evaluation without data.
     nodes: u64,
@@ -129,7 +132,7 @@ impl Expression {
             return Err(ExpressionError::invalid(0, reason));
         }
         let nodes = tree::size(&root).nodes as u64;
-        Ok(Self { root, regexes, nodes, invalid_constant })
+        Ok(Self { comparisons: Comparisons::of(&root), root, regexes, nodes, invalid_constant })
     }
 
     /// Like [`Self::compile`], for an expression that is never stored. Refuses a constant that cannot be evaluated.
@@ -149,12 +152,15 @@ impl Expression {
             return Err(ExpressionError::invalid(0, reason));
         }
         let nodes = tree::size(&root).nodes as u64;
-        Ok(Self { root, regexes, nodes, invalid_constant })
+        Ok(Self { comparisons: Comparisons::of(&root), root, regexes, nodes, invalid_constant })
     }
 
     /// Whether the expression returns `true` for the event. A missing field, a value of another type and every other
     /// error of the evaluation count as `false`, and are recorded in `values`.
     pub fn holds(&self, values: &EventValues<'_>) -> Result<bool, OverBudget> {
+        if let Some(holds) = self.comparisons.as_ref().and_then(|it| it.decide(values)) {
+            return Ok(holds);
+        }
         let failure = match self.evaluate(values)? {
             Ok(Value::Bool(holds)) => return Ok(holds),
             Err(ExecutionError::NoSuchKey(_)) => Failure::MissingField,
@@ -162,6 +168,12 @@ impl Expression {
         };
         values.failure.get_or_init(|| failure);
         Ok(false)
+    }
+
+    /// The fields of the data that the expression reads. `None`: it may read all.
+    pub fn data_fields(&self) -> Option<Vec<String>> {
+        let mut fields = Vec::new();
+        tree::add_data_fields(&self.root, &mut fields).then_some(fields)
     }
 
     /// The result of the expression for the event, as text; `None` if it has another type or cannot be evaluated.

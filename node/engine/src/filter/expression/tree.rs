@@ -1,8 +1,10 @@
-//! The size of expression trees.
+//! The size of expression trees, and the fields that they read.
 
 use cel::common::ast::{EntryExpr, Expr, IdedExpr, LiteralValue};
 
 use super::meter::text_steps;
+use super::parse::is_ident;
+use super::values::EVENT;
 
 /// The size of a tree.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -32,6 +34,32 @@ pub(super) fn literal_steps(expr: &IdedExpr) -> u64 {
     };
     for_each_child(expr, &mut |child| steps += literal_steps(child));
     steps
+}
+
+/// The names after `event` in an expression such as `event.data.total`.
+pub(super) fn event_path(expr: &IdedExpr) -> Option<Vec<&str>> {
+    match &expr.expr {
+        Expr::Select(select) if !select.test => {
+            let mut path = event_path(&select.operand)?;
+            path.push(&select.field);
+            Some(path)
+        }
+        _ => is_ident(expr, EVENT).then(Vec::new),
+    }
+}
+
+/// Adds the fields of `event.data` that a tree reads. Returns false if it uses the data in another way.
+pub(super) fn add_data_fields(expr: &IdedExpr, fields: &mut Vec<String>) -> bool {
+    let is_data = |expr: &IdedExpr| event_path(expr).is_some_and(|path| path == ["data"]);
+    if let Expr::Select(select) = &expr.expr
+        && is_data(&select.operand)
+    {
+        fields.push(select.field.clone());
+        return true;
+    }
+    let mut are_all = !is_data(expr);
+    for_each_child(expr, &mut |child| are_all &= add_data_fields(child, fields));
+    are_all
 }
 
 pub(super) fn for_each_child(expr: &IdedExpr, visit: &mut dyn FnMut(&IdedExpr)) {

@@ -9,7 +9,7 @@ use cel::common::value::{CowVal, Val};
 use cel::context::VariableResolver;
 
 use super::environment::RegexValue;
-use super::json;
+use super::json::{self, Kept};
 use super::meter::Meter;
 use super::types::StaticType;
 use crate::engine::RecordedEvent;
@@ -53,8 +53,8 @@ pub fn is_id_field(name: &str) -> bool {
 pub struct EventValues<'a> {
     event: &'a RecordedEvent,
     view: &'a EventView<'a>,
-    /// Doubles keep their text.
-    keeps_numbers: bool,
+    /// The parts of the data that are decoded.
+    kept: Kept<'a>,
     data: OnceLock<Box<dyn Val + 'a>>,
     metadata: OnceLock<Box<dyn Val + 'a>>,
     tags: OnceLock<Box<dyn Val + 'a>>,
@@ -68,7 +68,7 @@ impl<'a> EventValues<'a> {
         Self {
             event,
             view,
-            keeps_numbers: false,
+            kept: Kept::Values,
             data: OnceLock::new(),
             metadata: OnceLock::new(),
             tags: OnceLock::new(),
@@ -78,7 +78,16 @@ impl<'a> EventValues<'a> {
 
     /// Like [`Self::new`], for expressions whose results are written as JSON.
     pub(super) fn keeping_numbers(event: &'a RecordedEvent, view: &'a EventView<'a>) -> Self {
-        Self { keeps_numbers: true, ..Self::new(event, view) }
+        Self { kept: Kept::ValuesAndNumberTexts, ..Self::new(event, view) }
+    }
+
+    /// Like [`Self::new`], for conditions that read only these fields of the data. `None`: they may read all.
+    pub fn with_data_fields(
+        event: &'a RecordedEvent,
+        view: &'a EventView<'a>,
+        fields: Option<&'a [String]>,
+    ) -> Self {
+        Self { kept: fields.map_or(Kept::Values, Kept::Fields), ..Self::new(event, view) }
     }
 
     pub(super) const fn view(&self) -> &'a EventView<'a> {
@@ -95,17 +104,16 @@ impl<'a> EventValues<'a> {
     pub fn data(&self) -> &dyn Val {
         let view = self.view;
         self.data
-            .get_or_init(|| decode_content(view.data, view.data_content_type, self.keeps_numbers))
+            .get_or_init(|| decode_content(view.data, view.data_content_type, self.kept))
             .as_ref()
     }
 
     /// The decoded metadata; null if it is not JSON.
     pub fn metadata(&self) -> &dyn Val {
         let view = self.view;
+        let kept = if let Kept::Fields(_) = self.kept { Kept::Values } else { self.kept };
         self.metadata
-            .get_or_init(|| {
-                decode_content(view.metadata, view.metadata_content_type, self.keeps_numbers)
-            })
+            .get_or_init(|| decode_content(view.metadata, view.metadata_content_type, kept))
             .as_ref()
     }
 
@@ -148,12 +156,8 @@ impl fmt::Debug for EventValues<'_> {
     }
 }
 
-fn decode_content<'a>(
-    bytes: &'a [u8],
-    content_type: &str,
-    keeps_numbers: bool,
-) -> Box<dyn Val + 'a> {
-    let parsed = is_json(content_type).then(|| json::parse(bytes, keeps_numbers)).flatten();
+fn decode_content<'a>(bytes: &'a [u8], content_type: &str, kept: Kept<'_>) -> Box<dyn Val + 'a> {
+    let parsed = is_json(content_type).then(|| json::parse(bytes, kept)).flatten();
     parsed.unwrap_or_else(|| Box::new(CelNull))
 }
 

@@ -89,10 +89,13 @@ impl TableReader {
         Ok(self.footer()?.entries)
     }
 
-    /// The value of a key.
+    /// The value of a key. A block that lacks the key is not cached: new keys that pass the filter by chance would fill
+    /// the cache.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        let Some((entries, slot)) = self.last_until(key)? else { return Ok(None) };
-        Ok((entries.entry(slot).0 == key).then(|| entries.shared_value(slot)))
+        let Some(root) = self.footer()?.entries_root else { return Ok(None) };
+        let Some(leaf) = self.leaf_of(root, key)? else { return Ok(None) };
+        let entries = self.load(BlockKind::Entries, leaf, |it| it.slot_of(key).is_some())?;
+        Ok(entries.slot_of(key).map(|slot| entries.shared_value(slot)))
     }
 
     /// The first entry whose key is at or above `key`.
@@ -303,6 +306,16 @@ impl TableReader {
     }
 
     fn entries_at(&self, kind: BlockKind, handle: Handle) -> Result<Arc<Entries>, ReadError> {
+        self.load(kind, handle, |_| true)
+    }
+
+    /// Returns a block from the cache, or reads it. Then it is cached if `is_useful` holds.
+    fn load(
+        &self,
+        kind: BlockKind,
+        handle: Handle,
+        is_useful: impl FnOnce(&Entries) -> bool,
+    ) -> Result<Arc<Entries>, ReadError> {
         match self.cache.get(self.number, handle.offset) {
             Some(Block::Entries(entries)) => return Ok(entries),
             Some(Block::Filter(_)) => {
@@ -313,7 +326,9 @@ impl TableReader {
         let raw = self.read_block(kind, handle)?;
         let entries = Entries::parse(raw).map_err(|what| self.damaged(handle.offset, what))?;
         let entries = Arc::new(entries);
-        self.cache.insert(self.number, handle.offset, Block::Entries(Arc::clone(&entries)));
+        if is_useful(&entries) {
+            self.cache.insert(self.number, handle.offset, Block::Entries(Arc::clone(&entries)));
+        }
         Ok(entries)
     }
 

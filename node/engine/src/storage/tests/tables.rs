@@ -196,6 +196,19 @@ fn large_run_finds_every_key() {
 }
 
 #[test]
+fn look_ups_of_absent_keys_cache_no_leaves() {
+    let files = files();
+    let index = sample::index(&sample::records(0, 2_000, 500));
+    let run = run(&files, &index);
+    for key in index.keys() {
+        assert_eq!(run.get(&[key.as_slice(), b"\xff"].concat()).unwrap(), None);
+    }
+    let after_absent = files.cache().bytes();
+    assert!(index.keys().all(|key| run.get(key).unwrap().is_some()));
+    assert!(files.cache().bytes() > 10 * after_absent, "{after_absent} bytes for absent keys");
+}
+
+#[test]
 fn resident_filter_takes_half_of_the_cache() {
     let index = sample::index(&sample::records(0, 20_000, 5_000));
     for (capacity, is_resident) in [(CACHE_BYTES, true), (32 << 10, false), (0, false)] {
