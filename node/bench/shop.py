@@ -18,8 +18,8 @@ ORDERS_PER_APPEND = 10
 CONNECTIONS = 4
 POSTGRES_PORT = 15432
 
-DATA = """json_build_array(json_build_object('customerId', gen_random_uuid(), 'productId', gen_random_uuid(),
-  'quantity', 3, 'unitPrice', 119.99, 'currency', 'EUR', 'warehouse', 'W-001', 'addedAt', clock_timestamp()))::text"""
+DATA = """json_build_object('customerId', gen_random_uuid(), 'productId', gen_random_uuid(),
+  'quantity', 3, 'unitPrice', 119.99, 'currency', 'EUR', 'warehouse', 'W-001', 'addedAt', clock_timestamp())::text"""
 TABLE = """create table events (position bigserial primary key, id uuid unique, stream text, version int, type text,
   data text, at timestamptz default now(), unique (stream, version))"""
 INSERT = "insert into events (id, stream, version, type, data) select gen_random_uuid()"

@@ -195,6 +195,25 @@ class Reckon:
             lines = answer.read().decode().splitlines()
         return sum(int(line.split()[-1]) for line in lines if line.startswith("reckon_refusals_total{"))
 
+    def memory_mib(self):
+        """The current and the highest resident memory of the first node, in MiB."""
+        with open(f"/proc/{self.nodes[0].pid}/status") as status:
+            fields = dict(line.split(":", 1) for line in status)
+        return [int(fields[name].split()[0]) / 1024 for name in ("VmRSS", "VmHWM")]
+
+    def print_sizes_and_restart(self):
+        """Prints the size of the first node's files, and the time of a restart. Returns the sealed bytes."""
+        self.cli(self.leader, "checkpoint", "--wait")
+        sizes = {}
+        for name in ("records", "runs", "log"):
+            files = (self.servers.folder / "n0" / name).rglob("*")
+            sizes[name] = sum(path.stat().st_size for path in files if path.is_file())
+            print(f"{name}_mib={sizes[name] / 2**20:.0f}", flush=True)
+        started = time.monotonic()
+        self.restart()
+        print(f"restart seconds={time.monotonic() - started:.2f}", flush=True)
+        return sizes["records"] + sizes["runs"]
+
     def appends(self, clients, *arguments):
         return self.bench("append", "--clients", clients, "--tag-values", 1000, *arguments)
 

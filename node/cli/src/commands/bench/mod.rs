@@ -109,6 +109,8 @@ impl Bench {
         connect: impl Fn() -> Result<Client, Failure>,
         output: &mut Output,
     ) -> Result<(), Failure> {
+        // Without any subscriber, each span of HTTP/2 is offered to the crate `log`.
+        let _ = tracing::subscriber::set_global_default(tracing::subscriber::NoSubscriber::new());
         match self.workload {
             Workload::Append(Measured { load, workload, connections }) => {
                 let clients = clients(connections, connect)?;

@@ -111,7 +111,7 @@ pub fn tag(number: u64) -> String {
     format!("bench:{number}")
 }
 
-/// Creates a JSON array with as many lines of an order as fit, and fills the rest with spaces.
+/// Creates a line of an order as JSON, or an array if several fit, and fills the rest with spaces.
 fn realistic_data(number: u64, bytes: usize) -> Bytes {
     let line = |_| {
         let (customer, product) = (Uuid::new_v4(), Uuid::new_v4());
@@ -123,10 +123,11 @@ fn realistic_data(number: u64, bytes: usize) -> Bytes {
         )
     };
     let lines: Vec<_> = (0..bytes / ORDER_LINE_BYTES).map(line).collect();
-    if lines.is_empty() {
-        return data(number, bytes);
-    }
-    let mut data = format!("[{}]", lines.join(",")).into_bytes();
+    let mut data = match lines.as_slice() {
+        [] => return data(number, bytes),
+        [line] => line.clone().into_bytes(),
+        _ => format!("[{}]", lines.join(",")).into_bytes(),
+    };
     data.resize(bytes, b' ');
     data.into()
 }
