@@ -11,5 +11,11 @@ pub const PROXY_HEADER: &str = "reckon-proxy";
 /// `overtaken` too.
 pub const RESUMED_HEADER: &str = "reckon-resumed";
 
+/// The header of a `Count` or `Any` that accepts a part of the answer. Its value is `first`, and for later parts the
+/// `next_position` of the first.
+pub const PARTS_HEADER: &str = "reckon-parts";
+/// The value of [`PARTS_HEADER`] in the first call.
+pub const FIRST_PART: &str = "first";
+
 /// The name in `grpc.health.v1` that only a ready leader serves.
 pub const LEADER_SERVICE: &str = "leader";

@@ -15,6 +15,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tonic::{Request, Status};
 
+use crate::deadline::StepDeadline;
 use crate::decide::Arrival;
 use crate::in_flight::InFlight;
 use crate::pipeline::Options;
@@ -93,6 +94,10 @@ impl Admission {
 
     pub fn deadline<T>(&self, request: &Request<T>) -> Instant {
         deadline::of(request.metadata(), self.request_timeout)
+    }
+
+    pub fn step_deadline<T>(&self, request: &Request<T>) -> StepDeadline {
+        StepDeadline::of(request.metadata(), self.request_timeout)
     }
 
     pub fn arrival<T>(&self, request: &Request<T>) -> Arrival {

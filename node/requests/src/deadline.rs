@@ -10,8 +10,27 @@ use tonic::metadata::MetadataMap;
 
 /// Returns the deadline of a request. An invalid `grpc-timeout` is ignored, as in other gRPC servers.
 pub fn of(metadata: &MetadataMap, default: Duration) -> Instant {
-    let asked = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
-    Instant::now() + asked.map_or(default, reserve_answer_time).min(TIMEOUT_MAX)
+    StepDeadline::of(metadata, default).next()
+}
+
+/// The deadline of work in many steps. Without a deadline of the caller, the default timeout applies to each step.
+#[derive(Debug, Clone, Copy)]
+pub struct StepDeadline {
+    asked: Option<Instant>,
+    default: Duration,
+}
+
+impl StepDeadline {
+    pub fn of(metadata: &MetadataMap, default: Duration) -> Self {
+        let asked = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
+        let asked = asked.map(|it| Instant::now() + reserve_answer_time(it).min(TIMEOUT_MAX));
+        Self { asked, default }
+    }
+
+    /// The deadline of a step that begins now.
+    pub fn next(self) -> Instant {
+        self.asked.unwrap_or_else(|| Instant::now() + self.default.min(TIMEOUT_MAX))
+    }
 }
 
 /// Returns the client's timeout minus the time that an answer needs to reach it. Otherwise the client would not receive

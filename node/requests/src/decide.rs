@@ -143,7 +143,7 @@ impl Executor {
                 results.pop().expect("each command has a result")
             }
             Effect::FreesSpace => {
-                let proposing = member.proposer().propose_removal(command.clone());
+                let proposing = Box::pin(member.proposer().propose_removal(command.clone()));
                 let decided = tokio::time::timeout_at(deadline, proposing).await;
                 outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)
             }

@@ -97,16 +97,20 @@ impl<'a> Route<'a> {
     {
         let Arrival { forwarded, deadline, .. } = self.arrival;
         loop {
-            let leader = match self.forwarder.find_decider(self.member, forwarded, deadline).await?
-            {
+            if self.member.leads() {
+                return Ok(None);
+            }
+            // The rest is boxed, so that the futures of the leader's calls stay small.
+            let finding = Box::pin(self.forwarder.find_decider(self.member, forwarded, deadline));
+            let leader = match finding.await? {
                 Decider::Here => return Ok(None),
                 Decider::Leader(leader) => leader,
             };
-            let refused = match attempt(leader).await {
+            let refused = match Box::pin(attempt(leader)).await {
                 Ok(answered) => return answered.map(Some),
                 Err(Unsent(status)) => status,
             };
-            deadline::pause_or_give_up(self.give_up, refused).await?;
+            Box::pin(deadline::pause_or_give_up(self.give_up, refused)).await?;
         }
     }
 

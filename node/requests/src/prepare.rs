@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use crate::admission::read_state;
-use crate::condition::Conditions;
+use crate::condition::{self, Conditions};
 use crate::encrypt::Encrypter;
 use crate::forward::deadline_exceeded;
 use crate::turn::Turn;
@@ -218,8 +218,11 @@ impl Preparer {
             turn.pass().await;
         } else {
             for command in &mut commands {
-                *command =
-                    self.conditions.checked(member, std::mem::take(command), deadline).await?;
+                if !condition::is_cheap(member, command) {
+                    let checking =
+                        self.conditions.checked(member, std::mem::take(command), deadline);
+                    *command = Box::pin(checking).await?;
+                }
             }
         }
         if commands.is_empty() {

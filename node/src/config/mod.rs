@@ -411,7 +411,7 @@ impl Default for StorageConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsConfig {
-    /// The deadline of a request that sets none itself, in milliseconds.
+    /// The deadline of a request that sets none itself, or of each step of its scan, in milliseconds.
     #[schemars(range(min = 100, max = 600_000))]
     pub request_timeout_ms: u64,
     /// The highest number of appends that the node executes at once. Further appends are refused.

@@ -1,4 +1,4 @@
-//! The calls of the service `Aggregates`. They read many events, so one attempt may use the whole deadline.
+//! The calls of the service `Aggregates`. They read many events, so the default deadline does not end them.
 
 use tonic::Code;
 
@@ -13,13 +13,13 @@ impl Client {
         &self,
         request: v1::AggregateRequest,
     ) -> Result<v1::AggregateResponse, Error> {
-        let answer = self.call_long(request, rpc!(aggregates.aggregate));
+        let answer = self.call_while_advancing(request, rpc!(aggregates.aggregate));
         answer.await.map_err(explain_missing_service)
     }
 
     /// Adds up one field of the data of events.
     pub async fn sum(&self, request: v1::SumRequest) -> Result<v1::SumResponse, Error> {
-        let answer = self.call_long(request, rpc!(aggregates.sum));
+        let answer = self.call_while_advancing(request, rpc!(aggregates.sum));
         answer.await.map_err(explain_missing_service)
     }
 
@@ -28,7 +28,7 @@ impl Client {
         &self,
         request: v1::StatisticsRequest,
     ) -> Result<v1::StatisticsResponse, Error> {
-        let answer = self.call_long(request, rpc!(aggregates.statistics));
+        let answer = self.call_while_advancing(request, rpc!(aggregates.statistics));
         answer.await.map_err(explain_missing_service)
     }
 }

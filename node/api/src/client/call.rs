@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Response, Status};
@@ -11,7 +12,7 @@ use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
 use super::telling::Telling;
-use super::{Client, Shared};
+use super::{Client, Options, Shared};
 use crate::proxy::RESUMED_HEADER;
 use crate::{CLIENT_CONNECTIONS, Reason};
 
@@ -28,7 +29,7 @@ impl Client {
         A: Future<Output = Result<Response<T>, Status>>,
     {
         self.until_answered(|target, timeout| {
-            let answer = send(target.channel, timed(message.clone(), timeout));
+            let answer = Box::pin(send(target.channel, timed(message.clone(), timeout)));
             async move { within(&target.address, timeout, answer).await.map(Response::into_inner) }
         })
         .await
@@ -43,8 +44,35 @@ impl Client {
     {
         let attempt_timeout = self.shared.options.deadline;
         self.until_answered_each(attempt_timeout, |target, timeout| {
-            let answer = send(target.channel, timed(message.clone(), timeout));
+            let answer = Box::pin(send(target.channel, timed(message.clone(), timeout)));
             async move { within(&target.address, timeout, answer).await.map(Response::into_inner) }
+        })
+        .await
+    }
+
+    /// Like [`Client::call_long`], but the default deadline does not end an attempt. The node ends work that does not
+    /// advance, and pings detect a node that is gone.
+    pub(super) async fn call_while_advancing<M, T, S, A>(
+        &self,
+        message: M,
+        send: S,
+    ) -> Result<T, Error>
+    where
+        M: Clone,
+        S: Fn(NodeChannel, Request<M>) -> A,
+        A: Future<Output = Result<Response<T>, Status>>,
+    {
+        if self.shared.options.deadline != Options::DEADLINE_DEFAULT {
+            return self.call_long(message, send).await;
+        }
+        let (message, send) = (&message, &send);
+        self.until_answered(|target, timeout| async move {
+            if let Some(token) = &target.channel.token {
+                // Pings do not cover a source of tokens that hangs. The call reports its errors.
+                within(&target.address, timeout, token.header().map(Ok)).await.map(drop)?;
+            }
+            let answer = send(target.channel, Request::new(message.clone())).await;
+            answer.map(Response::into_inner).map_err(|it| Error::of_status(&target.address, &it))
         })
         .await
     }

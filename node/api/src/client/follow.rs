@@ -125,7 +125,7 @@ impl Reopen for Follow {
                 }
                 None
             }
-            Message::Events(v1::EventBatch { events, filter_failures, overtaken }) => {
+            Message::Events(v1::EventBatch { events, filter_failures, overtaken, .. }) => {
                 self.unreported.lock().overtaken |= overtaken;
                 // The caller asks for the report after an item, so the next `CaughtUp` must be one.
                 self.caught_up &= !overtaken;

@@ -21,6 +21,7 @@ mod call;
 mod causation;
 mod channel;
 mod consumer;
+mod count;
 mod credentials;
 mod endpoints;
 mod error;

@@ -8,7 +8,8 @@ pub struct Options {
     /// The client addresses of nodes, each `host:port`. At least one. A name can stand for several nodes, such as a
     /// Kubernetes Service.
     pub endpoints: Vec<String>,
-    /// The maximum duration of a call with all its attempts. For a read: the maximum time without a message.
+    /// The maximum duration of a call with all its attempts. For a read or count: the maximum time without a
+    /// message. The value [`Self::DEADLINE_DEFAULT`] does not end an aggregation that advances.
     pub deadline: Duration,
     /// The timeout of one attempt. The server receives it too.
     pub attempt_timeout: Duration,

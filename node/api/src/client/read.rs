@@ -71,7 +71,7 @@ impl Client {
                     let first = messages.message().await?;
                     Ok((first, messages))
                 };
-                let (first, messages) = within(&target.address, timeout, opened).await?;
+                let (first, messages) = within(&target.address, timeout, Box::pin(opened)).await?;
                 match first.map(R::split) {
                     Some(Message::Header(header)) => Ok((header, OpenCall { target, messages })),
                     _ => Err(Error::Protocol {
@@ -159,7 +159,7 @@ struct State<R: Readable> {
     /// `None`: the call has broken and must be reopened.
     source: Option<OpenCall<R>>,
     delivered: u64,
-    /// The version or position of the last event delivered.
+    /// The version or position of the last event that was delivered, or that the filter has excluded.
     last: Option<u64>,
     unreported: Unreported,
 }
@@ -203,6 +203,11 @@ impl<R: Readable> State<R> {
                         self.last = Some(R::order_key(event));
                         self.delivered += events.len() as u64;
                         return Ok(Some(events));
+                    }
+                    if let Some(next) = batch.continue_at {
+                        let backward = self.request.backward();
+                        self.last =
+                            if backward { next.checked_add(1) } else { next.checked_sub(1) };
                     }
                 }
                 Err(error) if self.client.shared.endpoints.discard_expired_token(&error) => {

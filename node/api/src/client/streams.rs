@@ -1,5 +1,4 @@
-//! The calls of the service `Streams` other than appends and reads: describe, list, count, look up, delete and
-//! truncate.
+//! The calls of the service `Streams` other than appends, reads and counts: describe, list, look up, delete and truncate.
 
 use futures::stream::BoxStream;
 
@@ -9,10 +8,6 @@ use super::{Client, pages, streams};
 use crate::v1;
 
 calls! { streams;
-    /// Counts the events that a read with the same range and filter returns. One attempt may use the whole deadline.
-    call_long count = count(CountRequest) -> CountResponse;
-    /// Tests whether a read with the same range and filter returns an event. One attempt may use the whole deadline.
-    call_long any = any(AnyRequest) -> AnyResponse;
     /// Validates a CEL expression over an event and returns its type.
     call check_expression = check_expression(CheckExpressionRequest) -> CheckExpressionResponse;
     /// Returns the last version that a stream had at a given time.

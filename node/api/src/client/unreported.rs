@@ -17,15 +17,22 @@ pub(super) struct Reports {
 
 impl Unreported {
     pub fn add_failures(&self, failures: Option<v1::FilterFailures>) {
-        let Some(more) = failures else { return };
         let mut reports = self.lock();
-        let none = v1::FilterFailures { events: 0, missing_fields: 0, ..more };
-        let all = reports.filter_failures.get_or_insert(none);
-        all.events += more.events;
-        all.missing_fields += more.missing_fields;
+        reports.filter_failures = v1::FilterFailures::sum(reports.filter_failures, failures);
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Reports> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl v1::FilterFailures {
+    /// Adds the failures of two parts of a scan.
+    pub fn sum(earlier: Option<Self>, later: Option<Self>) -> Option<Self> {
+        earlier.into_iter().chain(later).reduce(|earlier, later| Self {
+            events: earlier.events + later.events,
+            missing_fields: earlier.missing_fields + later.missing_fields,
+            ..earlier
+        })
     }
 }

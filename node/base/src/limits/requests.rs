@@ -59,6 +59,14 @@ pub const CONNECTION_STREAMS_MAX: u32 = 1024;
 /// Time that a client has to receive a page of a read. After it, the read is cancelled and its slot is
 /// released.
 pub const READ_STALL_MAX: Duration = Duration::from_secs(30);
+/// Time after which a long scan reports its position: by a part of a count, or by a batch without events.
+pub const SCAN_REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Positions that each of two threads examines at a time, in a count whose filter parses every event.
+pub const SCAN_SLICE_POSITIONS_MAX: u64 = 16 * 1024;
+/// Such slices begin small, and double while one takes less time than this.
+pub const SCAN_SLICE_TIME: Duration = Duration::from_millis(25);
+/// A count by type may end a part after this many positions for which the index has no tallies.
+pub const SCAN_UNBROKEN_POSITIONS: u64 = 1 << 20;
 /// Slowest supported link to a peer, in bytes per second. The timeout of a replication request grows with its
 /// size accordingly.
 pub const PEER_LINK_BYTES_PER_SECOND_MIN: u64 = 1_000_000;

@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::failures::Failures;
+use crate::output::progress::{ProgressLine, examined, show_count};
 use crate::output::removed::report_removed;
 
 /// Count events.
@@ -74,15 +75,18 @@ impl Count {
         let range = self.range;
         output.notices(range.filter.doubts(range.include_system))?;
         let answer = client
-            .count(v1::CountRequest {
-                from_position: range.from_position,
-                to_position: range.to_position,
-                since_us: range.times.since.map(|moment| moment.0),
-                until_us: range.times.until.map(|moment| moment.0),
-                filter: range.filter.to_message(),
-                include_system: range.include_system,
-                consistency: range.consistency.to_message(),
-            })
+            .count_with_progress(
+                v1::CountRequest {
+                    from_position: range.from_position,
+                    to_position: range.to_position,
+                    since_us: range.times.since.map(|moment| moment.0),
+                    until_us: range.times.until.map(|moment| moment.0),
+                    filter: range.filter.to_message(),
+                    include_system: range.include_system,
+                    consistency: range.consistency.to_message(),
+                },
+                show_count(),
+            )
             .await?;
         print_count(&Counted::from(&answer), output)
     }
@@ -103,16 +107,20 @@ impl Any {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let range = self.range;
         output.notices(range.filter.doubts(range.include_system))?;
+        let mut progress = ProgressLine::start();
         let answer = client
-            .any(v1::AnyRequest {
-                from_position: range.from_position,
-                to_position: range.to_position,
-                since_us: range.times.since.map(|moment| moment.0),
-                until_us: range.times.until.map(|moment| moment.0),
-                filter: range.filter.to_message(),
-                include_system: range.include_system,
-                consistency: range.consistency.to_message(),
-            })
+            .any_with_progress(
+                v1::AnyRequest {
+                    from_position: range.from_position,
+                    to_position: range.to_position,
+                    since_us: range.times.since.map(|moment| moment.0),
+                    until_us: range.times.until.map(|moment| moment.0),
+                    filter: range.filter.to_message(),
+                    include_system: range.include_system,
+                    consistency: range.consistency.to_message(),
+                },
+                |part| progress.show(|| examined(part.continue_at, part.next_position)),
+            )
             .await?;
         report_removed(answer.removed, None, output)?;
         let failures = Failures::of_filter(answer.filter_failures);

@@ -11,6 +11,7 @@ use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::events::{Shown, Until, print_all, print_until};
 use crate::output::failures::Failures;
+use crate::output::progress::show_count;
 use crate::output::removed::{OVERTAKEN, print_versions, report_gap, report_removed};
 
 /// Read the events of one stream.
@@ -156,15 +157,18 @@ impl ReadAll {
             }
         }
         let answer = client
-            .count(v1::CountRequest {
-                from_position,
-                to_position: None,
-                since_us: times.since.map(|moment| moment.0),
-                until_us: times.until.map(|moment| moment.0),
-                filter: self.filter.to_message(),
-                include_system: self.include_system,
-                consistency: self.options.consistency.to_message(),
-            })
+            .count_with_progress(
+                v1::CountRequest {
+                    from_position,
+                    to_position: None,
+                    since_us: times.since.map(|moment| moment.0),
+                    until_us: times.until.map(|moment| moment.0),
+                    filter: self.filter.to_message(),
+                    include_system: self.include_system,
+                    consistency: self.options.consistency.to_message(),
+                },
+                show_count(),
+            )
             .await?;
         print_count(&Counted::from(&answer), output)
     }

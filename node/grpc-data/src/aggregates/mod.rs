@@ -14,6 +14,7 @@ use reckon_base::metrics::ReadKind;
 use reckon_data::aggregate::{Aggregate, Fold, Statistics, Sum};
 use reckon_engine::engine::{Direction, Snapshot};
 use reckon_requests::admission::Admission;
+use reckon_requests::deadline::StepDeadline;
 use reckon_requests::in_flight::InFlight;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::upcast::{Upcasting, Upcasts};
@@ -21,7 +22,6 @@ use reckon_requests::{serve, wire};
 use run::Run;
 use selection::Selection;
 use snapshot::FromSnapshot;
-use tokio::time::Instant;
 use tonic::{Request, Status};
 
 /// The aggregation service of one node.
@@ -47,7 +47,7 @@ impl AggregatesService {
         &self,
         request: Request<v1::AggregateRequest>,
     ) -> Result<v1::AggregateResponse, Status> {
-        let deadline = self.admission.deadline(&request);
+        let deadline = self.admission.step_deadline(&request);
         let request = request.into_inner();
         wire::check_fold_from_snapshot(&request)?;
         let schema_version = request.snapshot_schema_version;
@@ -80,7 +80,7 @@ impl AggregatesService {
     }
 
     async fn sum(&self, request: Request<v1::SumRequest>) -> Result<v1::SumResponse, Status> {
-        let deadline = self.admission.deadline(&request);
+        let deadline = self.admission.step_deadline(&request);
         let v1::SumRequest { events, field } = request.into_inner();
         if field.is_empty() {
             return Err(wire::empty_sum_field());
@@ -97,7 +97,7 @@ impl AggregatesService {
         &self,
         request: Request<v1::StatisticsRequest>,
     ) -> Result<v1::StatisticsResponse, Status> {
-        let deadline = self.admission.deadline(&request);
+        let deadline = self.admission.step_deadline(&request);
         let request = request.into_inner();
         let kind = ReadKind::Statistics;
         let start = |_: Option<Snapshot>| Ok(Statistics::default());
@@ -123,7 +123,7 @@ impl AggregatesService {
         direction: Direction,
         from_snapshot: Option<FromSnapshot>,
         start: impl Fn(Option<Snapshot>) -> Result<A, Status> + Send + Sync + 'static,
-        deadline: Instant,
+        deadline: StepDeadline,
     ) -> Result<(A, v1::CoveredEvents), Status> {
         let consistency = events.as_ref().and_then(|events| events.consistency);
         let is_upcast = events.as_ref().is_some_and(|events| events.upcast);
@@ -132,8 +132,8 @@ impl AggregatesService {
         let observed = self.admission.observe_read(kind, consistency.as_ref());
         let aggregated = async {
             let _running = self.running.enter()?;
-            let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
-            let admitted = self.upcasts.admit(is_upcast, &member, deadline).await?;
+            let (_slot, member) = self.admission.admit_read(consistency, deadline.next()).await?;
+            let admitted = self.upcasts.admit(is_upcast, &member, deadline.next()).await?;
             let upcaster = admitted.as_ref().map(Upcasting::current);
             let run =
                 Run { member: &member, metrics: self.admission.metrics(), deadline, upcaster };

@@ -10,8 +10,8 @@ use reckon_data::aggregate::{Aggregate, StreamSet};
 use reckon_data::schemas::upcast::{Converted, Upcaster};
 use reckon_engine::engine::{Direction, Page, RecordedEvent, Snapshot, StateReader};
 use reckon_raft::Member;
+use reckon_requests::deadline::StepDeadline;
 use reckon_requests::{admission, wire};
-use tokio::time::Instant;
 use tonic::Status;
 
 use super::selection::{Events, Selection};
@@ -21,7 +21,7 @@ use super::selection::{Events, Selection};
 pub(super) struct Run<'a> {
     pub member: &'a Member,
     pub metrics: &'a Metrics,
-    pub deadline: Instant,
+    pub deadline: StepDeadline,
     /// `None`: events are aggregated as they are stored.
     pub upcaster: Option<Upcaster>,
 }
@@ -133,7 +133,7 @@ impl Run<'_> {
     /// Pauses while memory is critical, at most until the deadline.
     async fn pause_for_memory(&self) -> Result<(), Status> {
         let pause = self.member.intake().memory().pause_read();
-        tokio::time::timeout_at(self.deadline, pause).await.map_err(|_elapsed| {
+        tokio::time::timeout_at(self.deadline.next(), pause).await.map_err(|_elapsed| {
             Reason::DeadlineExceeded.plain(
                 "the deadline passed while critical memory slowed the aggregation; retry later or use another node",
             )
@@ -165,7 +165,8 @@ impl Run<'_> {
         F: FnOnce(&StateReader) -> T + Send + 'static,
         T: Send + 'static,
     {
-        admission::read_state(self.member, self.deadline, move |reader| Ok(work(reader))).await
+        admission::read_state(self.member, self.deadline.next(), move |reader| Ok(work(reader)))
+            .await
     }
 }
 

@@ -10,6 +10,7 @@ mod look_up;
 mod pages;
 mod read;
 pub(super) mod scan;
+mod search;
 pub(super) mod stream_part;
 #[cfg(test)]
 pub(super) mod tests;

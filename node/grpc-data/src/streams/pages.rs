@@ -12,6 +12,7 @@ use reckon_raft::Member;
 use reckon_requests::answer::{Answer, Pages, Unread};
 use reckon_requests::wire;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 use tonic::Status;
 
 /// A page in the form of the protocol.
@@ -77,6 +78,7 @@ where
                 events: first.events,
                 filter_failures: self.filter.and_then(|filter| filter.take_failures()),
                 overtaken: first.overtaken,
+                continue_at: None,
             };
             let events = (events != v1::EventBatch::default()).then(|| batch(events));
             return Box::pin(stream::iter([header].into_iter().chain(events).map(Ok)));
@@ -109,10 +111,14 @@ where
         let take_failures = || self.filter.as_ref()?.take_failures();
         let mut left = self.limit;
         let mut page = first;
+        let mut last_sent = Instant::now();
         loop {
             left = left.saturating_sub(page.events.len() as u64);
             let overtaken = page.overtaken;
-            if page.events.is_empty() && !overtaken {
+            let is_silent =
+                page.events.is_empty() && last_sent.elapsed() >= limits::SCAN_REPORT_INTERVAL;
+            let continue_at = page.next.filter(|_| is_silent);
+            if page.events.is_empty() && !overtaken && continue_at.is_none() {
                 // All events of the page were filtered out. Other tasks must be able to run in between.
                 tokio::task::yield_now().await;
                 if answer.is_closed() {
@@ -120,10 +126,11 @@ where
                 }
             } else {
                 observed.events(page.events.len());
-                let filter_failures = take_failures();
+                let (events, filter_failures) = (page.events, take_failures());
                 answer
-                    .send(batch(v1::EventBatch { events: page.events, filter_failures, overtaken }))
+                    .send(batch(v1::EventBatch { events, filter_failures, overtaken, continue_at }))
                     .await?;
+                last_sent = Instant::now();
             }
             let Some(at) = page.next.filter(|_| left > 0) else { break };
             slow_down(&self.member, answer).await?;

@@ -122,10 +122,15 @@ impl Scan {
         }
     }
 
-    /// Counts the events of the scan, as far as the index can.
-    pub fn tally(&self, reader: &StateReader) -> Result<Tallied, ReadError> {
-        let Some((first, last)) = self.bounds else { return Ok(Tallied::default()) };
-        let positions = Range { start: first, end: last + 1 };
+    /// The positions of the range.
+    pub fn positions(&self) -> Range<u64> {
+        self.bounds.map_or(0..0, |(first, last)| first..last + 1)
+    }
+
+    /// Counts the events of the scan below a position, as far as the index can.
+    pub fn tally(&self, reader: &StateReader, end: u64) -> Result<Tallied, ReadError> {
+        let Some(first) = self.first() else { return Ok(Tallied::default()) };
+        let positions = first..end;
         match self.filter.as_deref().and_then(Filter::only_types) {
             Some(types) if !self.include_system => reader.count_by_tallies(types, positions),
             _ => Ok(Tallied { events: 0, rest: vec![positions] }),

@@ -232,6 +232,7 @@ impl Follower {
     fn batch(&mut self, events: Vec<v1::Event>) -> Message {
         let overtaken = std::mem::take(&mut self.is_overtaken);
         Message::Events(v1::EventBatch {
+            continue_at: None,
             events,
             filter_failures: self.selector.take_failures(),
             overtaken,

@@ -57,6 +57,7 @@ fn record_outcome<T>(method: &'static str, answer: Result<T, Status>) -> Result<
 struct RequestOptions {
     timeout: Option<Duration>,
     forwarded: bool,
+    part: Option<&'static str>,
 }
 
 /// A client of one node.
@@ -127,10 +128,18 @@ impl Calls {
         Self { options: RequestOptions { forwarded: true, ..self.options }, ..self.clone() }
     }
 
+    /// Returns a client that requests a part of a count.
+    pub fn for_part(&self, part: &'static str) -> Self {
+        Self { options: RequestOptions { part: Some(part), ..self.options }, ..self.clone() }
+    }
+
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(timeout) = self.options.timeout {
             request.set_timeout(timeout);
+        }
+        if let Some(part) = self.options.part {
+            request.metadata_mut().insert("reckon-parts", part.parse().unwrap());
         }
         if self.options.forwarded {
             request.metadata_mut().insert("reckon-forwarded-by", "member".parse().unwrap());

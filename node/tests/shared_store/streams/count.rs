@@ -3,7 +3,10 @@
 use reckon_api::{Reason, v1};
 
 use super::calls::Calls;
-use crate::messages::{events_to, expect_refusal, expect_refused_field, filter, of_prefix, unique};
+use crate::messages::{
+    append, event, events_to, expect_refusal, expect_refused_field, filter, of_prefix, stream,
+    term, unique,
+};
 
 pub async fn count_respects_position_and_time_bounds(calls: Calls) {
     let prefix = unique("counted");
@@ -36,6 +39,51 @@ pub async fn count_respects_position_and_time_bounds(calls: Calls) {
     assert_eq!(count(times).await.events, expected);
     let nothing = v1::CountRequest { from_position: Some(u64::MAX), ..v1::CountRequest::default() };
     assert_eq!(count(nothing).await.events, 0);
+}
+
+pub async fn count_on_two_threads_reports_all_failures(calls: Calls) {
+    let (name, mut positions) = (unique("sliced"), Vec::new());
+    let of = |number: usize| {
+        let data =
+            if number % 4 == 3 { "{}".to_owned() } else { format!("{{\"n\":{}}}", number % 4) };
+        v1::NewEvent { data: data.into(), ..event("Numbered") }
+    };
+    for _ in 0..40 {
+        let appended =
+            calls.append(append(vec![stream(&name, (0..1_000).map(of).collect())])).await;
+        positions.push(appended.unwrap().first_position);
+    }
+    let text = format!("event.stream_id == '{name}' && event.data.n > 0");
+    let filter = filter(vec![term(v1::filter_term::Kind::Expression(text))]);
+    let request =
+        v1::CountRequest { filter, from_position: Some(positions[0]), ..Default::default() };
+    let counted = calls.count(request).await.unwrap();
+    let failures = v1::FilterFailures {
+        events: 10_000,
+        missing_fields: 10_000,
+        first_position: positions[0] + 3,
+    };
+    assert_eq!(
+        (counted.events, counted.filter_failures, counted.continue_at),
+        (20_000, Some(failures), None)
+    );
+}
+
+pub async fn later_part_reports_deletion_since_the_first(calls: Calls) {
+    let name = unique("parts");
+    let appended = calls.append(events_to(&name, 3)).await.unwrap();
+    let request = v1::CountRequest {
+        filter: filter(vec![of_prefix(&name)]),
+        from_position: Some(appended.first_position),
+        ..Default::default()
+    };
+    let first = calls.for_part("first").count(request.clone()).await.unwrap();
+    calls.delete(v1::DeleteRequest { stream_id: name, ..Default::default() }).await.unwrap();
+    let later = calls.for_part(first.next_position.to_string().leak()).count(request.clone()).await;
+    let again = calls.for_part("first").count(request.clone()).await;
+    let removed = [first, later.unwrap(), again.unwrap()].map(|it| it.removed.is_some());
+    assert_eq!(removed, [false, true, false]);
+    expect_refusal(calls.for_part("second").count(request).await, Reason::InvalidArgument);
 }
 
 pub async fn any_returns_the_first_matching_position(calls: Calls) {

@@ -70,6 +70,8 @@ pub fn trials(suite: &Suite) -> Vec<Trial> {
     ));
     trials.extend(tests!(suite, with_shared_node, count:
         count_respects_position_and_time_bounds,
+        count_on_two_threads_reports_all_failures,
+        later_part_reports_deletion_since_the_first,
         any_returns_the_first_matching_position,
         invalid_count_is_refused,
     ));

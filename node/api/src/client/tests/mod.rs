@@ -227,6 +227,49 @@ async fn resumed_stale_read_requires_its_first_position() {
 }
 
 #[tokio::test]
+async fn broken_read_continues_after_excluded_events() {
+    let (first, second) = replicas(vec![], vec![]).await;
+    let client = client(&[&first, &second]);
+    fill(&client, &["orders"], 5).await;
+    for event in &mut first.store.lock().unwrap().events[..3] {
+        scripted::EXCLUDED.clone_into(&mut event.event_type);
+    }
+    first.script([Act::BreakOffAfter(2)]);
+    let reading = client.read_all(v1::ReadAllRequest::default()).await.unwrap();
+    let positions: Vec<_> = reading.map_ok(|event| event.position).try_collect().await.unwrap();
+    assert_eq!(positions, [3, 4]);
+    assert_eq!(second.calls(), ["read_all from Some(At(2)) consistency None"]);
+}
+
+#[tokio::test]
+async fn count_adds_parts_across_a_failover() {
+    let (first, second) = replicas(vec![], vec![]).await;
+    let client = client(&[&first, &second]);
+    fill(&client, &["orders"], 10).await;
+    let mut shown = Vec::new();
+    let counting = client.count_with_progress(v1::CountRequest::default(), |part| {
+        shown.push((part.events, part.continue_at));
+        first.script([Act::LoseAnswer]);
+        first.store.lock().unwrap().events.push(v1::Event::default());
+    });
+    let expected = v1::CountResponse {
+        events: 10,
+        next_position: 10,
+        removed: Some(v1::RemovedEvents::default()),
+        filter_failures: Some(v1::FilterFailures {
+            events: 10,
+            missing_fields: 3,
+            first_position: 0,
+        }),
+        continue_at: None,
+    };
+    assert_eq!(counting.await.unwrap(), expected);
+    assert_eq!(shown, [(4, Some(4)), (8, Some(8))]);
+    let later = [4, 8].map(|it| format!("count 10 from {it} consistency Some(AtLeastPosition(9))"));
+    assert_eq!(second.calls(), later);
+}
+
+#[tokio::test]
 async fn refused_read_fails_immediately() {
     let server = one([refuse(Reason::StreamNotFound)]).await;
     let request = v1::ReadRequest { stream_id: "unheard-of".to_owned(), ..Default::default() };

@@ -12,10 +12,14 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
 use crate::Reason;
+use crate::proxy::PARTS_HEADER;
 use crate::testing::Checkup;
 use crate::testing::partial::streams_server::{Streams, StreamsServer};
 use crate::testing::partial::subscriptions_server::SubscriptionsServer;
 use crate::v1::{self, read_all_response, read_from, read_response};
+
+/// The type of events for which a forward read sends only its progress.
+pub const EXCLUDED: &str = "Excluded";
 
 /// What the server does with the next request of any kind. Without an act it answers normally.
 #[derive(Debug, Clone)]
@@ -226,7 +230,13 @@ fn answer<T: Send + 'static>(
         Some(act) => panic!("a read cannot {act:?}"),
     };
     for event in events.into_iter().take(broken_after.unwrap_or(usize::MAX)) {
-        messages.push(Ok(wrap(v1::EventBatch { events: vec![event], ..Default::default() })));
+        let batch = match event.event_type.as_str() {
+            EXCLUDED => {
+                v1::EventBatch { continue_at: Some(event.position + 1), ..Default::default() }
+            }
+            _ => v1::EventBatch { events: vec![event], ..Default::default() },
+        };
+        messages.push(Ok(wrap(batch)));
     }
     if broken_after.is_some() {
         messages.push(Err(status));
@@ -318,6 +328,35 @@ impl Streams for Scripted {
         answer(act, header, events, |batch| v1::ReadAllResponse {
             message: Some(read_all_response::Message::Events(batch)),
         })
+    }
+
+    /// Answers in parts of four positions. The filter fails for each event.
+    async fn count(
+        &self,
+        request: Request<v1::CountRequest>,
+    ) -> Result<Response<v1::CountResponse>, Status> {
+        let part = request.metadata().get(PARTS_HEADER).unwrap().to_str().unwrap().to_owned();
+        let v1::CountRequest { from_position, to_position, consistency, .. } = request.into_inner();
+        let (from, consistency) = (from_position.unwrap_or(0), consistency.and_then(|it| it.kind));
+        if let Some(act) =
+            self.next_act(format!("count {part} from {from} consistency {consistency:?}"))
+        {
+            return Err(final_status(Some(&act)));
+        }
+        let next_position = self.store.lock().unwrap().events.len() as u64;
+        let end = to_position.map_or(next_position, |to| to + 1);
+        let events = (end - from).min(4);
+        Ok(Response::new(v1::CountResponse {
+            events,
+            next_position,
+            filter_failures: Some(v1::FilterFailures {
+                events,
+                missing_fields: 1,
+                first_position: from,
+            }),
+            removed: (from == 4).then(v1::RemovedEvents::default),
+            continue_at: (from + events < end).then_some(from + events),
+        }))
     }
 
     async fn get_stream(

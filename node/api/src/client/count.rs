@@ -1,0 +1,104 @@
+//! `Count` and `Any`. A long scan is answered in parts, so it has no deadline while it advances, and continues on
+//! another node after a failure.
+
+use tonic::metadata::MetadataValue;
+use tonic::{Request, Response, Status};
+
+use super::call::rpc;
+use super::channel::NodeChannel;
+use super::error::Error;
+use super::{Client, streams};
+use crate::proxy::{FIRST_PART, PARTS_HEADER};
+use crate::v1;
+
+impl Client {
+    /// Counts the events that a read with the same range and filter returns.
+    pub async fn count(&self, request: v1::CountRequest) -> Result<v1::CountResponse, Error> {
+        self.count_with_progress(request, |_| ()).await
+    }
+
+    /// Like [`Self::count`]. About once a second, `progress` gets the count up to its `continue_at`.
+    pub async fn count_with_progress(
+        &self,
+        request: v1::CountRequest,
+        progress: impl FnMut(&v1::CountResponse),
+    ) -> Result<v1::CountResponse, Error> {
+        self.scan_in_parts(request, rpc!(streams.count), progress).await
+    }
+
+    /// Tests whether a read with the same range and filter returns an event.
+    pub async fn any(&self, request: v1::AnyRequest) -> Result<v1::AnyResponse, Error> {
+        self.any_with_progress(request, |_| ()).await
+    }
+
+    /// Like [`Self::any`]. About once a second, `progress` gets the answer up to its `continue_at`.
+    pub async fn any_with_progress(
+        &self,
+        request: v1::AnyRequest,
+        progress: impl FnMut(&v1::AnyResponse),
+    ) -> Result<v1::AnyResponse, Error> {
+        self.scan_in_parts(request, rpc!(streams.any), progress).await
+    }
+
+    async fn scan_in_parts<M: Scan, A>(
+        &self,
+        mut request: M,
+        send: impl Fn(NodeChannel, Request<M>) -> A,
+        mut progress: impl FnMut(&M::Answer),
+    ) -> Result<M::Answer, Error>
+    where
+        A: Future<Output = Result<Response<M::Answer>, Status>>,
+    {
+        let send = &send;
+        let part = |request: M, header: MetadataValue<_>| {
+            self.call_long(request, move |channel, mut request| {
+                request.metadata_mut().insert(PARTS_HEADER, header.clone());
+                send(channel, request)
+            })
+        };
+        let mut answer = part(request.clone(), MetadataValue::from_static(FIRST_PART)).await?;
+        while let Some(next_position) = request.continue_after(&answer) {
+            progress(&answer);
+            M::add(&mut answer, part(request.clone(), next_position.into()).await?);
+        }
+        Ok(answer)
+    }
+}
+
+/// A request whose answer may come in parts.
+trait Scan: Clone {
+    type Answer;
+
+    /// Limits the request to the rest of the state that the answer reflects, and returns the end of that state. `None`:
+    /// the answer is complete.
+    fn continue_after(&mut self, answer: &Self::Answer) -> Option<u64>;
+    fn add(answer: &mut Self::Answer, part: Self::Answer);
+}
+
+macro_rules! scan {
+    ($request:ident, $answer:ident, |$all:ident, $part:ident| $add:expr) => {
+        impl Scan for v1::$request {
+            type Answer = v1::$answer;
+
+            fn continue_after(&mut self, answer: &v1::$answer) -> Option<u64> {
+                let (from, last) = (answer.continue_at?, answer.next_position.saturating_sub(1));
+                let kind = Some(v1::consistency::Kind::AtLeastPosition(last));
+                self.from_position = Some(from);
+                self.to_position = Some(self.to_position.map_or(last, |to| to.min(last)));
+                self.consistency = Some(v1::Consistency { kind });
+                Some(answer.next_position)
+            }
+
+            fn add($all: &mut v1::$answer, $part: v1::$answer) {
+                $add;
+                $all.continue_at = $part.continue_at;
+                $all.removed = $all.removed.or($part.removed);
+                $all.filter_failures =
+                    v1::FilterFailures::sum($all.filter_failures, $part.filter_failures);
+            }
+        }
+    };
+}
+
+scan!(CountRequest, CountResponse, |all, part| all.events += part.events);
+scan!(AnyRequest, AnyResponse, |all, part| (all.any, all.position) = (part.any, part.position));

@@ -1,0 +1,264 @@
+//! The scan of a `Count` or `Any`, in bounded steps. A caller that accepts parts gets an answer about once a second.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::future::try_join;
+use reckon_api::proxy::{FIRST_PART, PARTS_HEADER};
+use reckon_api::{Reason, v1};
+use reckon_base::limits;
+use reckon_engine::engine::{AllRead, Counted, ReadError, Select as _, StateReader, Tallied};
+use reckon_engine::filter::Filter;
+use reckon_raft::Member;
+use reckon_requests::admission::{self, Admission};
+use reckon_requests::deadline::StepDeadline;
+use reckon_requests::wire::{Positions, Start, Times};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+use super::scan::Scan;
+use crate::overtaking::Overtaking;
+
+/// The parameters that `Count` and `Any` have in common.
+pub(super) struct Asked {
+    pub positions: Positions,
+    pub times: Times,
+    pub filter: Option<v1::Filter>,
+    pub include_system: bool,
+    pub consistency: Option<v1::Consistency>,
+    pub deadline: StepDeadline,
+    pub part: Part,
+}
+
+/// The part of an answer that a call requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Part {
+    Whole,
+    First,
+    /// The first part has reflected the writes below this position.
+    Later(u64),
+}
+
+impl Part {
+    pub fn of(metadata: &MetadataMap) -> Result<Self, Status> {
+        let Some(value) = metadata.get(PARTS_HEADER) else { return Ok(Self::Whole) };
+        match &*String::from_utf8_lossy(value.as_bytes()) {
+            FIRST_PART => Ok(Self::First),
+            value => value.parse().map(Self::Later).map_err(|_| {
+                let message = format!(
+                    "the header {PARTS_HEADER} is {value:?}, must be `{FIRST_PART}` or a position"
+                );
+                Reason::InvalidArgument.status(message, [("field", PARTS_HEADER)])
+            }),
+        }
+    }
+}
+
+/// A scan in progress.
+pub(super) struct Search<'a> {
+    admission: &'a Admission,
+    _slot: OwnedSemaphorePermit,
+    member: Arc<Member>,
+    deadline: StepDeadline,
+    /// When a part ends. `None`: the caller needs the whole answer.
+    part_end: Option<Instant>,
+    /// For a second scan, if the filter has to parse every event.
+    costly_filter: Option<v1::Filter>,
+    /// The positions that each of two scans examines next.
+    slice: u64,
+    opened: Opened,
+}
+
+/// The state of the store at the beginning of a scan.
+struct Opened {
+    scan: Arc<Scan>,
+    next_position: u64,
+    removed: Option<v1::RemovedEvents>,
+    /// The number of events, if the engine can return it without a scan.
+    known: Option<u64>,
+    overtaking: Overtaking,
+}
+
+impl<'a> Search<'a> {
+    pub async fn begin(admission: &'a Admission, asked: Asked) -> Result<Self, Status> {
+        let Asked { positions, times, include_system, deadline, part, .. } = asked;
+        let filter = admission.compile_filter(asked.filter.clone()).await?;
+        let is_costly = |it: &Filter| {
+            it.parses_json() && it.candidates().is_none() && it.stream_prefix().is_empty()
+        };
+        let costly_filter = asked.filter.filter(|_| filter.as_deref().is_some_and(is_costly));
+        let (slot, member) = admission.admit_read(asked.consistency, deadline.next()).await?;
+        let opening = admission::read_state(&member, deadline.next(), move |reader| {
+            let overtaking = match part {
+                Part::Later(position) => Overtaking::resume(reader, position)?,
+                Part::Whole | Part::First => Overtaking::begin(reader, None)?,
+            };
+            let totals = reader.totals();
+            let everything = filter.is_none()
+                && positions == Positions::default()
+                && times == Times::default()
+                && !include_system;
+            let mut scan = Scan::new(reader, totals.next_position, positions, times)?;
+            scan.include_system = include_system;
+            scan.filter = filter;
+            Ok(Opened {
+                removed: scan.removed(reader, Start::First, None)?,
+                scan: Arc::new(scan),
+                next_position: totals.next_position,
+                known: everything.then_some(totals.events),
+                overtaking,
+            })
+        });
+        let opened = opening.await?;
+        let left = deadline.next().saturating_duration_since(Instant::now());
+        let part_end = (part != Part::Whole)
+            .then(|| Instant::now() + limits::SCAN_REPORT_INTERVAL.min(left / 4));
+        Ok(Self {
+            admission,
+            _slot: slot,
+            member,
+            deadline,
+            part_end,
+            costly_filter,
+            slice: 1,
+            opened,
+        })
+    }
+
+    pub async fn count(mut self) -> Result<v1::CountResponse, Status> {
+        let Opened { next_position, removed, known, .. } = self.opened;
+        let mut answer = v1::CountResponse { next_position, removed, ..Default::default() };
+        if let Some(events) = known {
+            return Ok(v1::CountResponse { events, ..answer });
+        }
+        let scan = Arc::clone(&self.opened.scan);
+        let in_parts = self.part_end.is_some();
+        let (Tallied { events, rest }, end) =
+            self.step(&scan, move |scan, it| tally(scan, it, in_parts)).await?;
+        (answer.events, answer.continue_at) = (events, (end < scan.positions().end).then_some(end));
+        let mut second = None;
+        for mut range in rest {
+            while !range.is_empty() {
+                if range.end - range.start > 2 * limits::SCAN_SLICE_POSITIONS_MAX
+                    && self.costly_filter.is_some()
+                {
+                    let mut other = Scan::clone(&scan);
+                    other.filter = self.admission.compile_filter(self.costly_filter.take()).await?;
+                    second = Some(Arc::new(other));
+                }
+                let counted = match &second {
+                    Some(second) => self.count_slices(&scan, second, range.clone()).await?,
+                    None => self.count_step(&scan, range.clone()).await?,
+                };
+                answer.events += counted.events;
+                for scan in [&scan].into_iter().chain(&second) {
+                    answer.filter_failures =
+                        v1::FilterFailures::sum(answer.filter_failures, scan.take_failures());
+                }
+                range.start = counted.next.unwrap_or(range.end);
+                if range.end == end && !range.is_empty() && self.is_part_complete() {
+                    answer.continue_at = Some(range.start);
+                    break;
+                }
+            }
+        }
+        answer.removed = self.removed().await?;
+        Ok(answer)
+    }
+
+    pub async fn find(self) -> Result<v1::AnyResponse, Status> {
+        let (scan, next_position) = (Arc::clone(&self.opened.scan), self.opened.next_position);
+        let (mut position, mut continue_at) = (None, scan.first());
+        while let Some(from) = continue_at {
+            let found =
+                self.step(&scan, move |scan, reader| reader.any(&scan.read(from, 1))).await?;
+            (position, continue_at) = (found.position, found.next);
+            if self.is_part_complete() {
+                break;
+            }
+        }
+        let (any, filter_failures) = (position.is_some(), scan.take_failures());
+        let removed = self.removed().await?;
+        Ok(v1::AnyResponse { any, position, removed, next_position, filter_failures, continue_at })
+    }
+
+    /// Counts the first two slices of a range on two threads. Each has its own filter, which records its failures.
+    async fn count_slices(
+        &mut self,
+        first: &Arc<Scan>,
+        second: &Arc<Scan>,
+        range: Range<u64>,
+    ) -> Result<Counted, Status> {
+        let border = |slices: u64| range.end.min(range.start + slices * self.slice);
+        let (middle, end) = (border(1), border(2));
+        let both = try_join(
+            self.count_all(first, range.start..middle),
+            self.count_all(second, middle..end),
+        );
+        let started = Instant::now();
+        let (first, second) = both.await?;
+        if started.elapsed() < limits::SCAN_SLICE_TIME {
+            self.slice = limits::SCAN_SLICE_POSITIONS_MAX.min(2 * self.slice);
+        }
+        Ok(Counted { events: first + second, next: Some(end) })
+    }
+
+    async fn count_all(&self, scan: &Arc<Scan>, mut range: Range<u64>) -> Result<u64, Status> {
+        let mut events = 0;
+        while !range.is_empty() {
+            let counted = self.count_step(scan, range.clone()).await?;
+            events += counted.events;
+            range.start = counted.next.unwrap_or(range.end);
+        }
+        Ok(events)
+    }
+
+    async fn count_step(&self, scan: &Arc<Scan>, range: Range<u64>) -> Result<Counted, Status> {
+        self.step(scan, move |scan, reader| {
+            let read = scan.read(range.start, limits::READ_PAGE_EVENTS_MAX);
+            reader.count(&AllRead { last: range.end - 1, ..read })
+        })
+        .await
+    }
+
+    /// The removals before and during the scan.
+    async fn removed(self) -> Result<Option<v1::RemovedEvents>, Status> {
+        let Opened { scan, removed, mut overtaking, .. } = self.opened;
+        let Some(first) = scan.first().filter(|_| removed.is_none()) else { return Ok(removed) };
+        let checking = admission::read_state(&self.member, self.deadline.next(), move |reader| {
+            scan.is_overtaken(reader, first, &mut overtaking)
+        });
+        Ok(checking.await?.then(v1::RemovedEvents::default))
+    }
+
+    fn is_part_complete(&self) -> bool {
+        self.part_end.is_some_and(|end| end <= Instant::now())
+    }
+
+    async fn step<T: Send + 'static>(
+        &self,
+        scan: &Arc<Scan>,
+        read: impl FnOnce(&Scan, &StateReader) -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, Status> {
+        let scan = Arc::clone(scan);
+        admission::read_state(&self.member, self.deadline.next(), move |it| read(&scan, it)).await
+    }
+}
+
+/// Counts by the index, up to the returned position. A part can only end where the index has counted nothing after it,
+/// so it goes no further than the range with which the scan becomes long.
+fn tally(scan: &Scan, reader: &StateReader, in_parts: bool) -> Result<(Tallied, u64), ReadError> {
+    let end = scan.positions().end;
+    let all = scan.tally(reader, end)?;
+    let mut positions = 0;
+    let exceeds_limit = |range: &&Range<u64>| {
+        positions += range.end - range.start;
+        positions > limits::SCAN_UNBROKEN_POSITIONS
+    };
+    match all.rest.iter().find(exceeds_limit) {
+        Some(long) if in_parts && long.end < end => Ok((scan.tally(reader, long.end)?, long.end)),
+        _ => Ok((all, end)),
+    }
+}
