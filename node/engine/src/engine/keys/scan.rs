@@ -95,7 +95,7 @@ impl StateReader {
         }
         for run in layers.files().key_runs.iter().rev() {
             let mut left = entries_max;
-            run.visit_from(from, &mut |key, value| {
+            run.scan_from(from, &mut |key, value| {
                 if key >= end || left == 0 {
                     return ControlFlow::Break(());
                 }

@@ -97,6 +97,7 @@ impl RecordsReader {
     pub fn at_time(&self, epoch_us: u64) -> Result<Option<StoredRecord>, ReadError> {
         let older = |time: Option<u64>| time.is_some_and(|time| time < epoch_us);
         let found = self.table.seek(&Seek {
+            caches: true,
             before: &|_, value| older(encoding::read_epoch_us(value)),
             begins_before: &|_, note| older(encoding::read_note(note)),
         })?;

@@ -81,8 +81,22 @@ impl RunReader {
 
     /// Visits keys and values in order, from `key` on, until `visit` breaks. It looks up each block once.
     pub fn visit_from(&self, key: &[u8], visit: &mut Visit<'_>) -> Result<(), ReadError> {
+        self.visit_blocks(key, true, visit)
+    }
+
+    /// Like [`Self::visit_from`], for keys that are read once. It caches no leaves, which would displace all others.
+    pub fn scan_from(&self, key: &[u8], visit: &mut Visit<'_>) -> Result<(), ReadError> {
+        self.visit_blocks(key, false, visit)
+    }
+
+    fn visit_blocks(
+        &self,
+        key: &[u8],
+        caches: bool,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), ReadError> {
         let mut from = key.to_vec();
-        while let Some((entries, first)) = self.table.first_from(&from)? {
+        while let Some((entries, first)) = self.table.seek_key(&from, caches)? {
             for slot in first..entries.len() {
                 let (key, value) = entries.entry(slot);
                 if visit(key, value).is_break() {

@@ -32,6 +32,8 @@ pub(in super::super) struct Seek<'a> {
     /// Whether a block, given the key and the note of its first entry, begins at or before the target. The
     /// search starts at the last such block.
     pub begins_before: &'a dyn Fn(&[u8], &[u8]) -> bool,
+    /// Whether the leaves that it reads are cached.
+    pub caches: bool,
 }
 
 /// An entry that was found: its block, and its index in the block.
@@ -100,7 +102,13 @@ impl TableReader {
 
     /// The first entry whose key is at or above `key`.
     pub fn first_from(&self, key: &[u8]) -> Result<Option<Found>, ReadError> {
+        self.seek_key(key, true)
+    }
+
+    /// Like [`Self::first_from`], and caches the leaves only on request.
+    pub fn seek_key(&self, key: &[u8], caches: bool) -> Result<Option<Found>, ReadError> {
         self.seek(&Seek {
+            caches,
             before: &|found, _| found < key,
             begins_before: &|first_key, _| first_key <= key,
         })
@@ -201,7 +209,7 @@ impl TableReader {
 
     fn seek_below(&self, root: Root, seek: &Seek<'_>) -> Result<Option<Found>, ReadError> {
         let Some(depth) = root.depth.checked_sub(1) else {
-            let entries = self.entries_at(BlockKind::Entries, root.handle)?;
+            let entries = self.load(BlockKind::Entries, root.handle, |_| seek.caches)?;
             let slot = entries.partition_point(seek.before);
             return Ok((slot < entries.len()).then_some((entries, slot)));
         };

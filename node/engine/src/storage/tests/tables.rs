@@ -196,13 +196,20 @@ fn large_run_finds_every_key() {
 }
 
 #[test]
-fn look_ups_of_absent_keys_cache_no_leaves() {
+fn scans_and_absent_keys_cache_no_leaves() {
     let files = files();
     let index = sample::index(&sample::records(0, 2_000, 500));
     let run = run(&files, &index);
     for key in index.keys() {
         assert_eq!(run.get(&[key.as_slice(), b"\xff"].concat()).unwrap(), None);
     }
+    let mut scanned = Vec::new();
+    let mut visit = |key: &[u8], _: &[u8]| {
+        scanned.push(key.to_vec());
+        std::ops::ControlFlow::Continue(())
+    };
+    run.scan_from(&[], &mut visit).unwrap();
+    assert!(scanned.iter().eq(index.keys()));
     let after_absent = files.cache().bytes();
     assert!(index.keys().all(|key| run.get(key).unwrap().is_some()));
     assert!(files.cache().bytes() > 10 * after_absent, "{after_absent} bytes for absent keys");
