@@ -1,0 +1,93 @@
+//! The background tasks of a member.
+
+use std::sync::Arc;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+use reckon_base::limits;
+use reckon_base::offload::Offload;
+use reckon_log::LogStore;
+use reckon_log::files::Disk;
+use tokio::sync::watch;
+
+use super::{Member, Options};
+use crate::compactor::Compactor;
+use crate::intake::Intake;
+use crate::repairer::Repairer;
+use crate::state_machine::Applied;
+use crate::{RaftCore, checkpointer};
+
+impl Member {
+    /// Starts the background tasks of a member. Each ends with the member, or reports why the node has to stop.
+    pub(super) fn start_upkeep(
+        &self,
+        options: &Options,
+        repairer: Repairer,
+        failed: watch::Sender<Option<String>>,
+    ) {
+        let disk = Arc::clone(&options.disk);
+        tokio::spawn(watch_disk(disk, self.offload.clone(), Arc::clone(&self.intake)));
+        tokio::spawn(release_applied(self.log.clone(), self.applied.clone()));
+        tokio::spawn(write_in_place_while_sole_voter(self.raft.clone(), self.log.clone()));
+        tokio::spawn(self.levels.clone().run());
+        tokio::spawn(checkpointer::run(
+            self.raft.clone(),
+            Arc::clone(&self.engine),
+            self.proposer.clone(),
+            Arc::clone(&self.intake),
+            self.applied.clone(),
+            options.checkpointer,
+        ));
+        let compactor = Compactor {
+            store: self.store.clone(),
+            engine: Arc::clone(&self.engine),
+            intake: Arc::clone(&self.intake),
+            offload: self.offload.clone(),
+            rewriting: Arc::clone(&repairer.fetcher.rewriting),
+            checkpoints: self.checkpoints.clone(),
+            reclaim_after: options.reclaim_after,
+            metrics: options.metrics.clone(),
+            failed: failed.clone(),
+        };
+        tokio::spawn(compactor.run());
+        tokio::spawn(repairer.run(self.raft.clone(), Arc::clone(&self.engine), failed));
+    }
+}
+
+/// Samples the free space of the log's disk periodically. A full disk in the middle of a write would end the node. So
+/// appends are refused earlier, while votes, membership changes and entries in flight still fit.
+async fn watch_disk(disk: Arc<dyn Disk>, offload: Offload, intake: Arc<Intake>) {
+    loop {
+        let disk = Arc::clone(&disk);
+        if let Ok(space) = offload.run(move || disk.space()).await {
+            intake.set_disk(space);
+        }
+        tokio::time::sleep(limits::DISK_SAMPLE_INTERVAL).await;
+    }
+}
+
+/// Lets the log block Raft's core while no other voter waits for this member.
+async fn write_in_place_while_sole_voter(raft: RaftCore, log: LogStore) {
+    let mut metrics = raft.server_metrics();
+    drop(raft);
+    loop {
+        let is_sole = {
+            let current = metrics.borrow_watched();
+            current.membership_config.voter_ids().eq([current.id])
+        };
+        log.set_in_place_bytes_max(if is_sole { limits::WRITE_IN_PLACE_BYTES_MAX } else { 0 });
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Reports the applied index to the log's cache: only replication still needs the entries up to there.
+async fn release_applied(log: LogStore, mut applied: watch::Receiver<Applied>) {
+    while applied.changed().await.is_ok() {
+        let next_index = applied.borrow_and_update().next_index;
+        if let Some(index) = next_index.checked_sub(1) {
+            log.set_applied(index);
+        }
+        tokio::time::sleep(limits::APPLIED_LOOK_INTERVAL).await;
+    }
+}
