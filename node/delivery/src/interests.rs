@@ -43,13 +43,6 @@ impl Interests {
         self.len() == 0
     }
 
-    /// Notifies all tasks that are interested in any of these records.
-    pub fn notify(&self, records: &[RecordView]) {
-        let mut round = self.begin_round();
-        self.find(records, &mut round);
-        round.finish();
-    }
-
     fn begin_round(&self) -> Round {
         self.0.lock().begin_round()
     }

@@ -95,6 +95,18 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn only_the_default_timeout_restarts_with_each_step() {
+        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let mut metadata = MetadataMap::new();
+        let default = StepDeadline::of(&metadata, 5 * second);
+        metadata.insert("grpc-timeout", "5S".parse().unwrap());
+        let asked = StepDeadline::of(&metadata, 5 * second);
+        tokio::time::advance(4 * second).await;
+        assert_eq!(default.next(), start + 9 * second);
+        assert_eq!(asked.next(), start + 5 * second - ANSWER_TIME_MAX);
+    }
+
     #[test]
     fn valid_timeouts_are_parsed_and_others_ignored() {
         let check =

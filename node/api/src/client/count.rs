@@ -40,7 +40,7 @@ impl Client {
         self.scan_in_parts(request, rpc!(streams.any), progress).await
     }
 
-    async fn scan_in_parts<M: Scan, A>(
+    async fn scan_in_parts<M: AnsweredInParts, A>(
         &self,
         mut request: M,
         send: impl Fn(NodeChannel, Request<M>) -> A,
@@ -66,7 +66,7 @@ impl Client {
 }
 
 /// A request whose answer may come in parts.
-trait Scan: Clone {
+trait AnsweredInParts: Clone {
     type Answer;
 
     /// Limits the request to the rest of the state that the answer reflects, and returns the end of that state. `None`:
@@ -75,9 +75,9 @@ trait Scan: Clone {
     fn add(answer: &mut Self::Answer, part: Self::Answer);
 }
 
-macro_rules! scan {
+macro_rules! answered_in_parts {
     ($request:ident, $answer:ident, |$all:ident, $part:ident| $add:expr) => {
-        impl Scan for v1::$request {
+        impl AnsweredInParts for v1::$request {
             type Answer = v1::$answer;
 
             fn continue_after(&mut self, answer: &v1::$answer) -> Option<u64> {
@@ -100,5 +100,7 @@ macro_rules! scan {
     };
 }
 
-scan!(CountRequest, CountResponse, |all, part| all.events += part.events);
-scan!(AnyRequest, AnyResponse, |all, part| (all.any, all.position) = (part.any, part.position));
+answered_in_parts!(CountRequest, CountResponse, |all, part| all.events += part.events);
+answered_in_parts!(AnyRequest, AnyResponse, |all, part| {
+    (all.any, all.position) = (part.any, part.position);
+});

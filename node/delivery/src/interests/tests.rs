@@ -19,6 +19,13 @@ use super::*;
 /// One event, by its type and tags.
 type Event = (&'static str, Vec<&'static str>);
 
+/// Runs one round of the dispatcher.
+fn notify(interests: &Interests, records: &[RecordView]) {
+    let mut round = interests.begin_round();
+    interests.find(records, &mut round);
+    round.finish();
+}
+
 fn record(stream_id: &str, events: &[Event]) -> RecordView {
     let drafts: Vec<_> = events
         .iter()
@@ -53,7 +60,7 @@ fn only_interested_tasks_are_notified() {
     let tags = register(Interest::Tags(names(&["x", "y"])));
     let all = [&everything, &with_system, &stream, &other, &notices, &types, &tags];
     let notified = |records: &[RecordView]| {
-        interests.notify(records);
+        notify(&interests, records);
         all.map(was_notified)
     };
     assert_eq!(
@@ -92,7 +99,7 @@ fn dropped_registrations_leave_no_entries() {
     }
     assert_eq!(interests.len(), 1);
     assert_eq!(interests.0.lock().names(), 1);
-    interests.notify(&[record("a", &[("t", vec!["x"])])]);
+    notify(&interests, &[record("a", &[("t", vec!["x"])])]);
     assert!(was_notified(&kept));
     drop(kept);
     assert!(interests.is_empty());
@@ -216,7 +223,7 @@ proptest! {
         registered.retain(|(_, _, stays)| *stays);
         let records: Vec<_> =
             appends.iter().map(|(stream_id, events)| record(stream_id, events)).collect();
-        interests.notify(&records);
+        notify(&interests, &records);
         for (registered, interest, _) in &registered {
             let expected =
                 appends.iter().any(|(stream_id, events)| wants(interest, stream_id, events));

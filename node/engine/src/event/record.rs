@@ -244,25 +244,32 @@ impl RecordView {
     /// A copy of the record without its first events; `None` if none would remain.
     pub fn without_first_events(&self, events: u32) -> Option<Self> {
         let left = self.events.checked_sub(events).filter(|left| *left > 0)?;
-        let mut buf = Vec::with_capacity(self.bytes.len());
-        buf.extend_from_slice(self.prefix());
-        put_prefixed(&mut buf, self.stream_bytes());
-        put_varint(&mut buf, u64::from(left));
-        for span in self.spans().skip(events as usize) {
-            put_prefixed(&mut buf, self.event_bytes(span));
-        }
-        Some(Self::new(buf.into()).expect("events that `new` checked make a record"))
+        let buf = self.encode_with(self.spans().skip(events as usize), left, self.bytes.len());
+        Some(Self::new(buf).expect("events that `new` checked make a record"))
     }
 
     /// A copy of the record with only the event at this span.
     pub(crate) fn with_only(&self, span: EventSpan) -> Self {
-        let mut buf =
-            Vec::with_capacity(self.events_start as usize + span.bytes() + size_of::<u32>());
+        let capacity = self.events_start as usize + span.bytes() + size_of::<u32>();
+        let buf = self.encode_with([span], 1, capacity);
+        Self::from_encoded(buf, self.stream_len as usize, 1, self.plain_names)
+    }
+
+    /// Encodes the record with some of its events.
+    fn encode_with(
+        &self,
+        spans: impl IntoIterator<Item = EventSpan>,
+        events: u32,
+        capacity: usize,
+    ) -> Bytes {
+        let mut buf = Vec::with_capacity(capacity);
         buf.extend_from_slice(self.prefix());
         put_prefixed(&mut buf, self.stream_bytes());
-        put_varint(&mut buf, 1);
-        put_prefixed(&mut buf, self.event_bytes(span));
-        Self::from_encoded(buf.into(), self.stream_len as usize, 1, self.plain_names)
+        put_varint(&mut buf, u64::from(events));
+        for span in spans {
+            put_prefixed(&mut buf, self.event_bytes(span));
+        }
+        buf.into()
     }
 
     /// The id of an event, without decoding the rest.

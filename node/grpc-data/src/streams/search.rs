@@ -66,6 +66,7 @@ pub(super) struct Search<'a> {
     part_end: Option<Instant>,
     /// For a second scan, if the filter has to parse every event.
     costly_filter: Option<v1::Filter>,
+    second: Option<Arc<Scan>>,
     /// The positions that each of two scans examines next.
     slice: u64,
     opened: Opened,
@@ -122,6 +123,7 @@ impl<'a> Search<'a> {
             deadline,
             part_end,
             costly_filter,
+            second: None,
             slice: 1,
             opened,
         })
@@ -138,31 +140,9 @@ impl<'a> Search<'a> {
         let (Tallied { events, rest }, end) =
             self.step(&scan, move |scan, it| tally(scan, it, in_parts)).await?;
         (answer.events, answer.continue_at) = (events, (end < scan.positions().end).then_some(end));
-        let mut second = None;
-        for mut range in rest {
-            while !range.is_empty() {
-                if range.end - range.start > 2 * limits::SCAN_SLICE_POSITIONS_MAX
-                    && self.costly_filter.is_some()
-                {
-                    let mut other = Scan::clone(&scan);
-                    other.filter = self.admission.compile_filter(self.costly_filter.take()).await?;
-                    second = Some(Arc::new(other));
-                }
-                let counted = match &second {
-                    Some(second) => self.count_slices(&scan, second, range.clone()).await?,
-                    None => self.count_step(&scan, range.clone()).await?,
-                };
-                answer.events += counted.events;
-                for scan in [&scan].into_iter().chain(&second) {
-                    answer.filter_failures =
-                        v1::FilterFailures::sum(answer.filter_failures, scan.take_failures());
-                }
-                range.start = counted.next.unwrap_or(range.end);
-                if range.end == end && !range.is_empty() && self.is_part_complete() {
-                    answer.continue_at = Some(range.start);
-                    break;
-                }
-            }
+        for range in rest {
+            let may_stop = range.end == end;
+            self.count_range(range, may_stop, &mut answer).await?;
         }
         answer.removed = self.removed().await?;
         Ok(answer)
@@ -182,6 +162,43 @@ impl<'a> Search<'a> {
         let (any, filter_failures) = (position.is_some(), scan.take_failures());
         let removed = self.removed().await?;
         Ok(v1::AnyResponse { any, position, removed, next_position, filter_failures, continue_at })
+    }
+
+    /// Adds the events of a range to the answer. With `may_stop`, the end of the part leaves the rest to the next one.
+    async fn count_range(
+        &mut self,
+        mut range: Range<u64>,
+        may_stop: bool,
+        answer: &mut v1::CountResponse,
+    ) -> Result<(), Status> {
+        let first = Arc::clone(&self.opened.scan);
+        while !range.is_empty() {
+            let second = self.second_scan(&range).await?;
+            let counted = match &second {
+                Some(second) => self.count_slices(&first, second, range.clone()).await?,
+                None => self.count_step(&first, range.clone()).await?,
+            };
+            answer.events += counted.events;
+            let failures = [&first].into_iter().chain(&second).map(|it| it.take_failures());
+            answer.filter_failures = failures.fold(answer.filter_failures, v1::FilterFailures::sum);
+            range.start = counted.next.unwrap_or(range.end);
+            if may_stop && !range.is_empty() && self.is_part_complete() {
+                answer.continue_at = Some(range.start);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The scan for a second thread. It begins with the first long range, if the filter is costly.
+    async fn second_scan(&mut self, range: &Range<u64>) -> Result<Option<Arc<Scan>>, Status> {
+        let is_long = range.end - range.start > 2 * limits::SCAN_SLICE_POSITIONS_MAX;
+        if let Some(filter) = self.costly_filter.take_if(|_| is_long) {
+            let mut second = Scan::clone(&self.opened.scan);
+            second.filter = self.admission.compile_filter(Some(filter)).await?;
+            self.second = Some(Arc::new(second));
+        }
+        Ok(self.second.clone())
     }
 
     /// Counts the first two slices of a range on two threads. Each has its own filter, which records its failures.

@@ -152,7 +152,7 @@ impl Expression {
             return Err(ExpressionError::invalid(0, reason));
         }
         let nodes = tree::size(&root).nodes as u64;
-        Ok(Self { comparisons: Comparisons::of(&root), root, regexes, nodes, invalid_constant })
+        Ok(Self { comparisons: None, root, regexes, nodes, invalid_constant })
     }
 
     /// Whether the expression returns `true` for the event. A missing field, a value of another type and every other
