@@ -18,7 +18,7 @@ use super::page::Direction;
 use super::recent_look_ups::RecentLookUps;
 use super::snapshots::SnapshotList;
 use crate::event::RecordView;
-use crate::storage::{KeyEntries, Sealed, SealedLayer, keys};
+use crate::storage::{KeyEntries, Probe, Sealed, SealedLayer, keys};
 
 /// Layers in the order of positions: the sealed layers, then the frozen overlays. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -165,7 +165,7 @@ impl Layers {
         ids.sort_unstable_by_key(|id| u128::from_be_bytes(*id));
         ids.dedup();
         let keys: Vec<_> = ids.iter().map(keys::event_id).collect();
-        let mut absent: Vec<_> = keys.iter().map(<[u8; 17]>::as_slice).collect();
+        let mut absent: Vec<_> = keys.iter().map(|key| Probe::new(key)).collect();
         for SealedLayer { run, .. } in &self.sealed.layers {
             let may_have_any = ids.iter().any(|id| run.may_have_id(id).unwrap_or(true));
             if may_have_any && run.retain_absent(&mut absent).is_err() {
@@ -173,7 +173,7 @@ impl Layers {
             }
         }
         let mut absent = absent.into_iter().peekable();
-        ids.retain(|id| absent.next_if(|key| key.ends_with(id)).is_none());
+        ids.retain(|id| absent.next_if(|probe| probe.key().ends_with(id)).is_none());
         ids
     }
 

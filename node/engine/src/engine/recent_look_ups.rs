@@ -8,7 +8,7 @@ use twox_hash::XxHash3_64;
 
 use super::error::ReadError;
 use super::head::Head;
-use crate::storage::RunReader;
+use crate::storage::{Probe, RunReader};
 
 /// More than the new names of all commands between their preparation and apply. They take 1.5 MiB.
 const SLOTS: usize = 8 << 10;
@@ -79,9 +79,10 @@ impl RecentLookUps {
         let is_unknown =
             |key: &Vec<u8>| self.slot(key).is_some_and(|slot| slot.lock().key() != key);
         let unknown: Vec<_> = keys.filter(is_unknown).collect();
-        let mut absent: Vec<_> = unknown.iter().map(Vec::as_slice).collect();
+        let mut absent: Vec<_> = unknown.iter().map(|key| Probe::new(key)).collect();
         if absent.len() > 1 && runs.all(|run| run.retain_absent(&mut absent).is_ok()) {
-            for (key, slot) in absent.into_iter().filter_map(|key| Some((key, self.slot(key)?))) {
+            let keys = absent.iter().map(Probe::key);
+            for (key, slot) in keys.filter_map(|key| Some((key, self.slot(key)?))) {
                 slot.lock().set(key, None);
             }
         }

@@ -180,6 +180,16 @@ impl Entries {
     }
 }
 
+/// The first bytes of a key as a number. Keys with different prefixes are in the order of these.
+pub(super) fn key_prefix(key: &[u8]) -> u128 {
+    if let Some(first) = key.first_chunk() {
+        return u128::from_be_bytes(*first);
+    }
+    let mut padded = [0; size_of::<u128>()];
+    padded[..key.len()].copy_from_slice(key);
+    u128::from_be_bytes(padded)
+}
+
 /// Reads an entry and returns its key.
 fn read_entry<'a>(reader: &mut Reader<'a>) -> Option<&'a [u8]> {
     let key_bytes = usize::try_from(reader.varint().ok()?).ok()?;

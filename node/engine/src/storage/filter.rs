@@ -107,7 +107,7 @@ impl FilterBuilder {
         let mut bits = vec![0; blocks * BLOCK_BYTES];
         for hash in self.hashes.drain(..) {
             let block = block_of(hash, blocks);
-            for (word, mask) in word_masks(hash).enumerate() {
+            for (word, mask) in word_masks(hash).into_iter().enumerate() {
                 let at = block * BLOCK_BYTES + word * size_of::<u32>();
                 for (byte, mask) in bits[at..].iter_mut().zip(mask.to_le_bytes()) {
                     *byte |= mask;
@@ -126,15 +126,45 @@ pub(super) const fn check_page(bits: &[u8]) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// Whether a [checked](check_page) page may contain a key.
-pub(super) fn may_contain(bits: &[u8], key: &[u8]) -> bool {
-    let hash = XxHash3_64::oneshot(key);
-    let start = block_of(hash, bits.len() / BLOCK_BYTES) * BLOCK_BYTES;
-    let words = bits[start..start + BLOCK_BYTES].as_chunks::<4>().0;
-    // Without a branch, the processor can begin the next test before this block has arrived.
-    let missing =
-        words.iter().zip(word_masks(hash)).map(|(word, mask)| !u32::from_le_bytes(*word) & mask);
-    missing.fold(0, |all, bits| all | bits) == 0
+/// The part of a page that decides about a key.
+pub(super) type FilterBlock = [u8; BLOCK_BYTES];
+
+/// A block that all keys pass, or none.
+pub(super) const fn uniform_block(passes: bool) -> &'static FilterBlock {
+    if passes { &[u8::MAX; BLOCK_BYTES] } else { &[0; BLOCK_BYTES] }
+}
+
+/// A key with its hash, to be tested against many filters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Probe<'a> {
+    key: &'a [u8],
+    hash: u64,
+    masks: [u32; WORDS],
+}
+
+impl<'a> Probe<'a> {
+    /// The probe of a [filter key](super::keys::filter_key).
+    pub fn new(key: &'a [u8]) -> Self {
+        let hash = XxHash3_64::oneshot(key);
+        Self { key, hash, masks: word_masks(hash) }
+    }
+
+    /// The filter key.
+    pub const fn key(&self) -> &'a [u8] {
+        self.key
+    }
+
+    /// Its block in a [checked](check_page) page. Does not read the page.
+    pub(super) fn block_in<'p>(&self, page: &'p [u8]) -> &'p FilterBlock {
+        let blocks = page.as_chunks().0;
+        &blocks[block_of(self.hash, blocks.len())]
+    }
+
+    /// Whether its block may contain the key. `false` is certain.
+    pub(super) fn passes(&self, block: &FilterBlock) -> bool {
+        let words = block.as_chunks().0.iter().map(|word| u32::from_le_bytes(*word));
+        words.zip(self.masks).fold(0, |missing, (word, mask)| missing | (!word & mask)) == 0
+    }
 }
 
 /// The upper half of the hash selects the block.
@@ -143,9 +173,9 @@ const fn block_of(hash: u64, blocks: usize) -> usize {
 }
 
 /// The lower half of the hash selects one bit of each word.
-fn word_masks(hash: u64) -> impl Iterator<Item = u32> {
+fn word_masks(hash: u64) -> [u32; WORDS] {
     let lower = hash as u32;
-    SALTS.into_iter().map(move |salt| 1 << (lower.wrapping_mul(salt) >> 27))
+    SALTS.map(|salt| 1 << (lower.wrapping_mul(salt) >> 27))
 }
 
 #[cfg(test)]

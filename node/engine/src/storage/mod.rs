@@ -40,7 +40,7 @@ pub use checkpoint::{Checkpoint, CorruptCheckpoint, FileMeta, LogPosition, Recor
 pub use error::{ReadError, WriteError};
 pub use fence::Fence;
 pub use files::Files;
-pub use filter::FixedFilter;
+pub use filter::{FixedFilter, Probe};
 pub use guard::Poison;
 pub use identity::{FORMAT_VERSION, Identity, Origin};
 pub use records::{Amount, RecordsEntries, RecordsReader, RecordsSummary, RecordsWriter};

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::super::error::ReadError;
 use super::super::files::Files;
+use super::super::filter::Probe;
 use super::super::keys;
 use super::super::table::{Kind, Scan, TableReader};
 use super::MISSING_EVENTS;
@@ -51,8 +52,8 @@ impl RunReader {
     }
 
     /// Removes the filter keys that the run may contain. Faster than [`Self::may_contain`] for each.
-    pub fn retain_absent(&self, filter_keys: &mut Vec<&[u8]>) -> Result<(), ReadError> {
-        self.table.retain_absent(filter_keys)
+    pub fn retain_absent(&self, probes: &mut Vec<Probe<'_>>) -> Result<(), ReadError> {
+        self.table.retain_absent(probes)
     }
 
     /// Whether the event id is within the bounds of the run's ids. `false` is certain. Reads only the footer.

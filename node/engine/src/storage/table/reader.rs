@@ -15,7 +15,7 @@ use super::super::cache::{Block, BlockCache};
 use super::super::entries::Entries;
 use super::super::error::ReadError;
 use super::super::files::Files;
-use super::super::filter;
+use super::super::filter::{self, FilterBlock, Probe};
 use super::super::handles::Handles;
 use super::super::reports::DamageReports;
 use super::super::volume::{Volume, VolumeFile};
@@ -54,16 +54,6 @@ pub(in super::super) struct TableReader {
     number: u64,
     footer: OnceLock<Footer>,
     filter: RwLock<ResidentFilter>,
-}
-
-/// Where the filter of a key is.
-#[derive(Clone, Copy)]
-enum FilterPlace<'a> {
-    Page(&'a [u8]),
-    /// In a part of the tree that is not resident.
-    Below(Root),
-    /// There is none: whether the table may contain the key.
-    Decided(bool),
 }
 
 impl TableReader {
@@ -141,19 +131,20 @@ impl TableReader {
 
     /// Whether the filter may contain a key. `false` is certain. Always `true` if the table has no filter.
     pub fn may_contain(&self, filter_key: &[u8]) -> Result<bool, ReadError> {
-        let resident = self.filter.read();
-        self.test(self.find_filter(&resident, filter_key)?, filter_key)
+        let (resident, probe) = (self.filter.read(), Probe::new(filter_key));
+        Ok(probe.passes(self.filter_block(&resident, &probe)?))
     }
 
-    /// Removes the keys that the filter may contain. It finds all pages before it reads one, so that the processor waits
-    /// for the memory of many at the same time.
-    pub fn retain_absent(&self, filter_keys: &mut Vec<&[u8]>) -> Result<(), ReadError> {
-        let resident = self.filter.read();
-        let places = filter_keys.iter().map(|key| self.find_filter(&resident, key));
-        let places: Vec<_> = places.collect::<Result<_, _>>()?;
-        let tests = places.into_iter().zip(&*filter_keys).map(|(place, key)| self.test(place, key));
-        let mut may_contain = tests.collect::<Result<Vec<_>, _>>()?.into_iter();
-        filter_keys.retain(|_| may_contain.next() == Some(false));
+    /// Removes the keys that the filter may contain.
+    pub fn retain_absent(&self, probes: &mut Vec<Probe<'_>>) -> Result<(), ReadError> {
+        let (resident, mut found) = (self.filter.read(), Vec::with_capacity(probes.len()));
+        for probe in &*probes {
+            found.push(self.filter_block(&resident, probe)?);
+        }
+        // Few blocks are in the processor's cache. In a loop that only copies, it waits for many at the same time.
+        let copies: Vec<FilterBlock> = found.into_iter().copied().collect();
+        let mut blocks = copies.iter();
+        probes.retain(|probe| blocks.next().is_some_and(|block| !probe.passes(block)));
         Ok(())
     }
 
@@ -239,13 +230,15 @@ impl TableReader {
         Ok(Some(handle))
     }
 
-    fn find_filter<'a>(
+    /// The block of the filter that decides about a key. A resident block is not read yet.
+    #[inline]
+    fn filter_block<'a>(
         &self,
         resident: &'a ResidentFilter,
-        key: &[u8],
-    ) -> Result<FilterPlace<'a>, ReadError> {
+        probe: &Probe<'_>,
+    ) -> Result<&'a FilterBlock, ReadError> {
         let Some(mut at) = self.footer()?.filter_root else {
-            return Ok(FilterPlace::Decided(true));
+            return Ok(filter::uniform_block(true));
         };
         let mut part = resident.root.get();
         if part.is_none() {
@@ -253,32 +246,30 @@ impl TableReader {
         }
         loop {
             let index = match part {
-                None => return Ok(FilterPlace::Below(at)),
-                Some(FilterPart::Page(bits)) => return Ok(FilterPlace::Page(bits)),
+                None => return self.passes_below(at, probe).map(filter::uniform_block),
+                Some(FilterPart::Page(bits)) => return Ok(probe.block_in(bits)),
                 Some(FilterPart::Index(index)) => index,
             };
-            let Some(slot) = index.find(key) else { return Ok(FilterPlace::Decided(false)) };
+            let Some(slot) = index.find(probe.key()) else {
+                return Ok(filter::uniform_block(false));
+            };
             part = index.below[slot].get();
-            if !matches!(part, Some(FilterPart::Page(_))) {
-                let handle = self.address(&index.entries, slot, at.handle)?;
-                at = Root { handle, depth: at.depth - 1 };
-            }
-            if part.is_none() {
-                part = self.make_resident(resident, &index.below[slot], at)?;
+            match part {
+                Some(FilterPart::Page(_)) => {}
+                Some(FilterPart::Index(below)) => at = below.root,
+                None => {
+                    let handle = self.address(&index.entries, slot, at.handle)?;
+                    at = Root { handle, depth: at.depth - 1 };
+                    part = self.make_resident(resident, &index.below[slot], at)?;
+                }
             }
         }
     }
 
-    #[inline]
-    fn test(&self, place: FilterPlace<'_>, key: &[u8]) -> Result<bool, ReadError> {
-        Ok(match place {
-            FilterPlace::Page(bits) => filter::may_contain(bits, key),
-            FilterPlace::Decided(may_contain) => may_contain,
-            FilterPlace::Below(root) => match self.leaf_of(root, key)? {
-                Some(leaf) => filter::may_contain(&self.filter_at(leaf)?, key),
-                None => false,
-            },
-        })
+    /// Tests a key against a part of the filter that is not resident.
+    fn passes_below(&self, root: Root, probe: &Probe<'_>) -> Result<bool, ReadError> {
+        let Some(leaf) = self.leaf_of(root, probe.key())? else { return Ok(false) };
+        Ok(probe.passes(probe.block_in(&self.filter_at(leaf)?)))
     }
 
     /// Reads a part of the filter into its place. `None`: the cache has no room for it.
@@ -293,11 +284,12 @@ impl TableReader {
         }
         let (bytes, part) = if at.depth == 0 {
             let bits = self.filter_at(at.handle)?;
-            (bits.len(), FilterPart::Page(bits))
+            // With the header of its block, jemalloc would give a full page 5 KiB, and not align it to cache lines.
+            (bits.len(), FilterPart::Page(bits[..].into()))
         } else {
             let entries = self.entries_at(BlockKind::Index, at.handle)?;
             let bytes = FilterIndex::memory_bytes(&entries);
-            (bytes, FilterPart::Index(Box::new(FilterIndex::new(entries))))
+            (bytes, FilterPart::Index(Box::new(FilterIndex::new(at, entries))))
         };
         // Another thread may have been faster.
         if place.set(part).is_ok() {

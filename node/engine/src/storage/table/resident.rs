@@ -4,9 +4,8 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
-
-use super::super::entries::Entries;
+use super::super::entries::{Entries, key_prefix};
+use super::footer::Root;
 
 /// The parts of one filter that were needed so far, as far as the cache had room for them.
 #[derive(Debug, Default)]
@@ -19,24 +18,25 @@ pub(super) struct ResidentFilter {
 /// A node of the tree of a filter.
 #[derive(Debug)]
 pub(super) enum FilterPart {
-    Page(Bytes),
+    Page(Box<[u8]>),
     Index(Box<FilterIndex>),
 }
 
 /// An index block, with the parts below it.
 #[derive(Debug)]
 pub(super) struct FilterIndex {
+    pub root: Root,
     pub entries: Arc<Entries>,
-    /// The [`prefix`] of each key.
+    /// The [`key_prefix`] of each key.
     prefixes: Box<[u128]>,
     pub below: Box<[OnceLock<FilterPart>]>,
 }
 
 impl FilterIndex {
-    pub fn new(entries: Arc<Entries>) -> Self {
+    pub fn new(root: Root, entries: Arc<Entries>) -> Self {
         let slots = 0..entries.len();
-        let prefixes = slots.clone().map(|slot| prefix(entries.entry(slot).0)).collect();
-        Self { entries, prefixes, below: slots.map(|_| OnceLock::new()).collect() }
+        let prefixes = slots.clone().map(|slot| key_prefix(entries.entry(slot).0)).collect();
+        Self { root, entries, prefixes, below: slots.map(|_| OnceLock::new()).collect() }
     }
 
     /// The memory of an index with these entries, without the parts below it.
@@ -46,7 +46,7 @@ impl FilterIndex {
 
     /// The slot of the last entry whose key is at or below `key`.
     pub fn find(&self, key: &[u8]) -> Option<usize> {
-        let wanted = prefix(key);
+        let wanted = key_prefix(key);
         let slot = self.prefixes.partition_point(|first| *first <= wanted).checked_sub(1)?;
         if self.prefixes[slot] < wanted {
             return Some(slot);
@@ -55,21 +55,12 @@ impl FilterIndex {
     }
 }
 
-/// The first bytes of a key as a number. Keys with different prefixes are in the order of these.
-fn prefix(key: &[u8]) -> u128 {
-    if let Some(first) = key.first_chunk() {
-        return u128::from_be_bytes(*first);
-    }
-    let mut padded = [0; size_of::<u128>()];
-    padded[..key.len()].copy_from_slice(key);
-    u128::from_be_bytes(padded)
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::collection::{btree_set, vec};
     use proptest::prelude::*;
 
+    use super::super::super::block::Handle;
     use super::super::super::entries::EntriesBuilder;
     use super::*;
 
@@ -85,9 +76,10 @@ mod tests {
             for key in &keys {
                 builder.push(key, &[]);
             }
-            let entries = Entries::parse(Bytes::copy_from_slice(builder.raw())).unwrap();
+            let entries = Entries::parse(builder.raw().to_vec().into()).unwrap();
             let expected = keys.iter().rposition(|key| *key <= wanted);
-            prop_assert_eq!(FilterIndex::new(Arc::new(entries)).find(&wanted), expected);
+            let root = Root { handle: Handle { offset: 0, bytes: 0 }, depth: 1 };
+            prop_assert_eq!(FilterIndex::new(root, Arc::new(entries)).find(&wanted), expected);
         }
     }
 }

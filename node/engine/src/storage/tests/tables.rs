@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::sample;
 use crate::event::StoredRecord;
+use crate::storage::Probe;
 use crate::storage::records::RecordsJoiner;
 use crate::storage::run::MergedEntries;
 use crate::storage::{Files, RecordsReader, RecordsWriter, RunReader, RunWriter, WriteError, keys};
@@ -226,9 +227,10 @@ fn resident_filter_takes_half_of_the_cache() {
         let others: Vec<_> =
             (0..2_000).map(|number| keys::head(&format!("{number}-other"))).collect();
         let present = index.keys().step_by(50).map(|key| keys::filter_key(key));
-        let mut absent: Vec<_> = present.chain(others.iter().map(Vec::as_slice)).collect();
+        let asked = present.chain(others.iter().map(Vec::as_slice));
+        let mut absent: Vec<_> = asked.map(Probe::new).collect();
         let mut expected = absent.clone();
-        expected.retain(|key| !run.may_contain(key).unwrap());
+        expected.retain(|probe| !run.may_contain(probe.key()).unwrap());
         run.retain_absent(&mut absent).unwrap();
         assert!(absent == expected && absent.len() > 1_900);
         assert_eq!(cache.has_room_for_filters(), is_resident);
