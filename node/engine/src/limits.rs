@@ -144,9 +144,12 @@ pub const GROUP_COMMAND_HEADER_BYTES: usize = 4;
 /// can allocate. A record fits one block, and the events that one append adds to one stream are one record.
 pub const BLOCK_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
 
-/// Adjacent record files are merged up to this size, in bytes. It keeps the number of files low in a large
+/// Adjacent small record files are merged up to this size, in bytes. It keeps the number of files low in a large
 /// store, and each file small enough to be rewritten or fetched quickly.
 pub const RECORDS_FILE_BYTES: u64 = 64 << 20;
+
+/// A record file of this size is not merged: that would copy all its events to save few files.
+pub const RECORDS_JOINED_BYTES_END: u64 = RECORDS_FILE_BYTES / 4;
 
 /// Most positions of a run whose removed events are in memory at once, with two bits each: 32 MiB. To remove the
 /// keys of more events, the run is read several times.

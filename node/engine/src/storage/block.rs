@@ -12,14 +12,14 @@ use std::io;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use lz4_flex::block::{
-    CompressTable, compress_into_with_table, decompress_into, get_maximum_output_size,
+    CompressTable, compress_into_with_table, decompress, get_maximum_output_size,
 };
 
 use crate::limits;
 
 /// Bytes of a block's header.
 pub(super) const HEADER_BYTES: usize = 4 + 4 + 1 + 1 + 4;
-/// The largest block in a file, including the header. Contents that do not compress are stored uncompressed.
+/// The largest block in a file, including the header. Contents that compress poorly are stored uncompressed.
 pub(super) const STORED_BYTES_MAX: usize = HEADER_BYTES + limits::BLOCK_BYTES_MAX;
 /// The part of the header that the checksum covers: everything before the checksum.
 const CHECKED_HEADER_BYTES: usize = HEADER_BYTES - 4;
@@ -29,8 +29,15 @@ const CODEC_PLAIN: u8 = 0;
 const CODEC_ZSTD: u8 = 1;
 /// The codec of new blocks. Measured on blocks from `reckon bench`, against zstd at level -3: it compresses
 /// 1.4 to 1.7 times and decompresses about twice as fast. Records take 21 to 22 % of their raw size instead
-/// of 19 to 20 %, and runs 31 to 39 % instead of 21 to 30 %.
+/// of 19 to 20 %.
 const CODEC_LZ4: u8 = 2;
+
+/// A block is compressed only if that saves its size divided by this number. Random ids and encrypted data save less.
+const SAVING_DIVISOR: usize = 8;
+/// After entries that did not compress, the encoder does not try the next ones: up to the size of the former divided by
+/// this number, and at most [`UNTRIED_BYTES_MAX`]. That bounds the loss if kinds of data alternate.
+const UNTRIED_DIVISOR: usize = 4;
+const UNTRIED_BYTES_MAX: usize = 256 << 10;
 
 /// The contents of a block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,6 +109,9 @@ pub(super) struct Encoder {
     table: CompressTable,
     /// The buffer for a compressed block.
     buffer: Vec<u8>,
+    /// The bytes of entries since the last compressed block, and since the last attempt.
+    plain_bytes: usize,
+    untried_bytes: usize,
 }
 
 impl Encoder {
@@ -115,10 +125,14 @@ impl Encoder {
         out: &mut Vec<u8>,
     ) -> io::Result<Handle> {
         debug_assert!(raw.len() <= limits::BLOCK_BYTES_MAX, "the writer limits the size of blocks");
-        // Filter bits are random, so compression would not reduce them.
-        let compressed = if kind == BlockKind::Filter { raw } else { self.compress(raw)? };
-        let is_smaller = compressed.len() < raw.len();
-        let (codec, stored) = if is_smaller { (CODEC_LZ4, compressed) } else { (CODEC_PLAIN, raw) };
+        let compressed = match kind {
+            BlockKind::Entries => self.compress_entries(raw)?,
+            BlockKind::Index => self.compress(raw)?,
+            // Filter bits are random, so compression would not reduce them.
+            BlockKind::Filter => None,
+        };
+        let (codec, stored) =
+            compressed.map_or((CODEC_PLAIN, raw), |bytes| (CODEC_LZ4, &self.buffer[..bytes]));
         let start = out.len();
         out.put_u32_le(raw.len() as u32);
         out.put_u32_le(stored.len() as u32);
@@ -130,13 +144,25 @@ impl Encoder {
         Ok(Handle { offset, bytes: (out.len() - start) as u32 })
     }
 
-    fn compress(&mut self, raw: &[u8]) -> io::Result<&[u8]> {
+    fn compress_entries(&mut self, raw: &[u8]) -> io::Result<Option<usize>> {
+        self.untried_bytes += raw.len();
+        let mut compressed = None;
+        if self.untried_bytes > UNTRIED_BYTES_MAX.min(self.plain_bytes / UNTRIED_DIVISOR) {
+            (compressed, self.untried_bytes) = (self.compress(raw)?, 0);
+        }
+        self.plain_bytes = if compressed.is_some() { 0 } else { self.plain_bytes + raw.len() };
+        Ok(compressed)
+    }
+
+    /// Compresses into the buffer, and returns the size. `None`: it saves too little.
+    fn compress(&mut self, raw: &[u8]) -> io::Result<Option<usize>> {
         let bytes_max = get_maximum_output_size(raw.len());
         if self.buffer.len() < bytes_max {
             self.buffer.resize(bytes_max, 0);
         }
         let bytes = compress_into_with_table(raw, &mut self.buffer, &mut self.table);
-        bytes.map(|bytes| &self.buffer[..bytes]).map_err(io::Error::other)
+        let bytes = bytes.map_err(io::Error::other)?;
+        Ok((bytes < raw.len() - raw.len() / SAVING_DIVISOR).then_some(bytes))
     }
 }
 
@@ -172,19 +198,18 @@ pub(super) fn decode(kind: BlockKind, offset: u64, bytes: &Bytes) -> Result<Byte
     if header.codec == CODEC_PLAIN {
         return Ok(bytes.slice(HEADER_BYTES..));
     }
-    let mut raw = vec![0; header.raw_bytes];
-    let bytes = match header.codec {
-        CODEC_ZSTD => decompress_zstd(stored, &mut raw).ok(),
-        _ => decompress_into(stored, &mut raw).ok(),
+    let raw = match header.codec {
+        CODEC_ZSTD => decompress_zstd(stored, header.raw_bytes).ok(),
+        _ => decompress(stored, header.raw_bytes).ok(),
     };
-    match bytes.ok_or("the block cannot be decompressed")? {
-        bytes if bytes == header.raw_bytes => Ok(raw.into()),
+    match raw.ok_or("the block cannot be decompressed")? {
+        raw if raw.len() == header.raw_bytes => Ok(raw.into()),
         _ => Err("the decompressed size differs from the block header"),
     }
 }
 
-/// Decompresses into `raw`. Fails if the result does not fit.
-fn decompress_zstd(stored: &[u8], raw: &mut [u8]) -> io::Result<usize> {
+/// Fails if the result is larger than `bytes_max`.
+fn decompress_zstd(stored: &[u8], bytes_max: usize) -> io::Result<Vec<u8>> {
     thread_local! {
         /// It is reused, because creating a decompressor costs more than decompressing a block.
         static DECOMPRESSOR: RefCell<Option<zstd::bulk::Decompressor<'static>>> =
@@ -195,7 +220,7 @@ fn decompress_zstd(stored: &[u8], raw: &mut [u8]) -> io::Result<usize> {
             Some(decompressor) => decompressor,
             None => kept.insert(zstd::bulk::Decompressor::new()?),
         };
-        decompressor.decompress_to_buffer(stored, raw)
+        decompressor.decompress(stored, bytes_max)
     })
 }
 
@@ -229,6 +254,36 @@ mod tests {
             assert_eq!(decode(BlockKind::Entries, 8, &moved.into()).unwrap(), raw);
         }
         assert!(encoded(&text).len() < text.len() / 10);
+    }
+
+    #[test]
+    fn compression_pauses_for_noise_and_resumes() {
+        let (text, mut noise) = (b"{\"amount\":12}".repeat(300), [0; 4096]);
+        blake3::Hasher::new().finalize_xof().fill(&mut noise);
+        let mut encoder = Encoder::default();
+        let mut is_compressed = |raw: &[u8]| {
+            let handle = encoder.encode(BlockKind::Entries, 7, raw, &mut Vec::new()).unwrap();
+            (handle.bytes as usize) < raw.len()
+        };
+        assert!((0..3).all(|_| !is_compressed(&noise)) && is_compressed(&text));
+        assert!((0..1_000).all(|_| !is_compressed(&noise)));
+        assert!(is_compressed(&text.repeat(100)), "a large block is always tried");
+        assert!((0..1_000).all(|_| !is_compressed(&noise)));
+        let untried = (0..1_000).position(|_| is_compressed(&text)).unwrap();
+        assert!((1..=UNTRIED_BYTES_MAX / text.len()).contains(&untried), "{untried}");
+        assert!(is_compressed(&text));
+    }
+
+    #[test]
+    fn wrong_size_in_the_header_is_refused() {
+        let raw = b"{\"amount\":12}".repeat(100);
+        for claimed in [raw.len() / 2, raw.len() - 1, raw.len() + 1] {
+            let (mut block, mut checked) = (encoded(&raw).to_vec(), Vec::new());
+            block[..4].copy_from_slice(&(claimed as u32).to_le_bytes());
+            copy(&block, 7, &mut checked);
+            let error = decode(BlockKind::Entries, 7, &checked.into()).unwrap_err();
+            assert!(error.contains("decompressed"), "{claimed}: {error}");
+        }
     }
 
     #[test]

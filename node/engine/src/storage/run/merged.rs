@@ -5,6 +5,7 @@
 
 use std::cmp::Ordering;
 
+use super::super::entries::key_prefix;
 use super::super::error::ReadError;
 use super::reader::RunEntries;
 
@@ -17,7 +18,10 @@ pub struct MergedEntries {
 
 #[derive(Debug)]
 struct RankedRun {
-    entries: RunEntries,
+    /// Boxed, because the runs change places at nearly each key.
+    entries: Box<RunEntries>,
+    /// The [`key_prefix`] of the current key, which decides most comparisons.
+    prefix: u128,
     /// The age of the run: newer runs have higher ranks.
     rank: usize,
 }
@@ -27,9 +31,10 @@ impl MergedEntries {
     /// and not read yet.
     pub fn new(runs: Vec<RunEntries>) -> Result<Self, ReadError> {
         let mut sources = Vec::with_capacity(runs.len());
-        for (rank, mut entries) in runs.into_iter().enumerate() {
-            if entries.advance()? {
-                sources.push(RankedRun { entries, rank });
+        for (rank, entries) in runs.into_iter().enumerate() {
+            let mut source = RankedRun { entries: Box::new(entries), prefix: 0, rank };
+            if source.advance()? {
+                sources.push(source);
             }
         }
         sources.sort_by(RankedRun::order);
@@ -45,7 +50,7 @@ impl MergedEntries {
     pub fn advance(&mut self) -> Result<(), ReadError> {
         // The next sources may have older values of the same key. They are skipped.
         while let [first, second, ..] = self.sources.as_slice()
-            && first.key() == second.key()
+            && first.compare_keys(second).is_eq()
         {
             self.advance_source(1)?;
         }
@@ -55,7 +60,7 @@ impl MergedEntries {
     /// Advances one source and moves it to its new place in the order. Consecutive keys are often from the
     /// same run, so the search for the new place starts at the old one.
     fn advance_source(&mut self, index: usize) -> Result<(), ReadError> {
-        if !self.sources[index].entries.advance()? {
+        if !self.sources[index].advance()? {
             self.sources.remove(index);
             return Ok(());
         }
@@ -72,7 +77,17 @@ impl RankedRun {
         self.entries.entry().map(|(key, _)| key)
     }
 
+    fn advance(&mut self) -> Result<bool, ReadError> {
+        let has_entry = self.entries.advance()?;
+        self.prefix = self.key().map_or(0, key_prefix);
+        Ok(has_entry)
+    }
+
+    fn compare_keys(&self, other: &Self) -> Ordering {
+        self.prefix.cmp(&other.prefix).then_with(|| self.key().cmp(&other.key()))
+    }
+
     fn order(&self, other: &Self) -> Ordering {
-        self.key().cmp(&other.key()).then(other.rank.cmp(&self.rank))
+        self.compare_keys(other).then(other.rank.cmp(&self.rank))
     }
 }

@@ -88,12 +88,16 @@ impl MergePlan {
     }
 }
 
-/// Groups of adjacent record files that fit one file together, from the oldest on.
+/// Groups of adjacent small record files that fit one file together, from the oldest on.
 fn plan_joins(records: &[RecordsMeta], positions: &Range<u64>) -> Vec<Vec<RecordsMeta>> {
     let mut joins: Vec<Vec<RecordsMeta>> = Vec::new();
     let mut bytes = u64::MAX;
     for meta in records {
         if meta.positions.start < positions.start || meta.positions.end > positions.end {
+            continue;
+        }
+        if meta.file.bytes >= limits::RECORDS_JOINED_BYTES_END {
+            bytes = u64::MAX;
             continue;
         }
         bytes = bytes.saturating_add(meta.file.bytes);
@@ -363,5 +367,9 @@ mod tests {
         assert_eq!(lens(0..90), [5, 3]);
         assert_eq!(lens(20..40), [2]);
         assert_eq!(lens(80..90), [0; 0]);
+
+        all[2] = meta(2, limits::RECORDS_JOINED_BYTES_END);
+        let joins = plan_joins(&all, &(0..90));
+        assert_eq!(joins, [&all[..2], &all[3..8]], "a large file is not copied");
     }
 }
