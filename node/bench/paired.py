@@ -1,29 +1,53 @@
-"""Compares two builds or configurations of Reckon. They run alternately, so that both meet the same machine."""
+"""Compares stores, builds or configurations. They run alternately, so that all meet the same machine."""
 
+import argparse
 import statistics
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TypeVar
 
-from stores import Reckon
+from stores import Reckon, Report
+
+Measure = Callable[[], Report]
+Side = TypeVar("Side")
 
 
-def print_row(options, row, measure, sides):
-    """Measures both sides in each round. Prints their median rates, the median of the rounds' ratios, and its range."""
-    rates = ([], [])
-    for round_number in range(options.rounds):
-        for side in (0, 1) if round_number % 2 else (1, 0):
-            rates[side].append(measure(sides[side])["events_per_second"])
-    ratios = [rate / baseline for rate, baseline in zip(*rates)]
-    print(
-        f"{row} reckon={statistics.median(rates[0]):.0f} baseline={statistics.median(rates[1]):.0f}"
-        f" ratio={statistics.median(ratios):.2f} range={min(ratios):.2f}..{max(ratios):.2f}",
-        flush=True,
+def alternate(rounds: int, sides: Sequence[Measure]) -> list[list[Report]]:
+    """Returns the reports of each side. The order of the sides changes with each round."""
+    reports: list[list[Report]] = [[] for _ in sides]
+    for number in range(rounds):
+        for side in range(len(sides))[:: 1 if number % 2 else -1]:
+            reports[side].append(sides[side]())
+    return reports
+
+
+def describe(label: str, ours: Sequence[float], theirs: Sequence[float]) -> str:
+    """Both medians, and the median and range of the rounds' ratios. The label precedes the second median."""
+    ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
+    return (
+        f"reckon={statistics.median(ours):.0f} {label}{statistics.median(theirs):.0f}"
+        f" ratio={statistics.median(ratios):.2f} range={min(ratios):.2f}..{max(ratios):.2f}"
     )
 
 
-def print_row_of_new_stores(options, baseline, row, nodes, measure):
-    """Starts an empty store for each measurement: the merges of one store would slow down the other."""
+def print_rates(row: str, label: str, sides: Sequence[list[Report]], rate: str = "events_per_second") -> None:
+    """Prints the rates of two sides, and the processor time of their servers for each event or operation."""
+    rates = [[report[rate] for report in side] for side in sides]
+    costs = [statistics.median(1e6 * report["busy_processors"] / report[rate] for report in side) for side in sides]
+    print(f"{row} {describe(label, *rates)} cpu_us={costs[0]:.1f}:{costs[1]:.1f}", flush=True)
 
-    def measure_new_store(side):
-        with Reckon(side, nodes) as reckon:
-            return measure(reckon)
 
-    print_row(options, row, measure_new_store, (options, baseline))
+def print_latencies(row: str, label: str, sides: Sequence[list[Report]]) -> None:
+    medians = [[report["latency_us"]["p50"] for report in side] for side in sides]
+    print(f"{row} p50 {describe(label, *medians)}", flush=True)
+
+
+def print_row(options: argparse.Namespace, row: str, measure: Callable[[Side], Report], sides: Sequence[Side]) -> None:
+    """Compares the first side with the second, its baseline."""
+    print_rates(row, "baseline=", alternate(options.rounds, [partial(measure, side) for side in sides]))
+
+
+def on_new_store(options: argparse.Namespace, nodes: int, measure: Callable[[Reckon], Report]) -> Report:
+    """Starts an empty store for one measurement: the merges of a running store would slow down the other side."""
+    with Reckon(options, nodes) as reckon:
+        return measure(reckon)

@@ -4,14 +4,15 @@ import argparse
 import os
 import re
 import shutil
-import statistics
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
-from stores import Reckon
+import paired
+from stores import Reckon, Report, with_busy_processors
 
 EVENTS_PER_ORDER = 10
 ORDERS_PER_APPEND = 10
@@ -25,8 +26,9 @@ TABLE = """create table events (position bigserial primary key, id uuid unique, 
 INSERT = "insert into events (id, stream, version, type, data) select gen_random_uuid()"
 ORDER = "'bench-' || md5(:order::int::text)"
 
-# Commands per second, for a number of clients.
-Handler = Callable[[int], float]
+# Handles commands for a number of clients.
+Handler = Callable[[int], Report]
+COMMAND_RATE = "operations_per_second"
 
 
 def postgres_programs() -> Path | None:
@@ -46,7 +48,7 @@ def postgres(options: argparse.Namespace, programs: Path, orders: int) -> Iterat
             command = [str(part) for part in (programs / program, *arguments)]
             return subprocess.check_output(command, cwd=folder, user=user, text=True)
 
-        def handle(clients: int) -> float:
+        def handle(clients: int) -> Report:
             share = orders // clients
             Path(folder, "command.sql").write_text(
                 f"\\set order :client_id * {share} + random(0, {share - 1})\n"
@@ -55,7 +57,7 @@ def postgres(options: argparse.Namespace, programs: Path, orders: int) -> Iterat
             )
             load = ("--client", clients, "--time", options.seconds, "--file", "command.sql")
             report = run("pgbench", *address, "--no-vacuum", "--protocol", "prepared", *load)
-            return float(re.findall(r"tps = ([\d.]+)", report)[0])
+            return {COMMAND_RATE: float(re.findall(r"tps = ([\d.]+)", report)[0])}
 
         if user:
             shutil.chown(folder, user)
@@ -69,38 +71,21 @@ def postgres(options: argparse.Namespace, programs: Path, orders: int) -> Iterat
             )
             for statement in (TABLE, fill, "vacuum analyze", "checkpoint"):
                 run("psql", *address, "--command", statement)
-            yield handle
+            server = int(Path(folder, "data/postmaster.pid").read_text().split()[0])
+            yield lambda clients: with_busy_processors([server], partial(handle, clients))
         finally:
             run("pg_ctl", "--pgdata", "data", "--mode", "immediate", "stop")
 
 
-def add_orders(reckon: Reckon, existing: int, orders: int) -> float:
-    """Returns events per second."""
+def add_orders(reckon: Reckon, existing: int, orders: int) -> Report:
     load = ("--clients", 32, "--connections", CONNECTIONS, "--operations", orders // ORDERS_PER_APPEND)
-    return float(reckon.bench("orders", "--existing", existing, *load)["events_per_second"])
+    report: Report = reckon.bench("orders", "--existing", existing, *load)
+    return report
 
 
-def handler(reckon: Reckon, orders: int) -> Handler:
-    def handle(clients: int) -> float:
-        report = reckon.bench("commands", "--orders", orders, "--clients", clients, "--connections", CONNECTIONS)
-        return float(report["operations_per_second"])
-
-    return handle
-
-
-def print_row(row: str, rounds: int, clients: int, reckon: Handler, peer: tuple[str, Handler]) -> None:
-    """Prints the median rates of alternating rounds, and the median and range of their ratios."""
-    name, other = peer
-    rates: dict[Handler, list[float]] = {reckon: [], other: []}
-    for number in range(rounds):
-        for side in list(rates)[:: 1 if number % 2 else -1]:
-            rates[side].append(side(clients))
-    ratios = [ours / theirs for ours, theirs in zip(*rates.values(), strict=True)]
-    print(
-        f"{row} reckon={statistics.median(rates[reckon]):.0f} peer={name}:{statistics.median(rates[other]):.0f}"
-        f" ratio={statistics.median(ratios):.2f} range={min(ratios):.2f}..{max(ratios):.2f}",
-        flush=True,
-    )
+def handle_commands(reckon: Reckon, orders: int, clients: int) -> Report:
+    report: Report = reckon.bench("commands", "--orders", orders, "--clients", clients, "--connections", CONNECTIONS)
+    return report
 
 
 def compare(options: argparse.Namespace, wants: Callable[[str], bool]) -> None:
@@ -115,4 +100,5 @@ def compare(options: argparse.Namespace, wants: Callable[[str], bool]) -> None:
     with Reckon(options, 1) as reckon, postgres(options, programs, orders) as table:
         add_orders(reckon, 0, orders)
         for row, clients in rows.items():
-            print_row(row, options.rounds, clients, handler(reckon, orders), ("postgres", table))
+            sides = [partial(handle_commands, reckon, orders, clients), partial(table, clients)]
+            paired.print_rates(row, "peer=postgres:", paired.alternate(options.rounds, sides), COMMAND_RATE)

@@ -13,9 +13,34 @@ import sys
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Callable, Iterable
+from typing import Any
 
 START_SECONDS_MAX = 60
 CLIENT_CONNECTIONS = 8
+
+# The result of a load, with the fields of `reckon bench`, and `busy_processors` of the servers.
+Report = dict[str, Any]
+
+
+def processor_seconds(pid: int) -> float:
+    """The processor time of a process and all its children, also those that have ended."""
+    process = pathlib.Path(f"/proc/{pid}")
+    try:
+        ticks = (process / "stat").read_text().rpartition(")")[2].split()[11:15]
+        children = (process / f"task/{pid}/children").read_text().split()
+    except OSError:
+        return 0
+    return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK") + sum(processor_seconds(int(it)) for it in children)
+
+
+def with_busy_processors(pids: Iterable[int], load: Callable[[], Report]) -> Report:
+    """Runs a load, and adds the mean number of processors that the servers have used meanwhile."""
+    servers = list(pids)
+    began, before = time.monotonic(), sum(map(processor_seconds, servers))
+    report = load()
+    used = sum(map(processor_seconds, servers)) - before
+    return {**report, "busy_processors": used / (time.monotonic() - began)}
 
 
 class Servers:
@@ -46,6 +71,9 @@ class Servers:
         for process in self.processes:
             process.wait()
         self.processes = []
+
+    def measure(self, load):
+        return with_busy_processors((process.pid for process in self.processes), load)
 
     def wait_for(self, what, ready, seconds_max=START_SECONDS_MAX):
         until = time.monotonic() + seconds_max
@@ -181,7 +209,7 @@ class Reckon:
 
     def bench(self, *arguments, seconds=None):
         seconds = [] if "--operations" in arguments or "--events" in arguments else ["--seconds", seconds or self.options.seconds]
-        return self.cli(self.leader, "bench", *arguments, *seconds)
+        return self.servers.measure(lambda: self.cli(self.leader, "bench", *arguments, *seconds))
 
     def metric(self, name):
         """A metric of the leader, summed over all labels."""
@@ -275,8 +303,12 @@ class Peer:
         self.url = "127.0.0.1:9000"
         self.servers.wait_for("tephra", lambda: listens(9000))
 
-    def appends(self, clients, batch=1):
-        """Operations per second (events, with several events per operation), and the median latency in microseconds."""
+    def appends(self, clients, batch):
+        """Measures appends to an empty store."""
+        with self:
+            return self.servers.measure(lambda: self.run_load(clients, batch))
+
+    def run_load(self, clients, batch):
         seconds = self.options.seconds
         if self.name == "tephra":
             command = [self.bin / "tephraload", self.url, clients, batch, seconds]
@@ -291,7 +323,7 @@ class Peer:
         median = re.search(r"p50=(\d+)us", done.stdout)
         if done.returncode != 0 or not rate or not median:
             sys.exit(f"{self.name}: {done.stdout}{done.stderr}")
-        return int(rate.group(1)), int(median.group(1))
+        return {"events_per_second": int(rate.group(1)), "latency_us": {"p50": int(median.group(1))}}
 
 
 def fdatasync(folder):
