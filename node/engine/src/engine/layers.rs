@@ -161,7 +161,11 @@ impl Layers {
         if !self.has_files() {
             return Vec::new();
         }
-        let mut ids: Vec<_> = appended(commands).flat_map(event_ids).collect();
+        let ids = appended(commands).flat_map(event_ids).collect();
+        self.recent.passing_ids(ids, |ids| self.filter_ids(ids))
+    }
+
+    fn filter_ids(&self, mut ids: Vec<[u8; 16]>) -> Vec<[u8; 16]> {
         ids.sort_unstable_by_key(|id| u128::from_be_bytes(*id));
         ids.dedup();
         let keys: Vec<_> = ids.iter().map(keys::event_id).collect();

@@ -1,6 +1,8 @@
 //! Remembers the heads of streams that were found in the sealed files, and index keys that none of them has. A read, the
-//! leader, the prefetch and apply look up the same stream or key, and only the first of them has to search the runs.
+//! leader, the prefetch and apply look up the same stream, key or event ids. Only the first has to search the runs.
 
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -16,10 +18,20 @@ const SLOTS: usize = 8 << 10;
 const KEY_BYTES_MAX: usize = 126;
 /// The filter of a single run is as cheap as a slot.
 const RUNS_MIN: usize = 2;
+/// The number of groups whose event ids are remembered: those in flight.
+const GROUPS: usize = 2;
+/// The number of ids in such a group. Fewer cost little to search, and more would take much memory.
+const GROUP_IDS: RangeInclusive<usize> = 64..=16 << 10;
+
+type EventIds = Vec<[u8; 16]>;
 
 /// Keys that were recently looked up in one set of files. A key replaces the one in its slot.
 #[derive(Debug, Default)]
-pub(super) struct RecentLookUps(OnceLock<Box<[Mutex<Slot>]>>);
+pub(super) struct RecentLookUps {
+    slots: OnceLock<Box<[Mutex<Slot>]>>,
+    /// The ids of the last groups, each with the ids that passed a filter.
+    groups: Mutex<VecDeque<(EventIds, EventIds)>>,
+}
 
 #[derive(Debug)]
 struct Slot {
@@ -88,9 +100,28 @@ impl RecentLookUps {
         }
     }
 
+    /// The ids of a group that pass a filter. `search` finds them, unless they are remembered.
+    pub fn passing_ids(
+        &self,
+        ids: EventIds,
+        search: impl FnOnce(EventIds) -> EventIds,
+    ) -> EventIds {
+        if !GROUP_IDS.contains(&ids.len()) {
+            return search(ids);
+        }
+        if let Some((_, passing)) = self.groups.lock().iter().find(|(all, _)| *all == ids) {
+            return passing.clone();
+        }
+        let passing = search(ids.clone());
+        let mut groups = self.groups.lock();
+        groups.truncate(GROUPS - 1);
+        groups.push_front((ids, passing.clone()));
+        passing
+    }
+
     fn slot(&self, key: &[u8]) -> Option<&Mutex<Slot>> {
         let empty = |_| Mutex::new(Slot { bytes: 0, key: [0; KEY_BYTES_MAX], head: None });
-        let slots = || self.0.get_or_init(|| (0..SLOTS).map(empty).collect());
+        let slots = || self.slots.get_or_init(|| (0..SLOTS).map(empty).collect());
         let index = XxHash3_64::oneshot(key) as usize % SLOTS;
         (1..=KEY_BYTES_MAX).contains(&key.len()).then(|| &slots()[index])
     }
@@ -127,5 +158,21 @@ mod tests {
             assert_eq!([find(number), find(number)], [expected; 2]);
         }
         assert_eq!(searches, 6 * SLOTS);
+    }
+
+    #[test]
+    fn ids_of_last_groups_are_searched_once() {
+        let recent = RecentLookUps::default();
+        let group = |last: u8| -> EventIds { (0..100).chain([last]).map(|it| [it; 16]).collect() };
+        let searches = [1, 2, 1, 2, 3, 1].map(|last| {
+            let mut is_searched = false;
+            let passing = recent.passing_ids(group(last), |mut ids| {
+                is_searched = true;
+                ids.split_off(100)
+            });
+            assert_eq!(passing, [[last; 16]]);
+            is_searched
+        });
+        assert_eq!(searches, [true, true, false, false, true, true]);
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fmt::Debug;
 
+use memchr::memmem::Finder;
+
 use super::page::RecordedEvent;
 use super::query::QueryItem;
 
@@ -16,7 +18,12 @@ pub trait Select: Debug + Send + Sync {
         Default::default()
     }
 
-    /// Whether the encoded event is certainly not selected. It is called first, for every event of a record, so it
+    /// Finds a type or tag that every selected event has. The engine then searches whole records for it.
+    fn common_name(&self) -> Option<&Finder<'static>> {
+        None
+    }
+
+    /// Whether the encoded event is certainly not selected. It is called first, for many events of a record, so it
     /// must be fast.
     fn rules_out(&self, _event: &[u8]) -> bool {
         false

@@ -121,6 +121,10 @@ impl Select for Filter {
         &self.stream_prefix
     }
 
+    fn common_name(&self) -> Option<&memmem::Finder<'static>> {
+        self.needle.as_ref()
+    }
+
     fn rules_out_stream(&self, stream_id: &str) -> bool {
         self.selects_stream(stream_id) == Some(false)
     }

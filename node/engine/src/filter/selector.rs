@@ -9,6 +9,7 @@ mod kind;
 #[cfg(test)]
 mod tests;
 
+use memchr::memmem::Finder;
 use reckon_api::selector::ALL_STREAM;
 use reckon_api::v1;
 use reckon_api::v1::event_pattern::Kind as PatternKind;
@@ -179,6 +180,10 @@ impl Select for Selector {
 
     fn rules_out_stream(&self, stream_id: &str) -> bool {
         self.selects_stream(stream_id) == Some(false)
+    }
+
+    fn common_name(&self) -> Option<&Finder<'static>> {
+        self.filter.common_name()
     }
 
     fn rules_out(&self, event: &[u8]) -> bool {

@@ -7,6 +7,8 @@
 
 use twox_hash::XxHash3_64;
 
+use super::entries::key_prefix;
+
 /// Bits per key. About one in 400 absent keys passes the filter. Each new event id is tested against every run, and
 /// costs the read of a block if it passes.
 const BITS_PER_KEY: usize = 14;
@@ -138,6 +140,8 @@ pub(super) const fn uniform_block(passes: bool) -> &'static FilterBlock {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Probe<'a> {
     key: &'a [u8],
+    /// The [`key_prefix`] of the key.
+    pub(super) prefix: u128,
     hash: u64,
     masks: [u32; WORDS],
 }
@@ -146,7 +150,7 @@ impl<'a> Probe<'a> {
     /// The probe of a [filter key](super::keys::filter_key).
     pub fn new(key: &'a [u8]) -> Self {
         let hash = XxHash3_64::oneshot(key);
-        Self { key, hash, masks: word_masks(hash) }
+        Self { key, prefix: key_prefix(key), hash, masks: word_masks(hash) }
     }
 
     /// The filter key.

@@ -169,6 +169,7 @@ impl StateReader {
             return Ok(None);
         }
         let rules_out = |event: &[u8]| read.select.is_some_and(|select| select.rules_out(event));
+        let name = read.select.and_then(Select::common_name);
         let mut decrypter = Decrypter::new(self);
         let mut work = 0;
         let mut events = Vec::new();
@@ -184,9 +185,9 @@ impl StateReader {
             })?;
             for readable in &batch.records {
                 let stored = &readable.stored;
-                readable.put_events(direction, &mut events);
+                readable.put_events(direction, name, &mut events);
                 if read.select.is_some() {
-                    work += events.len() / READ_EVENTS_PER_WORK;
+                    work += stored.record.events_len() as usize / READ_EVENTS_PER_WORK;
                 }
                 for &(index, span) in &events {
                     let position = stored.first_position + u64::from(index);

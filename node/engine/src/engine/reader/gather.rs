@@ -3,6 +3,8 @@
 
 use std::ops::ControlFlow;
 
+use memchr::memmem::Finder;
+
 use super::by_name::ByName;
 use super::visibility::Visibility;
 use crate::engine::candidates::{Candidates, Step, Wanted};
@@ -70,11 +72,31 @@ pub(super) struct Readable {
 
 impl Readable {
     /// Replaces the contents of `events` by the readable events of the record, in the order of the read. Each has its
-    /// index in the record and its span.
-    pub fn put_events(&self, direction: Direction, events: &mut Vec<(u32, EventSpan)>) {
+    /// index in the record and its span. Events that lack the `name` may be left out.
+    pub fn put_events(
+        &self,
+        direction: Direction,
+        name: Option<&Finder<'_>>,
+        events: &mut Vec<(u32, EventSpan)>,
+    ) {
         let first_index = self.first_version.saturating_sub(self.stored.first_version);
+        let mut readable =
+            self.stored.spans().filter(|(index, _)| u64::from(*index) >= first_index);
         events.clear();
-        events.extend(self.stored.spans().filter(|(index, _)| u64::from(*index) >= first_index));
+        match name.filter(|_| self.stored.record.events_len() > 1) {
+            None => events.extend(readable),
+            // One search passes many events. It is faster than a search in each.
+            Some(name) => {
+                let mut from = 0;
+                while let Some(offset) = name.find(&self.stored.record.bytes()[from..])
+                    && let Some((index, span)) =
+                        readable.find(|(_, span)| span.end as usize > from + offset)
+                {
+                    events.push((index, span));
+                    from = span.end as usize;
+                }
+            }
+        }
         if direction == Direction::Backward {
             events.reverse();
         }

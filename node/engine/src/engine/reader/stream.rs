@@ -66,7 +66,7 @@ impl StateReader {
                 StreamWalk { stream_id: read.stream_id, from: version, to, page_end, direction };
             let batch = self.gather_stream(&walk)?;
             for readable in &batch.records {
-                readable.put_events(direction, &mut events);
+                readable.put_events(direction, None, &mut events);
                 for &(index, span) in &events {
                     let event = RecordedEvent::new(&readable.stored, index, span);
                     let at = event.version;

@@ -22,7 +22,7 @@ use super::super::volume::{Volume, VolumeFile};
 use super::super::waiting;
 use super::footer::{FOOTER_BYTES, Footer, Kind, PROPERTIES_BYTES, Root};
 use super::index::read_address;
-use super::resident::{FilterIndex, FilterPart, ResidentFilter};
+use super::resident::{FilterIndex, FilterPart, Place, ResidentFilter};
 use super::scan::Scan;
 
 /// A search for the first entry for which `before` is false.
@@ -132,14 +132,18 @@ impl TableReader {
     /// Whether the filter may contain a key. `false` is certain. Always `true` if the table has no filter.
     pub fn may_contain(&self, filter_key: &[u8]) -> Result<bool, ReadError> {
         let (resident, probe) = (self.filter.read(), Probe::new(filter_key));
-        Ok(probe.passes(self.filter_block(&resident, &probe)?))
+        Ok(probe.passes(self.filter_block(&resident, &probe, &mut None)?))
     }
 
-    /// Removes the keys that the filter may contain.
+    /// Removes the keys that the filter may contain. It is fastest for keys in order.
     pub fn retain_absent(&self, probes: &mut Vec<Probe<'_>>) -> Result<(), ReadError> {
         let (resident, mut found) = (self.filter.read(), Vec::with_capacity(probes.len()));
+        let mut place: Option<Place<'_>> = None;
         for probe in &*probes {
-            found.push(self.filter_block(&resident, probe)?);
+            found.push(match place.as_mut().and_then(|place| place.advance(probe.prefix)) {
+                Some(page) => probe.block_in(page),
+                None => self.filter_block(&resident, probe, &mut place)?,
+            });
         }
         // Few blocks are in the processor's cache. In a loop that only copies, it waits for many at the same time.
         let copies: Vec<FilterBlock> = found.into_iter().copied().collect();
@@ -230,12 +234,13 @@ impl TableReader {
         Ok(Some(handle))
     }
 
-    /// The block of the filter that decides about a key. A resident block is not read yet.
+    /// The block of the filter that decides about a key. A resident block is not read yet. Sets `place` to it.
     #[inline]
     fn filter_block<'a>(
         &self,
         resident: &'a ResidentFilter,
         probe: &Probe<'_>,
+        place: &mut Option<Place<'a>>,
     ) -> Result<&'a FilterBlock, ReadError> {
         let Some(mut at) = self.footer()?.filter_root else {
             return Ok(filter::uniform_block(true));
@@ -253,6 +258,7 @@ impl TableReader {
             let Some(slot) = index.find(probe.key()) else {
                 return Ok(filter::uniform_block(false));
             };
+            *place = Some(Place { index, slot });
             part = index.below[slot].get();
             match part {
                 Some(FilterPart::Page(_)) => {}

@@ -55,6 +55,30 @@ impl FilterIndex {
     }
 }
 
+/// The place of the last look-up in a filter. If keys are in order, the next one is on the same page or a near one.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Place<'a> {
+    pub index: &'a FilterIndex,
+    pub slot: usize,
+}
+
+impl<'a> Place<'a> {
+    /// The most pages by which a place moves. A search from the root is faster than more steps.
+    const STEPS_MAX: usize = 24;
+
+    /// Moves to the resident page of the keys with this prefix. `None`: only a search from the root can tell it.
+    #[inline]
+    pub fn advance(&mut self, prefix: u128) -> Option<&'a [u8]> {
+        let following = &self.index.prefixes[self.slot..];
+        let below = following.iter().take(Self::STEPS_MAX).position(|first| *first >= prefix)?;
+        self.slot += below.checked_sub(1).filter(|_| following[below] > prefix)?;
+        match self.index.below[self.slot].get()? {
+            FilterPart::Page(bits) => Some(bits),
+            FilterPart::Index(_) => None,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::collection::{btree_set, vec};

@@ -241,6 +241,22 @@ fn resident_filter_takes_half_of_the_cache() {
 }
 
 #[test]
+fn keys_in_order_pass_as_single_keys_do() {
+    let (files, index) = (files(), sample::index(&sample::records(0, 20_000, 5_000)));
+    let run = run(&files, &index);
+    for step in [1, 7, 3_000] {
+        let present = index.keys().step_by(step).map(|key| keys::filter_key(key).to_vec());
+        let mut asked: Vec<_> = present.flat_map(|key| [[&key[..], b"x"].concat(), key]).collect();
+        asked.sort_unstable();
+        let mut absent: Vec<_> = asked.iter().map(|key| Probe::new(key)).collect();
+        let mut expected = absent.clone();
+        run.retain_absent(&mut absent).unwrap();
+        expected.retain(|probe| !run.may_contain(probe.key()).unwrap());
+        assert!(absent == expected && absent.len() > asked.len() / 3, "step {step}");
+    }
+}
+
+#[test]
 fn time_search_returns_first_of_equal_times() {
     let files = files();
     let all: Vec<_> = (0..600)
