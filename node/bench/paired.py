@@ -30,10 +30,22 @@ def describe(label: str, ours: Sequence[float], theirs: Sequence[float]) -> str:
     )
 
 
+def median_cost(reports: Sequence[Report], rate: str = "events_per_second") -> float:
+    """The processor time of the servers for each event or operation, in microseconds."""
+    return float(statistics.median(1e6 * report["busy_processors"] / report[rate] for report in reports))
+
+
+def print_medians(row: str, reports: Sequence[Report]) -> None:
+    """Prints a row that has no other side."""
+    rate = statistics.median(report["events_per_second"] for report in reports)
+    latency = statistics.median(report["latency_us"]["p50"] for report in reports)
+    print(f"{row} reckon={rate:.0f} p50_us={latency:.0f} cpu_us={median_cost(reports):.1f}", flush=True)
+
+
 def print_rates(row: str, label: str, sides: Sequence[list[Report]], rate: str = "events_per_second") -> None:
     """Prints the rates of two sides, and the processor time of their servers for each event or operation."""
     rates = [[report[rate] for report in side] for side in sides]
-    costs = [statistics.median(1e6 * report["busy_processors"] / report[rate] for report in side) for side in sides]
+    costs = [median_cost(side, rate) for side in sides]
     print(f"{row} {describe(label, *rates)} cpu_us={costs[0]:.1f}:{costs[1]:.1f}", flush=True)
 
 
