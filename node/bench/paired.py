@@ -39,7 +39,9 @@ def print_medians(row: str, reports: Sequence[Report]) -> None:
     """Prints a row that has no other side."""
     rate = statistics.median(report["events_per_second"] for report in reports)
     latency = statistics.median(report["latency_us"]["p50"] for report in reports)
-    print(f"{row} reckon={rate:.0f} p50_us={latency:.0f} cpu_us={median_cost(reports):.1f}", flush=True)
+    # A scan has no latency.
+    p50 = f" p50_us={latency:.0f}" if latency else ""
+    print(f"{row} reckon={rate:.0f}{p50} cpu_us={median_cost(reports):.1f}", flush=True)
 
 
 def print_rates(row: str, label: str, sides: Sequence[list[Report]], rate: str = "events_per_second") -> None:
