@@ -89,10 +89,28 @@ fn count_from(
             ..AllRead::default()
         })?;
         lag.events += counted.events;
+        if counted.events > 0 && lag.oldest_us.is_none() {
+            lag.oldest_us = find_first_time(reader, definition, from)?;
+        }
         next = counted.next;
     }
     lag.is_at_least = next.is_some();
     Ok(())
+}
+
+/// The time of the first selected event at or after the position. Reads up to that event.
+fn find_first_time(
+    reader: &StateReader,
+    definition: &Definition,
+    from: u64,
+) -> Result<Option<u64>, ReadError> {
+    let mut source = Source::new(definition.selector.clone(), Start::Position(from));
+    loop {
+        let page = source.page(reader, 1, limits::READ_PAGE_BYTES_MAX)?;
+        if page.caught_up || !page.events.is_empty() {
+            return Ok(page.events.first().map(|event| event.epoch_us));
+        }
+    }
 }
 
 /// Maximum number of pages that are counted for the lag of one subscription. Each page covers a bounded number of
@@ -170,5 +188,30 @@ pub fn health(
             .settled_ms_ago
             .map_or(0, |ago| now_us.saturating_sub(ago.saturating_mul(1_000))),
         ..v1::SubscriptionHealth::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use reckon_engine::limits::READ_PAGE_WORK_MAX;
+
+    use super::*;
+    use crate::source::tests::store;
+
+    #[test]
+    fn event_behind_many_unselected_ones_has_an_age() {
+        let reader = store(&[vec![0; READ_PAGE_WORK_MAX + 1], vec![1]].concat());
+        let payload = v1::EventPayload {
+            expression: "event.data.l.size() == 1".to_owned(),
+            conditions: Vec::new(),
+        };
+        let selector = Some(v1::Selector { kind: Some(v1::selector::Kind::EventPayload(payload)) });
+        let definition =
+            Definition::compile(v1::SubscriptionDefinition { selector, ..Default::default() })
+                .unwrap();
+        let mut lag = Lag::default();
+        count_from(&reader, &definition, Start::Beginning, &mut lag).unwrap();
+        let last = reader.event_at(reader.next_position() - 1).unwrap().unwrap();
+        assert_eq!(lag, Lag { events: 1, is_at_least: false, oldest_us: Some(last.epoch_us) });
     }
 }

@@ -5,7 +5,7 @@
 //! the index of that stream, all others by position.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 

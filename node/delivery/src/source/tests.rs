@@ -17,7 +17,7 @@ const COSTLY: &str =
     "event.data.l.map(a, event.data.l.map(b, event.data.l.map(c, a + b + c))).size() >= 0";
 
 /// A store of one stream. Each event has a list with this many numbers.
-fn store(lists: &[usize]) -> StateReader {
+pub fn store(lists: &[usize]) -> StateReader {
     let engine = SharedEngine::default();
     for (index, &len) in (1..).zip(lists) {
         let numbers = vec!["1"; len].join(",");
