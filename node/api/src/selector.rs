@@ -7,6 +7,12 @@ use crate::v1::{self, PayloadOperator, event_pattern, selector::Kind};
 /// A stream selector with this name selects every event.
 pub const ALL_STREAM: &str = "$all";
 
+/// The pattern that matches only this text.
+#[must_use]
+pub fn literal_pattern(text: &str) -> String {
+    text.replace('\\', "\\\\").replace('*', "\\*").replace('?', "\\?")
+}
+
 impl v1::Selector {
     /// The canonical form: sorts lists whose order has no meaning, removes duplicates, and formats JSON in one way. Does
     /// not validate anything: an invalid selector stays invalid.

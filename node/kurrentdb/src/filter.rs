@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tonic::Status;
 
-use crate::read::Fields;
 use crate::refusal::{invalid, missing};
 
 /// A filter as a client has sent it.
@@ -96,12 +95,12 @@ impl Regexes {
 }
 
 impl Matcher {
-    pub fn matches(&self, event: &Fields<'_>) -> bool {
-        self.matches_name(if self.filter.of_streams { event.stream_id } else { event.event_type })
+    pub fn matches(&self, stream_id: &str, event_type: &str) -> bool {
+        self.matches_name(if self.filter.of_streams { stream_id } else { event_type })
     }
 
     /// Whether the filter can select an event of a metadata stream, or a tombstone.
-    pub fn may_match_metadata(&self) -> bool {
+    pub fn may_match_system_events(&self) -> bool {
         if !self.filter.of_streams {
             return self.matches_name(api::METADATA_TYPE) || self.matches_name(api::TOMBSTONE_TYPE);
         }

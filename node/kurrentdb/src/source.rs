@@ -1,5 +1,6 @@
 //! What a client can read: a stream, `$all`, or a view that stands for a system projection of KurrentDB.
 
+use reckon_api::selector::literal_pattern;
 use reckon_api::v1;
 use reckon_base::limits::STREAM_ID_BYTES_MAX;
 use reckon_engine::event::{METADATA_PREFIX, described_stream, is_system_stream};
@@ -135,8 +136,7 @@ impl Source {
         };
         let kind = match (self.index(), self) {
             (Some(Index::Prefix(prefix)), _) => {
-                let literal = prefix.replace('\\', "\\\\").replace('*', "\\*").replace('?', "\\?");
-                let kind = Some(v1::event_pattern::Kind::Stream(literal + "*"));
+                let kind = Some(v1::event_pattern::Kind::Stream(literal_pattern(&prefix) + "*"));
                 Kind::EventPattern(v1::EventPattern { kind })
             }
             (Some(Index::Type(name)), _) => Kind::EventType(name),

@@ -206,7 +206,7 @@ impl Cursor {
         let filter = term.map(|kind| v1::Filter {
             terms: vec![v1::FilterTerm { negate: false, kind: Some(kind) }],
         });
-        let include_system = self.selection.includes_metadata();
+        let include_system = self.selection.includes_system_events();
         let request = v1::ReadAllRequest {
             direction,
             from,

@@ -67,15 +67,15 @@ impl Place {
 
 impl Selection {
     /// Whether the events of metadata streams, and tombstones, are among the selected ones.
-    fn includes_metadata(&self) -> bool {
+    fn includes_system_events(&self) -> bool {
         matches!(self.source, Source::All(_))
-            && self.matcher.as_ref().is_none_or(Matcher::may_match_metadata)
+            && self.matcher.as_ref().is_none_or(Matcher::may_match_system_events)
     }
 
     /// Whether clients see an event that the store has returned for the source.
     fn shows(&self, event: &Fields<'_>) -> bool {
         own_stream(event.stream_id).is_some()
-            && self.matcher.as_ref().is_none_or(|it| it.matches(event))
+            && self.matcher.as_ref().is_none_or(|it| it.matches(event.stream_id, event.event_type))
     }
 }
 
@@ -100,17 +100,16 @@ impl Store {
                 ));
             }
         };
-        let action = if let Extent::Count(_) = extent {
-            Action::StreamRead
-        } else {
-            Action::StreamSubscribe
-        };
+        let is_counted = matches!(extent, Extent::Count(_));
+        let action = if is_counted { Action::StreamRead } else { Action::StreamSubscribe };
         let request = Request::from_parts(metadata, extensions, Needs::of_source(action, &source));
         let read = |request: Request<Needs>| async move {
             let presenter =
                 Presenter::new(self, &request, &source, options.resolve_links, options.id_form);
-            if !is_backward {
-                self.check_start(&source, place, matches!(extent, Extent::Count(_))).await?;
+            // A program may page through a stream by adding its page size to the revision.
+            let may_pass_end = is_backward || (is_counted && source.has_revisions());
+            if !may_pass_end {
+                self.check_start(&source, place, is_counted).await?;
             }
             let selection = self.select(source).await?;
             match extent {

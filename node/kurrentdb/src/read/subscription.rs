@@ -169,7 +169,7 @@ impl Subscription {
             selector: (!matches!(selection.source, Source::All(_)))
                 .then(|| selection.source.selector()),
             from: Some(v1::ReadFrom { kind: Some(kind) }),
-            include_system: selection.includes_metadata(),
+            include_system: selection.includes_system_events(),
             ..v1::FollowRequest::default()
         };
         self.follower = Some(self.store.subscriptions.follow(Request::new(request)).await?);

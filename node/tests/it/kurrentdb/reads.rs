@@ -105,6 +105,15 @@ async fn subscription_beyond_the_end_is_refused() {
         let refused = caller.open(api::ReadOptions { extent, ..from(source, last + 1) }).await;
         assert!(refused.unwrap_err().message().contains("last position of the store is 2"));
     }
+    assert_eq!(caller.read(from("$ce-order", 100)).await, "");
+
+    let mut request = group("$ce-order", groups::Settings::default());
+    caller.groups().create(request.clone()).await.unwrap();
+    let stream = Some(api::StreamName::of("$ce-order"));
+    let beyond = api::InStream { stream, from: Some(api::in_stream::From::Revision(100)) };
+    request.definition.as_mut().unwrap().source = Some(groups::definition::Source::Stream(beyond));
+    let refused = caller.groups().update(request).await;
+    assert!(refused.unwrap_err().message().contains("last position of the store"));
 }
 
 #[tokio::test]

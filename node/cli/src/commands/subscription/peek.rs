@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures::TryStreamExt as _;
 use reckon_api::Client;
 use reckon_api::client::Followed;
-use reckon_api::selector::ALL_STREAM;
+use reckon_api::selector::{ALL_STREAM, literal_pattern};
 use reckon_api::v1::start_from::Kind as Start;
 use reckon_api::v1::{self, filter_term, selector};
 
@@ -102,7 +102,7 @@ impl Peek {
         // With the selector `stream` the start would be a version, but a checkpoint has only positions.
         let pattern = match definition.selector.as_ref().and_then(|it| it.kind.as_ref()) {
             Some(selector::Kind::Stream(stream)) if is_position && stream != ALL_STREAM => {
-                Some(stream.replace('\\', "\\\\").replace('*', "\\*").replace('?', "\\?"))
+                Some(literal_pattern(stream))
             }
             _ => None,
         };
