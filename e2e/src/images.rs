@@ -157,20 +157,25 @@ const PACKAGES: [(&str, &str); 4] = [
 impl Programs {
     /// Builds the programs. Takes little time if nothing has changed.
     pub async fn build(profile: Profile, progress: Progress) -> Result<Self> {
-        Self::run_cargo(profile, &[], progress).await
+        Self::run_cargo(profile, &[], REGISTRY, progress).await
     }
 
-    /// Like [`Self::build`], and also builds the program [`PLUGIN`].
-    pub async fn build_with_plugin(profile: Profile, progress: Progress) -> Result<Self> {
+    /// Like [`Self::build`], and also builds the program [`PLUGIN`]. Released programs name the image in `registry`.
+    pub async fn build_with_plugin(
+        profile: Profile,
+        registry: &str,
+        progress: Progress,
+    ) -> Result<Self> {
         let mut programs;
         let plugin;
         if profile == Profile::Released {
             // Both builds select the same packages, so they share their dependencies. The second replaces `reckon`.
             let first =
-                Self::run_cargo(profile, &["--features=reckon-cli/kubectl"], progress).await?;
+                Self::run_cargo(profile, &["--features=reckon-cli/kubectl"], registry, progress)
+                    .await?;
             plugin = first.path("reckon")?.with_file_name(PLUGIN);
             first.copy("reckon", &plugin)?;
-            programs = Self::build(profile, progress).await?;
+            programs = Self::run_cargo(profile, &[], registry, progress).await?;
         } else {
             programs = Self::build(profile, progress).await?;
             plugin = programs.path("reckon")?.to_owned();
@@ -179,7 +184,12 @@ impl Programs {
         Ok(programs)
     }
 
-    async fn run_cargo(profile: Profile, features: &[&str], progress: Progress) -> Result<Self> {
+    async fn run_cargo(
+        profile: Profile,
+        features: &[&str],
+        registry: &str,
+        progress: Progress,
+    ) -> Result<Self> {
         progress
             .print(format_args!("building the programs of Reckon (profile `{}`)", profile.name()));
         let host = run("rustc", &["-vV"])?;
@@ -189,6 +199,9 @@ impl Programs {
         if profile == Profile::Released {
             let flags = format!("CARGO_TARGET_{}_RUSTFLAGS", host.to_uppercase().replace('-', "_"));
             command.env(flags, "-C target-feature=+crt-static");
+        }
+        if registry != REGISTRY {
+            command.env("RELEASED_NODE_IMAGE", format!("{registry}/node:{VERSION}"));
         }
         command
             .current_dir(workspace())

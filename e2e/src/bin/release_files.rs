@@ -33,13 +33,15 @@ async fn main() -> Result<()> {
     let Arguments { folder, registry, only_programs } = Arguments::parse();
     let folder = folder.unwrap_or_else(|| workspace().join("target/release-files"));
     let progress = Progress::start();
-    let mut files = ReleaseFiles::begin(&folder, registry, progress)?;
+    let mut files = ReleaseFiles::begin(&folder, registry.clone(), progress)?;
     // First, so that a missing tool is reported before the long build.
     if !only_programs {
         files.add_charts(Path::new("helm"))?;
         files.add_clients().await?;
     }
-    files.add_programs(&Programs::build_with_plugin(Profile::Released, progress).await?).await?;
+    let programs =
+        Programs::build_with_plugin(Profile::Released, registry.as_str(), progress).await?;
+    files.add_programs(&programs).await?;
     for file in files.finish()? {
         writeln!(std::io::stdout(), "{}: {}", file.display(), Size(file.metadata()?.len()))?;
     }

@@ -17,7 +17,7 @@ use reckon_api::Client;
 use reckon_e2e::{
     cache::Cache,
     cluster::{Binaries, Cluster, Machine, fingerprint::Fingerprint, requirements},
-    images::{Built, Profile, Programs},
+    images::{Built, Profile, Programs, REGISTRY},
     kubernetes::{
         Endpoint, Kubernetes, OPERATOR_NAMESPACE, REQUIRE_VARIABLE, context_from_environment,
     },
@@ -258,7 +258,7 @@ async fn prepare(progress: Progress) -> Result<State> {
     // Build both at the same time: without caches each takes minutes and does not use all processors all the time.
     let kubernetes = Binaries::ensure(&cache, progress);
     let (_, programs) =
-        tokio::try_join!(kubernetes, Programs::build_with_plugin(profile, progress))?;
+        tokio::try_join!(kubernetes, Programs::build_with_plugin(profile, REGISTRY, progress))?;
     let archives = tempfile::tempdir()?;
     let images = programs.images(archives.path())?;
     // After the build, because the processes of a concurrent build would count as processes of a cluster.

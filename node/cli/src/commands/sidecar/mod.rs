@@ -17,8 +17,11 @@ use crate::failure::Failure;
 use crate::output::{Output, logging};
 use crate::process::termination_signal;
 
-/// The image that `cargo images` builds.
-const IMAGE_DEFAULT: &str = concat!("reckon.dev/node:", env!("CARGO_PKG_VERSION"));
+/// The image that `cargo release-files --registry` builds with this program, or else that of `cargo images`.
+const IMAGE_DEFAULT: &str = match option_env!("RELEASED_NODE_IMAGE") {
+    Some(image) => image,
+    None => concat!("reckon.dev/node:", env!("CARGO_PKG_VERSION")),
+};
 
 /// How long `--wait` waits for the sidecar, and the pause between its attempts.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
