@@ -112,7 +112,7 @@ groups:
           severity: warning
         annotations:
           summary: 'A subscription of store {{ $labels.store }} in {{ $labels.namespace }} has made no progress for {{ $value | humanizeDuration }} and holds old events back'
-          runbook: 'The retention rules cannot remove these events, so the disk fills up. `reckon retention show` names the subscription. Start its consumers, delete it, or set `spec.retention.maxHold`.'
+          runbook: 'The retention rules cannot remove these events, so the disk fills up. `reckon retention get` names the subscription. Start its consumers, delete it, or set `spec.retention.maxHold`.'
       - alert: ReckonEventsParked
         expr: 'max by (namespace, store, type) (reckon_subscription_parked) > 0'
         for: 15m

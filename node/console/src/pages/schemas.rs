@@ -23,7 +23,7 @@ pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
     };
     let body = html! {
         @if schemas.is_empty() {
-            (empty("No schemas", html! { code { "reckon schema register OrderPlaced --version 1 --json-schema order.json" } }))
+            (empty("No schemas", html! { code { "reckon schema create OrderPlaced --version 1 --json-schema order.json" } }))
         } @else { (table("Schemas", &["Event type", "Enforcement", "#Current version", "Registered"], rows)) }
         (pager(&query, "/schemas", token))
     };
