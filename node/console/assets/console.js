@@ -1,4 +1,4 @@
-// The live tail, and lags that are counted late. The tail polls: a browser has only six connections to a host.
+// The live tail, late lags, and buttons that need a selection. The tail polls: a browser has only six connections to a host.
 /* global document, fetch, setTimeout, DOMParser */
 
 const POLL_MS = 500;
@@ -50,6 +50,16 @@ if (count) {
   load(count.href)
     .then((page) => document.getElementById("lag").replaceWith(page.getElementById("lag")))
     .catch((error) => count.after(` (${error.message})`));
+}
+
+const selection = document.getElementById("selection");
+if (selection) {
+  const enableButtons = () => {
+    for (const button of selection.querySelectorAll(".selected")) button.disabled = !selection.querySelector(":checked");
+  };
+  selection.addEventListener("change", enableButtons);
+  // The browser restores the selection when the user returns to the page.
+  document.defaultView.addEventListener("pageshow", enableButtons);
 }
 
 // A long chain of causes would hide the event itself.

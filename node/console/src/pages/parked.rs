@@ -47,12 +47,12 @@ pub async fn list(console: &Console, name: &str, page_token: String) -> Result<M
         }
     };
     Ok(html! {
-        form action="/parked" {
+        form #selection action="/parked" {
             input type="hidden" name="name" value=(name);
             @if console.options.write {
                 .actions {
-                    button.primary name="action" value="replay" { "Replay selected" }
-                    button name="action" value="discard" { "Discard selected" }
+                    button.primary.selected name="action" value="replay" { "Replay selected" }
+                    button.selected name="action" value="discard" { "Discard selected" }
                     button name="action" value="replay-all" { "Replay all " (count(page.parked)) }
                 }
             } @else { p.muted { "To replay or discard events, run " code { "reckon console --write" } "." } }

@@ -127,6 +127,10 @@ test("the keyboard leads from a search through the graph", async () => {
 });
 
 test("parked events change only after a confirmation", async () => {
+  await page.goto("/subscription?name=billing");
+  await page.getByRole("button", { name: "Replay selected", disabled: true }).waitFor();
+  await page.getByRole("checkbox").last().check();
+  assert.ok(await button("Replay selected", page).isEnabled());
   await plain.goto("/parked?name=billing&action=replay-all");
   await shows("Replay 3 events?");
   await enter(link("Cancel"));

@@ -10,25 +10,20 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
+use crate::clients::program;
+
 const INSTALL: &str = "chromium --version && npm install --silent --no-audit --no-fund --ignore-scripts --prefix . \
                        playwright-core@1.64.1 axe-core@4.14.1";
 const LOCAL: &str = "host: localhost";
 
 #[tokio::test]
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
 async fn all_pages_work_in_chromium() {
     let folder = TempDir::with_prefix("reckon-").unwrap();
     copy_folder(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/console"), folder.path());
-    let installed =
-        Command::new("sh").args(["-c", INSTALL]).current_dir(&folder).output().await.unwrap();
-    if !installed.status.success() {
-        let said = String::from_utf8_lossy(&installed.stderr);
-        let is_required = std::env::var("RECKON_E2E").is_ok_and(|value| value == "require");
-        assert!(
-            !is_required,
-            "RECKON_E2E is require, but Chromium or its driver is missing:\n{said}"
-        );
-        return eprintln!("skipped: Chromium or its driver is missing:\n{said}");
+    if !program::install("Chromium", Command::new("sh").args(["-c", INSTALL]).current_dir(&folder))
+        .await
+    {
+        return;
     }
     let reckon = command_line();
     let node = DevNode::start(&["--console-write"]).await;
@@ -42,12 +37,7 @@ async fn all_pages_work_in_chromium() {
     let mut script = Command::new("node");
     script.arg("browser.mjs").arg(format!("http://127.0.0.1:{}", node.http()));
     script.env("PROGRAM", reckon).env("RECKON_ENDPOINTS", endpoint);
-    let ran = script.current_dir(&folder).kill_on_drop(true).output().await.unwrap();
-    assert!(
-        ran.status.success(),
-        "{}",
-        String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat())
-    );
+    program::run(script.current_dir(&folder)).await;
 }
 
 #[tokio::test]
