@@ -145,6 +145,7 @@ resources:
   limits:
     memory: 128Mi
 
+# For the pods of the operator and the gateway. They replace `commonLabels`, but not the labels that the chart sets.
 podLabels: {}
 podAnnotations: {}
 priorityClassName: ""

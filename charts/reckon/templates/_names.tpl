@@ -26,7 +26,7 @@
 
 {{- define "reckon.selector" -}}
 app.kubernetes.io/name: reckon-operator
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: operator
 {{- end }}
 
@@ -42,18 +42,20 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- $own := include "reckon.ownLabels" . -}}
 {{ $own }}
 {{- range $key, $value := .Values.commonLabels }}
-{{- if hasKey (fromYaml $own) $key }}
+{{- if or (hasKey (fromYaml $own) $key) (hasPrefix "rbac.authorization.k8s.io/aggregate-to-" $key) }}
 {{- fail (printf "commonLabels must not have the key %s: the chart sets this label" $key) }}
 {{- end }}
 {{ toYaml (dict $key $value) }}
 {{- end }}
 {{- end }}
 
-{{/* `commonLabels` and further labels, which take precedence; empty without any. Arguments: `list . LABELS`. */}}
-{{- define "reckon.userLabels" -}}
-{{- with mergeOverwrite (dict) ((first .).Values.commonLabels | default dict) (last . | default dict) }}
-{{- toYaml . }}
+{{/* A list of maps as one map, so that no key occurs twice. Later maps take precedence. */}}
+{{- define "reckon.merge" -}}
+{{- $merged := dict }}
+{{- range . }}
+{{- $merged = mergeOverwrite $merged (. | default dict) }}
 {{- end }}
+{{- toYaml $merged }}
 {{- end }}
 
 {{/* The rights that the operator needs in each namespace that it manages. */}}

@@ -35,6 +35,22 @@ capabilities:
   drop: [ALL]
 {{- end }}
 
+{{/* `extraEnv`; empty without any. Server-side apply refuses a container that has a variable twice. */}}
+{{- define "reckon.extraEnv" -}}
+{{- $names := list }}
+{{- range .Values.extraEnv }}
+{{- if has .name (list "RECKON_OPERATOR_IDENTITY" "RECKON_OPERATOR_LEASE_NAMESPACE") }}
+{{- fail (printf "extraEnv must not have the name %s: the chart sets this variable" .name) }}
+{{- else if has .name $names }}
+{{- fail (printf "extraEnv has the name %s twice" .name) }}
+{{- end }}
+{{- $names = append $names .name }}
+{{- end }}
+{{- with .Values.extraEnv }}
+{{- toYaml . }}
+{{- end }}
+{{- end }}
+
 {{/* Image pull secrets, priority and scheduling. */}}
 {{- define "reckon.placement" -}}
 {{- with .Values.imagePullSecrets }}
@@ -42,7 +58,7 @@ imagePullSecrets:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with .Values.priorityClassName }}
-priorityClassName: {{ . }}
+priorityClassName: {{ . | quote }}
 {{- end }}
 {{- with .Values.nodeSelector }}
 nodeSelector:
@@ -79,7 +95,7 @@ the version from the tag. */}}
 {{- else }}
 {{- range last . }}
 - maxSkew: 1
-  topologyKey: {{ . }}
+  topologyKey: {{ . | quote }}
   whenUnsatisfiable: ScheduleAnyway
   labelSelector:
     matchLabels:

@@ -3,12 +3,9 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "reckon.name" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "reckon.ownLabels" . | nindent 4 }}
-    {{- with include "reckon.userLabels" (list . .Values.monitoring.labels) }}
-    {{- . | nindent 4 }}
-    {{- end }}
+    {{- include "reckon.merge" (list (include "reckon.labels" . | fromYaml) .Values.monitoring.labels) | nindent 4 }}
 spec:
   {{- /* Not rendered as a template: the braces in the file are templates of Prometheus. */}}
   {{- .Files.Get "files/alerts.yaml" | nindent 2 }}

@@ -4,12 +4,9 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "reckon.name" . }}-dashboard
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "reckon.ownLabels" . | nindent 4 }}
-    {{- with include "reckon.userLabels" (list . .Values.monitoring.dashboard.labels) }}
-    {{- . | nindent 4 }}
-    {{- end }}
+    {{- include "reckon.merge" (list (include "reckon.labels" . | fromYaml) .Values.monitoring.dashboard.labels) | nindent 4 }}
 data:
   reckon.json: |-
     {{- .Files.Get "files/dashboard.json" | nindent 4 }}

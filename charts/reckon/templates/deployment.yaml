@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ include "reckon.operator" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "reckon.labels" . | nindent 4 }}
 spec:
@@ -13,17 +13,12 @@ spec:
   template:
     metadata:
       labels:
-        {{- with include "reckon.userLabels" (list . .Values.podLabels) }}
-        {{- . | nindent 8 }}
-        {{- end }}
-        {{- include "reckon.ownLabels" . | nindent 8 }}
+        {{- include "reckon.merge" (list .Values.commonLabels .Values.podLabels (include "reckon.ownLabels" . | fromYaml)) | nindent 8 }}
       annotations:
-        kubectl.kubernetes.io/default-container: operator
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- $defaults := dict "kubectl.kubernetes.io/default-container" "operator" }}
+        {{- include "reckon.merge" (list $defaults .Values.podAnnotations) | nindent 8 }}
     spec:
-      serviceAccountName: {{ include "reckon.serviceAccount" . }}
+      serviceAccountName: {{ include "reckon.serviceAccount" . | quote }}
       automountServiceAccountToken: true
       enableServiceLinks: false
       {{- include "reckon.placement" . | nindent 6 }}
@@ -58,8 +53,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
+            {{- with include "reckon.extraEnv" . }}
+            {{- . | nindent 12 }}
             {{- end }}
           ports:
             - name: http

@@ -3,13 +3,13 @@
 {{- $name := printf "%s-gateway" (include "reckon.name" .) }}
 {{- $role := printf "%s-%s" .Release.Namespace $name }}
 {{- $ownLabels := include "reckon.ownLabels" . | replace "component: operator" "component: gateway" }}
-{{- $labels := printf "%s\n%s" $ownLabels (include "reckon.userLabels" (list . dict)) | trim }}
+{{- $labels := include "reckon.merge" (list .Values.commonLabels (fromYaml $ownLabels)) }}
 {{- $selector := include "reckon.selector" . | replace "component: operator" "component: gateway" }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- $labels | nindent 4 }}
 {{- range .Values.watchNamespaces | default (list "") }}
@@ -21,7 +21,7 @@ kind: {{ $kind }}
 metadata:
   name: {{ $role }}
   {{- with . }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   {{- end }}
   labels:
     {{- $labels | nindent 4 }}
@@ -35,7 +35,7 @@ kind: {{ $kind }}Binding
 metadata:
   name: {{ $role }}
   {{- with . }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   {{- end }}
   labels:
     {{- $labels | nindent 4 }}
@@ -46,14 +46,14 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ $name }}
-    namespace: {{ $.Release.Namespace }}
+    namespace: {{ $.Release.Namespace | quote }}
 {{- end }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- $labels | nindent 4 }}
   {{- with $gateway.service.annotations }}
@@ -76,7 +76,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- $labels | nindent 4 }}
 spec:
@@ -90,7 +90,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- $labels | nindent 4 }}
 spec:
@@ -101,10 +101,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- with include "reckon.userLabels" (list . .Values.podLabels) }}
-        {{- . | nindent 8 }}
-        {{- end }}
-        {{- $ownLabels | nindent 8 }}
+        {{- include "reckon.merge" (list .Values.commonLabels .Values.podLabels ($ownLabels | fromYaml)) | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -135,9 +132,9 @@ spec:
             {{- if $gateway.openStores }}
             - --open-stores
             {{- end }}
-          {{- with .Values.extraEnv }}
+          {{- with include "reckon.extraEnv" . }}
           env:
-            {{- toYaml . | nindent 12 }}
+            {{- . | nindent 12 }}
           {{- end }}
           ports:
             - name: client
@@ -166,7 +163,7 @@ spec:
       volumes:
         - name: tls
           secret:
-            secretName: {{ $gateway.secretName | default (printf "%s-tls" $name) }}
+            secretName: {{ $gateway.secretName | default (printf "%s-tls" $name) | quote }}
       topologySpreadConstraints:
         {{- include "reckon.spread" (list . $selector (list "kubernetes.io/hostname" "topology.kubernetes.io/zone")) | trim | nindent 8 }}
 {{- end }}

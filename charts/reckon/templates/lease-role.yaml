@@ -2,7 +2,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "reckon.operator" . }}-lease
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "reckon.labels" . | nindent 4 }}
 rules:
@@ -19,7 +19,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "reckon.operator" . }}-lease
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "reckon.labels" . | nindent 4 }}
 roleRef:
@@ -28,5 +28,5 @@ roleRef:
   name: {{ include "reckon.operator" . }}-lease
 subjects:
   - kind: ServiceAccount
-    name: {{ include "reckon.serviceAccount" . }}
-    namespace: {{ .Release.Namespace }}
+    name: {{ include "reckon.serviceAccount" . | quote }}
+    namespace: {{ .Release.Namespace | quote }}

@@ -5,12 +5,9 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "reckon.name" . }}-nodes
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "reckon.ownLabels" . | nindent 4 }}
-    {{- with include "reckon.userLabels" (list . .Values.monitoring.labels) }}
-    {{- . | nindent 4 }}
-    {{- end }}
+    {{- include "reckon.merge" (list (include "reckon.labels" . | fromYaml) .Values.monitoring.labels) | nindent 4 }}
 spec:
   namespaceSelector:
     {{- if .Values.watchNamespaces }}
@@ -35,12 +32,9 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "reckon.operator" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
-    {{- include "reckon.ownLabels" . | nindent 4 }}
-    {{- with include "reckon.userLabels" (list . .Values.monitoring.labels) }}
-    {{- . | nindent 4 }}
-    {{- end }}
+    {{- include "reckon.merge" (list (include "reckon.labels" . | fromYaml) .Values.monitoring.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:

@@ -33,8 +33,8 @@ roleRef:
   name: {{ include "reckon.clusterWide" . }}-volumes
 subjects:
   - kind: ServiceAccount
-    name: {{ include "reckon.serviceAccount" . }}
-    namespace: {{ .Release.Namespace }}
+    name: {{ include "reckon.serviceAccount" . | quote }}
+    namespace: {{ .Release.Namespace | quote }}
 {{- if not .Values.watchNamespaces }}
 ---
 {{- end }}
@@ -48,7 +48,7 @@ metadata:
   # The name contains the namespace of the release, so that the roles of two operators that manage the same namespace do
   # not collide.
   name: {{ include "reckon.clusterWide" $ }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   labels:
     {{- include "reckon.labels" $ | nindent 4 }}
 rules:
@@ -58,7 +58,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "reckon.clusterWide" $ }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   labels:
     {{- include "reckon.labels" $ | nindent 4 }}
 roleRef:
@@ -67,8 +67,8 @@ roleRef:
   name: {{ include "reckon.clusterWide" $ }}
 subjects:
   - kind: ServiceAccount
-    name: {{ include "reckon.serviceAccount" $ }}
-    namespace: {{ $.Release.Namespace }}
+    name: {{ include "reckon.serviceAccount" $ | quote }}
+    namespace: {{ $.Release.Namespace | quote }}
 {{- end }}
 {{- else }}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -92,6 +92,6 @@ roleRef:
   name: {{ include "reckon.clusterWide" . }}
 subjects:
   - kind: ServiceAccount
-    name: {{ include "reckon.serviceAccount" . }}
-    namespace: {{ .Release.Namespace }}
+    name: {{ include "reckon.serviceAccount" . | quote }}
+    namespace: {{ .Release.Namespace | quote }}
 {{- end }}

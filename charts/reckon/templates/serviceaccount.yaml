@@ -1,8 +1,8 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "reckon.serviceAccount" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "reckon.serviceAccount" . | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "reckon.labels" . | nindent 4 }}
   {{- with .Values.serviceAccount.annotations }}

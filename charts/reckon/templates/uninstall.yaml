@@ -7,7 +7,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "reckon.labels" . | nindent 4 }}
   annotations:
@@ -20,7 +20,7 @@ kind: {{ ternary "Role" "ClusterRole" (ne . "") }}
 metadata:
   name: {{ $clusterWide }}
   {{- with . }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   {{- end }}
   labels:
     {{- include "reckon.labels" $ | nindent 4 }}
@@ -36,7 +36,7 @@ kind: {{ ternary "RoleBinding" "ClusterRoleBinding" (ne . "") }}
 metadata:
   name: {{ $clusterWide }}
   {{- with . }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   {{- end }}
   labels:
     {{- include "reckon.labels" $ | nindent 4 }}
@@ -49,14 +49,14 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: {{ $name }}
-    namespace: {{ $.Release.Namespace }}
+    namespace: {{ $.Release.Namespace | quote }}
 {{- end }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "reckon.labels" . | nindent 4 }}
   annotations:
@@ -68,7 +68,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: reckon-uninstall
-        app.kubernetes.io/instance: {{ .Release.Name }}
+        app.kubernetes.io/instance: {{ .Release.Name | quote }}
         {{- with .Values.commonLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -90,9 +90,9 @@ spec:
             {{- range .Values.watchNamespaces }}
             - --namespace={{ . }}
             {{- end }}
-          {{- with .Values.extraEnv }}
+          {{- with include "reckon.extraEnv" . }}
           env:
-            {{- toYaml . | nindent 12 }}
+            {{- . | nindent 12 }}
           {{- end }}
           securityContext:
             {{- include "reckon.containerSecurity" . | nindent 12 }}

@@ -112,7 +112,9 @@ pub async fn api_server_accepts_charts_with_every_value(fixture: Arc<Fixture>) -
     let production = format!("--values={}", chart("production/values.yaml"));
     check_chart(&fixture, &[&production, &monitoring.flag], seen).await.context("production")?;
     check_common_values(&fixture, &monitoring.flag).await.context("common values")?;
+    check_repeated_keys(&fixture, &monitoring.flag).await.context("repeated keys")?;
     monitoring.remove(&fixture).await?;
+    check_refused_values(&fixture).await?;
     check_reused_values(&fixture).await?;
     let crds = fixture.kubernetes.helm(&["template", "reckon-crds", &chart("reckon-crds")]).await?;
     dry_run(&fixture, &crds).await.context("custom resource definitions")?;
@@ -214,6 +216,49 @@ async fn check_common_values(fixture: &Fixture, types: &str) -> Result<()> {
         }
     }
     dry_run(fixture, &manifest).await
+}
+
+/// Sets keys that the chart also sets, in a release whose name and namespace look like numbers.
+async fn check_repeated_keys(fixture: &Fixture, types: &str) -> Result<()> {
+    let values = concat!(
+        r"--set=gateway.enabled=true,monitoring.dashboard.enabled=true,",
+        r"podLabels.app\.kubernetes\.io/instance=other,",
+        r"podAnnotations.kubectl\.kubernetes\.io/default-container=other,",
+        r"monitoring.labels.app\.kubernetes\.io/instance=other,",
+        r"monitoring.dashboard.labels.app\.kubernetes\.io/instance=other",
+    );
+    let chart = chart("reckon");
+    let arguments = ["template", "1", &chart, "--namespace=2", types, values];
+    let manifest = fixture.kubernetes.helm(&arguments).await?;
+    for document in manifest.split("\n---") {
+        // The parser refuses duplicate keys.
+        let object: Value = serde_saphyr::from_str(document)?;
+        ensure!(!object["metadata"]["namespace"].is_number(), "namespace: {document}");
+        let (metadata, instance) = match object["kind"].as_str() {
+            Some("Deployment") => (&object["spec"]["template"]["metadata"], "1"),
+            Some("PodMonitor" | "ConfigMap") => (&object["metadata"], "other"),
+            _ => continue,
+        };
+        ensure!(metadata["labels"]["app.kubernetes.io/instance"] == instance, "{document}");
+    }
+    Ok(())
+}
+
+async fn check_refused_values(fixture: &Fixture) -> Result<()> {
+    let chart = chart("reckon");
+    for (value, reason) in [
+        (r"commonLabels.app\.kubernetes\.io/name=a", "sets this label"),
+        (r"commonLabels.rbac\.authorization\.k8s\.io/aggregate-to-view=a", "sets this label"),
+        ("extraEnv[0].name=RECKON_OPERATOR_IDENTITY", "sets this variable"),
+        ("extraEnv[0].name=A,extraEnv[1].name=A", "twice"),
+        ("extraEnv[0].name=A,extraEnv[0].value=1", "string"),
+        ("podLabels.a=true", "string"),
+    ] {
+        let result = fixture.kubernetes.helm(&["template", "reckon", &chart, "--set", value]).await;
+        let error = result.err().with_context(|| format!("{value} is accepted"))?;
+        ensure!(format!("{error:#}").contains(reason), "{value}: {error:#}");
+    }
+    Ok(())
 }
 
 /// Checks that the API server accepts the objects of the chart `reckon` with these flags of helm. A dry run judges each
