@@ -110,6 +110,19 @@ jobs:
           for chart in reckon-crds reckon; do
             helm push "files/$chart-$version.tgz" "oci://$registry/charts"
           done
+      # Go finds the versions of a module in a subfolder only by tags that begin with this folder.
+      - name: Tag the Go module
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          git=repos/$GITHUB_REPOSITORY/git tag=node/clients/go/$GITHUB_REF_NAME
+          tagged=$(gh api "$git/matching-refs/tags/$tag" --jq ".[] | select(.ref == \"refs/tags/$tag\") | .object.sha")
+          if [ -z "$tagged" ]; then
+            gh api "$git/refs" --raw-field "ref=refs/tags/$tag" --raw-field "sha=$GITHUB_SHA"
+          elif [ "$tagged" != "$GITHUB_SHA" ]; then
+            echo "::error::the tag $tag points to $tagged, must be a lightweight tag of $GITHUB_SHA"
+            exit 1
+          fi
       # Last, so that a published install.yaml never names a missing image.
       - name: Create the release
         env:
