@@ -39,9 +39,13 @@ spec:
   prune: true
   wait: true
   timeout: 10m
-  # Without these expressions, a new store counts as healthy until it has its first status.
+  # Without these expressions, a new resource counts as healthy until it has its first status.
   healthCheckExprs:
     - apiVersion: reckon.dev/v1alpha1
       kind: EventStore
+      current: status.conditions.exists(it, it.type == 'Ready' && it.status == 'True')
+      failed: status.conditions.exists(it, it.type == 'Stalled' && it.status == 'True')
+    - apiVersion: reckon.dev/v1alpha1
+      kind: Subscription
       current: status.conditions.exists(it, it.type == 'Ready' && it.status == 'True')
       failed: status.conditions.exists(it, it.type == 'Stalled' && it.status == 'True')

@@ -3,6 +3,10 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: reckon-ssd
+  # The store needs its class to grow and replace volumes.
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 provisioner: ebs.csi.aws.com
 parameters:
   type: gp3

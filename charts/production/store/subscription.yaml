@@ -8,3 +8,5 @@ spec:
     name: orders
   selector:
     all: true
+  # Keeps the checkpoint and the parked events if this resource is pruned.
+  deletionPolicy: Retain

@@ -37,6 +37,18 @@ fn each_voter_requires_its_own_zone() {
 }
 
 #[test]
+fn pruning_keeps_store_class_and_checkpoints() {
+    for file in ["store/namespace.yaml", "store/storage-class.yaml", "store/store.yaml"] {
+        let [object] = read(file);
+        let marks = &object["metadata"]["annotations"];
+        assert_eq!(marks["argocd.argoproj.io/sync-options"], "Prune=false,Delete=false", "{file}");
+        assert_eq!(marks["kustomize.toolkit.fluxcd.io/prune"], "disabled", "{file}");
+    }
+    let [subscription] = read("store/subscription.yaml");
+    assert_eq!(subscription["spec"]["deletionPolicy"], "Retain");
+}
+
+#[test]
 fn argocd_orders_types_operator_and_store() {
     let applications: [Value; 3] = read("argocd/applications.yaml");
     let contents = ["templates/eventstores.yaml", "templates/deployment.yaml", "store.yaml"];

@@ -2,6 +2,9 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: reckon-system
+  # To uninstall the releases, Helm needs its records in this namespace, and runs a Job there.
+  annotations:
+    kustomize.toolkit.fluxcd.io/prune: disabled
 ---
 apiVersion: helm.toolkit.fluxcd.io/v2
 kind: HelmRelease
