@@ -108,6 +108,7 @@ def check_reads(store, _, name):
     long_ago = datetime(2000, 1, 1, tzinfo=UTC)
     for options, expected in [
         ({}, [0, 1, 2, 3]),
+        ({"consistency": appended.last_position}, [0, 1, 2, 3]),
         ({"backward": True}, [3, 2, 1, 0]),
         ({"backward": True, "limit": 2}, [3, 2]),
         ({"backward": True, "start": 2**60}, [3, 2, 1, 0]),
@@ -204,9 +205,16 @@ def check_removals(store, _, name):
     store.call(streams_pb2.DeleteRequest(stream_id=name), streams_pb2.DeleteResponse)
     equal(store.decide(name, [], collect, lambda _: numbers("anew")).appended.version, 3)
     equal(state(), ["anew"])
+    for events in (
+        store.read(name),
+        store.read(name, start=3, backward=True),
+        store.follow(name, until_caught_up=True),
+    ):
+        equal(values(events), ["anew"])
+    raises(reckon.IncompleteError, next, store.follow(name, start=2))
 
 
-async def check_asyncio(store, name):
+async def check_asyncio(store, name, concurrency):
     async def decide(_):
         return numbers(0, 1)
 
@@ -219,7 +227,7 @@ async def check_asyncio(store, name):
 
     await store.decide(name, [], collect, decide)
     await store.create_subscription(name, stream=name)
-    consumer = asyncio.create_task(store.consume(name, handle))
+    consumer = asyncio.create_task(store.consume(name, handle, concurrency=concurrency))
     await blocked.wait()
     consumer.cancel()
     with raises(asyncio.CancelledError):
@@ -257,7 +265,7 @@ def check_failover(store, name):
             stop.set()
 
     store.create_subscription(name, stream=name)
-    tasks = [spawn(follow), spawn(store.consume, name, handle, stop=stop)]
+    tasks = [spawn(follow), spawn(store.consume, name, handle, concurrency=4, stop=stop)]
     following.wait()
     reading = store.read("large")
     versions = [event.version for event in islice(reading, 2)]
@@ -286,7 +294,8 @@ def main(url):
     for check in (check_appends, check_reads, check_decisions, check_consumers, check_removals):
         for flavour, store in stores.items():
             check(store, blocking, f"{check.__name__}-{flavour}")
-    awaiting.wait(check_asyncio(awaiting.target, "tasks"))
+    for concurrency in (1, 2):
+        awaiting.wait(check_asyncio(awaiting.target, f"tasks-{concurrency}", concurrency))
     with blocking.channel() as channel:
         assert StreamsStub(channel).HasEvents(streams_pb2.HasEventsRequest()).has_events
 

@@ -1,12 +1,16 @@
 """URLs, credentials and both transports, against a gRPC server on loopback."""
 
 import asyncio
+import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
 import trustme
+from google.protobuf.any_pb2 import Any
+from google.rpc.error_details_pb2 import ErrorInfo
+from google.rpc.status_pb2 import Status
 from scenario import Awaiting, spawn
 
 import reckon
@@ -19,6 +23,7 @@ from reckon.v1.subscriptions_pb2 import ConsumeResponse, FollowResponse
 class Node(streams_pb2_grpc.StreamsServicer, subscriptions_pb2_grpc.SubscriptionsServicer):
     def __init__(self, host, authority):
         self.headers, self.opened = [], threading.Event()
+        self.answers, self.acks, self.acked = [], [], threading.Event()
         self.server = grpc.server(ThreadPoolExecutor(), options=[("grpc.so_reuseport", 0)])
         streams_pb2_grpc.add_StreamsServicer_to_server(self, self.server)
         subscriptions_pb2_grpc.add_SubscriptionsServicer_to_server(self, self.server)
@@ -33,6 +38,12 @@ class Node(streams_pb2_grpc.StreamsServicer, subscriptions_pb2_grpc.Subscription
         self.address = f"{host}:{port}"
         self.server.start()
 
+    def Append(self, request, context):
+        info = Any()
+        info.Pack(ErrorInfo(domain="reckon.dev", reason="REVOKED"))
+        context.set_trailing_metadata([("grpc-status-details-bin", Status(details=[info]).SerializeToString())])
+        context.abort(grpc.StatusCode.UNAUTHENTICATED, "revoked")
+
     def Count(self, request, context):
         self.headers.append(dict(context.invocation_metadata()))
         return CountResponse(events=7)
@@ -46,7 +57,11 @@ class Node(streams_pb2_grpc.StreamsServicer, subscriptions_pb2_grpc.Subscription
 
     def Consume(self, requests, context):
         yield ConsumeResponse(opened={})
+        yield from self.answers
         for request in requests:
+            if request.settle.ack:
+                self.acks += request.settle.ack
+                self.acked.set()
             if request.HasField("demand"):
                 self.opened.set()
 
@@ -169,3 +184,28 @@ def test_stop_and_close_end_idle_calls(connect, start_node, closes):
     assert caught_up.wait(120)
     (store.close if closes else stop.set)()
     assert [str(task.exception(120)) for task in tasks] == ["the client is closed" if closes else "None"] * 2
+
+
+def test_refused_connection_leaves_the_outcome_certain(connect, start_node, monkeypatch):
+    monkeypatch.setattr("reckon._core.limits.ATTEMPT_TIMEOUT_FIRST_S", 120)
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        store = connect(f"reckon://127.0.0.1:{closed.getsockname()[1]},{start_node().address}?timeout=2m")
+        with pytest.raises(reckon.AccessDeniedError):
+            store.append("s", [reckon.NewEvent("T")], expect=0)
+
+
+def test_only_different_keys_run_concurrently(connect, start_node):
+    node = start_node()
+    # The second delivery repeats the first after its ack timeout.
+    deliveries = [{"id": 1, "key": "a", "attempt": 1}, {"id": 2, "key": "a", "attempt": 2}, {"id": 3, "key": "b"}]
+    node.answers = [ConsumeResponse(deliveries={"deliveries": deliveries}), ConsumeResponse(caught_up={})]
+    store = connect(f"reckon://{node.address}?timeout=2m")
+
+    def handle(event):
+        if event.attempt != 1:
+            return None
+        return asyncio.to_thread(node.acked.wait, 120) if isinstance(store, Awaiting) else node.acked.wait(120)
+
+    store.consume("s", handle, concurrency=3, until_caught_up=True)
+    assert node.acks == [3, 1, 2]

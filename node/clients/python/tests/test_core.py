@@ -11,6 +11,7 @@ import reckon
 from reckon import NewEvent
 from reckon._blocking import _Transport
 from reckon._core.append import _encode_event
+from reckon._core.errors import NotSentError
 from reckon._core.operations import Operations
 from reckon.v1.streams_pb2 import AppendResponse, ReadAllResponse, ReadResponse
 from reckon.v1.subscriptions_pb2 import ConsumeResponse, FollowResponse
@@ -28,6 +29,7 @@ class Script:
 
     is_closed = False
     resolve = _Transport.resolve
+    open_workers = _Transport.open_workers
 
     def __init__(self, *answers):
         self.answers, self.requests, self.sent, self.time_s, self.open_calls = list(answers), [], [], 0, 0
@@ -63,6 +65,10 @@ class Script:
         return self.time_s
 
 
+def conflict(expected):
+    return reckon.ConflictError("conflict", "WRONG_EXPECTED_VERSION", {"expected": expected, "actual": "3"})
+
+
 def header(last):
     return ReadResponse(header={"last_version": last, "next_position": 100})
 
@@ -84,7 +90,14 @@ def test_retries_send_the_same_event_id():
         ([BROKEN], reckon.OutcomeUnknownError),
         ([BROKEN, DENIED], reckon.OutcomeUnknownError),
         ([reckon.ReckonError("bug", "INTERNAL")], reckon.OutcomeUnknownError),
-        ([BROKEN, reckon.ConflictError("conflict", "WRONG_EXPECTED_VERSION")], reckon.ConflictError),
+        ([BROKEN, conflict("2")], reckon.ConflictError),
+        ([BROKEN, conflict("-1")], reckon.ConflictError),
+        ([BROKEN, conflict("4")], reckon.OutcomeUnknownError),
+        ([BROKEN, conflict("stream_exists")], reckon.OutcomeUnknownError),
+        ([BROKEN, reckon.ConflictError("conflict", "APPEND_CONDITION_FAILED")], reckon.ConflictError),
+        ([conflict("4")], reckon.ConflictError),
+        ([NotSentError("refused")], reckon.UnavailableError),
+        ([BROKEN, NotSentError("refused")], reckon.OutcomeUnknownError),
         ([DENIED], reckon.AccessDeniedError),
         ([reckon.UnavailableError("full", "DISK_FULL")], reckon.UnavailableError),
     ],
@@ -110,6 +123,8 @@ def test_lost_answer_makes_the_outcome_unknown(answers, expected):
         (lambda store: store.append("s", [NewEvent("T", bytes(17 << 20))], expect=0), "at most 16777216"),
         (lambda store: store.append("s", [], condition=reckon.Condition([])), "at least one QueryItem"),
         (lambda store: store.read("s", limit=0), "limit is 0"),
+        (lambda store: store.read("s", consistency="eventual"), "consistency is 'eventual'"),
+        (lambda store: store.consume("s", print, concurrency=0), "concurrency is 0"),
         (lambda store: store.read("s", start=datetime.fromisoformat("2020-01-01")), "time zone"),
         (lambda store: store.create_subscription("s", poolsize=2), "poolsize"),
         (lambda store: store.create_subscription("s", stream="a", event_type="b"), "given once"),
@@ -145,6 +160,29 @@ def test_filtered_read_resumes_after_examined_events():
     lacks = []
     assert not list(script.store.read_all(on_incomplete=lacks.append))
     assert (script.requests[1].start_from.at, [lack.overtaken for lack in lacks]) == (70, [True])
+
+
+@pytest.mark.parametrize(("consistency", "sent"), [("stale", "stale: true"), (0, "at_least_position: 0")])
+def test_resumed_read_waits_for_its_first_state(consistency, sent):
+    script = Script(header(0), BROKEN, header(0), batch(0), None)
+    list(script.store.read("s", consistency=consistency))
+    assert [str(request.consistency).strip() for request in script.requests] == [sent, "at_least_position: 99"]
+
+
+@pytest.mark.parametrize(("deleted", "start", "reports"), [(True, "start", 0), (True, 1, 1), (False, "start", 1)])
+def test_reused_stream_is_a_new_stream(deleted, start, reports):
+    removed = {"removed": {"first_version": 2, "deleted": deleted}}
+    read = Script(ReadResponse(header={"first_version": 2, "last_version": 2, **removed}), batch(2)).store.read
+    follow = Script(FollowResponse(header={"left_out": removed}), batch(2, kind=FollowResponse)).store.follow
+    for call in (read, follow):
+        lacks = []
+        assert (next(call("s", start=start, on_incomplete=lacks.append)).version, len(lacks)) == (2, reports)
+
+
+def test_query_after_a_removal_names_the_option():
+    store = Script(ReadAllResponse(header={"removed": {}})).store
+    with pytest.raises(reckon.IncompleteError, match="allow_incomplete=True"):
+        store.decide_by_query([reckon.QueryItem(tags=["t"])], "s", 0, pytest.fail, pytest.fail)
 
 
 def test_read_without_progress_gives_up():
@@ -188,13 +226,14 @@ def test_consumer_reopens_until_a_permanent_refusal():
     assert (len(seen), script.open_calls) == (1, 0)
 
 
-def test_async_handler_ends_a_blocking_consumer():
+@pytest.mark.parametrize("concurrency", [1, 2])
+def test_async_handler_ends_a_blocking_consumer(concurrency):
     async def handle(event):
         pass
 
-    script = Script(OPENED, DELIVERED, None)
+    script = Script(OPENED, DELIVERED, TimeoutError())
     with pytest.raises(TypeError, match=r"reckon\.aio"):
-        script.store.consume("s", handle)
+        script.store.consume("s", handle, concurrency=concurrency)
     assert not any(message and message.HasField("settle") for message in script.sent)
 
 

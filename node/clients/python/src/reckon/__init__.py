@@ -3,7 +3,7 @@
 from . import aio
 from ._blocking import Client, Events, connect
 from ._core.append import Appended, Condition, Expect, NewEvent, StreamAppend
-from ._core.arguments import Start
+from ._core.arguments import Consistency, Start
 from ._core.decider import Decision
 from ._core.errors import (
     AccessDeniedError,
@@ -30,6 +30,7 @@ __all__ = [
     "Client",
     "Condition",
     "ConflictError",
+    "Consistency",
     "Decision",
     "Delivery",
     "Event",

@@ -4,8 +4,9 @@ import inspect
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager, contextmanager
 from functools import wraps
 from queue import Empty, SimpleQueue
 from typing import Any, Concatenate, ParamSpec, Self
@@ -19,7 +20,7 @@ from ._core.consumer import NotAwaitedError
 from ._core.errors import UnavailableError
 from ._core.events import Event
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, T, find_method
+from ._core.transport import Call, Headers, Spawn, T, find_method
 from ._core.url import parse_url
 
 P = ParamSpec("P")
@@ -143,6 +144,11 @@ class _Transport(Channels[grpc.Channel]):
         if isinstance(result, Awaitable):
             raise NotAwaitedError("the blocking client cannot run an async function; use reckon.aio.connect")
         return result
+
+    @asynccontextmanager
+    async def open_workers(self, count: int) -> AsyncIterator[Spawn]:
+        with ThreadPoolExecutor(count, "reckon-handler") as threads:
+            yield lambda coroutine: threads.submit(_run, coroutine)
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251 - there is no event loop

@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 
 from ._core import limits
 from ._core.calls import needs_new_connection
-from ._core.errors import ReckonError, UnavailableError, convert_status
+from ._core.errors import NotSentError, ReckonError, convert_status
 from ._core.transport import find_method
 from ._core.url import Url
 from ._credentials import load_credentials
@@ -105,7 +105,7 @@ class Channels(Generic[C]):
             credentials = load_credentials(self._url)
         except ReckonError as error:
             # The files were valid before, so a rotation may be in progress.
-            raise UnavailableError(str(error)) from None
+            raise NotSentError(str(error)) from None
         target, options = f"dns:///{next(self._addresses)}", list(_OPTIONS.items())
         if self._url.server_name:
             options.append(("grpc.ssl_target_name_override", self._url.server_name))

@@ -14,7 +14,7 @@ from ._channels import Channels, Lease
 from ._core.cursors import Events
 from ._core.errors import UnavailableError
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, T, find_method
+from ._core.transport import Call, Headers, Spawn, T, find_method
 from ._core.url import parse_url
 
 __all__ = ["Client", "Events", "connect"]
@@ -72,6 +72,11 @@ class _Transport(Channels[grpc.aio.Channel]):
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
         return await result if isinstance(result, Awaitable) else result
+
+    @asynccontextmanager
+    async def open_workers(self, count: int) -> AsyncIterator[Spawn]:
+        async with asyncio.TaskGroup() as tasks:
+            yield tasks.create_task
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
 
+from reckon.v1 import streams_pb2
 from reckon.v1.streams_pb2 import ReadFrom
 
 from . import limits
@@ -14,6 +15,9 @@ from .errors import invalid
 
 Start = int | datetime | Literal["start", "end"]
 """Where to begin, inclusive. A number is a version for one stream, and otherwise a position."""
+
+Consistency = int | Literal["linearizable", "stale"]
+"""The writes that a read reflects: at least those up to a position, all acknowledged ones, or those of its node."""
 
 _EPOCH = datetime.fromtimestamp(0, UTC)
 
@@ -79,6 +83,14 @@ def encode_start(start: Start) -> ReadFrom:
     if start not in ("start", "end"):
         raise invalid("start", f"is {start!r}, but must be a number, a datetime, 'start' or 'end'")
     return ReadFrom(start=True) if start == "start" else ReadFrom(end=True)
+
+
+def encode_consistency(consistency: Consistency) -> streams_pb2.Consistency:
+    if not isinstance(consistency, str):
+        return streams_pb2.Consistency(at_least_position=check_number("consistency", consistency))
+    if consistency not in ("linearizable", "stale"):
+        raise invalid("consistency", f"is {consistency!r}, but must be a position, 'linearizable' or 'stale'")
+    return streams_pb2.Consistency(**{consistency: True})
 
 
 def _check_keys(value: object) -> None:

@@ -13,8 +13,8 @@ from reckon.v1.streams_pb2 import AppendRequest
 
 from . import limits
 from .errors import (
-    ConflictError,
     InvalidArgumentError,
+    NotSentError,
     OutcomeUnknownError,
     ReckonError,
     UnavailableError,
@@ -50,8 +50,7 @@ class Caller:
         try:
             return await self._retry(attempt)
         except ReckonError as error:
-            # The store recognises a retry before it looks for a conflict. Other refusals concern only one attempt.
-            if not isinstance(request, AppendRequest) or not may_have_effect or isinstance(error, ConflictError):
+            if not isinstance(request, AppendRequest) or not may_have_effect or _rules_out_earlier_attempts(error):
                 raise
             unknown = OutcomeUnknownError(f"the append may or may not have taken effect: {error}", "OUTCOME_UNKNOWN")
             unknown.request = request
@@ -93,7 +92,8 @@ class Caller:
         while not self.transport.is_closed:
             attempts += 1
             try:
-                return await attempt(min(attempt_s, max(deadline_s - self.transport.now_s(), 0)))
+                left_s = max(deadline_s - self.transport.now_s(), limits.ATTEMPT_TIMEOUT_MIN_S)
+                return await attempt(min(attempt_s, left_s, self.timeout_s))
             except ReckonError as error:
                 if not _is_transient(error):
                     raise
@@ -161,7 +161,18 @@ def _is_transient(error: ReckonError) -> bool:
 def _is_ambiguous(error: ReckonError) -> bool:
     if error.reason in ("NOT_ACTIVATED", "STORE_UNREACHABLE", "TOO_MANY_REQUESTS", "MEMORY_PRESSURE", "DISK_FULL"):
         return False
-    return error.retryable or error.reason in (None, "INTERNAL")
+    return not isinstance(error, NotSentError) and (error.retryable or error.reason in (None, "INTERNAL"))
+
+
+def _rules_out_earlier_attempts(error: ReckonError) -> bool:
+    """The store recognises a retry before it checks for conflicts, so a conflict proves that no attempt is stored.
+
+    A delayed attempt has the same conflict, unless the stream has yet to reach the expected state.
+    """
+    if error.reason == "WRONG_EXPECTED_VERSION":
+        expected = error.values["expected"]
+        return expected.lstrip("-").isdigit() and int(expected) < int(error.values["actual"])
+    return error.reason == "APPEND_CONDITION_FAILED"
 
 
 def _rank_cause(error: ReckonError) -> tuple[bool, bool]:

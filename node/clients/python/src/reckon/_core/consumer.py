@@ -1,5 +1,6 @@
 """A consumer of a subscription."""
 
+import threading
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ from . import limits
 from .calls import Caller, is_set, log, receive_until, receive_within
 from .errors import Park, ReckonError
 from .events import Delivery
-from .transport import Call, Stop
+from .transport import Call, Spawn, Stop
 
 
 class NotAwaitedError(TypeError):
@@ -20,14 +21,15 @@ class NotAwaitedError(TypeError):
 
 @dataclass
 class Consumer:
-    """Requests one event at a time, so that no event waits in the client while its ack timeout runs."""
+    """Requests one event for each free handler, so no event waits in the client while its ack timeout runs."""
 
     caller: Caller
     request: OpenConsumer
     handler: Callable[[Delivery], object]
+    concurrency: int
     until_caught_up: bool
     stop: Stop | None
-    _failures: int = 0
+    failures: int = 0
 
     async def run(self) -> None:
         # The first call gives up after the timeout, so that a wrong address does not look like an idle store.
@@ -43,41 +45,15 @@ class Consumer:
             has_begun = True
             try:
                 # After a retry, only a new call reports again that it has caught up.
-                if not await self._run_call(call):
+                if not await _Consumption(self, call).run():
                     return
             except ReckonError as error:
-                self._failures += 1
-                await self.caller.pause(error, self._failures)
+                self.failures += 1
+                await self.caller.pause(error, self.failures)
             finally:
                 call.close()
 
-    async def _run_call(self, call: Call) -> bool:
-        """Returns whether a handler has caused a retry."""
-        has_retried = False
-        demand = ConsumeRequest(demand=Demand(add=1))
-        call.send(demand)
-        try:
-            while (message := await receive_until(call, self.stop)) is not None:
-                self._failures = 0
-                if self.until_caught_up and message.HasField("caught_up"):
-                    break
-                for delivery in message.deliveries.deliveries:
-                    result = await self._handle(delivery)
-                    has_retried |= bool(result.retry)
-                    call.send(ConsumeRequest(settle=result))
-                    call.send(demand)
-        except (ReckonError, GeneratorExit):
-            raise
-        except BaseException:
-            # Results that are still queued must survive Ctrl-C and the cancellation of a task.
-            with suppress(ReckonError):
-                await _leave(call, limits.ATTEMPT_TIMEOUT_FIRST_S)
-            raise
-        call.send(ConsumeRequest(settle=Settle(rest_is_unhandled=True)))
-        await _leave(call, self.caller.timeout_s)
-        return has_retried
-
-    async def _handle(self, delivery: subscriptions_pb2.Delivery) -> Settle:
+    async def handle(self, delivery: subscriptions_pb2.Delivery) -> Settle:
         event, result = Delivery(delivery.event, delivery.attempt, delivery.replayed), Settle()
         try:
             await self.caller.transport.resolve(self.handler(event))
@@ -92,6 +68,81 @@ class Consumer:
             )
             result.retry.add(id=delivery.id, reason=_shorten(f"{type(error).__name__}: {error}"))
         return result
+
+
+class _Consumption:
+    """One call of Consume."""
+
+    def __init__(self, consumer: Consumer, call: Call) -> None:
+        self._consumer, self._call = consumer, call
+        # The first delivery of each key is in a handler. A second one arrives only after an ack timeout.
+        self._queues: dict[str, list[subscriptions_pb2.Delivery]] = {}
+        self._lock = threading.Lock()
+        self._broken: ReckonError | None = None
+        self._fatal: BaseException | None = None
+        self._has_retried = False
+
+    async def run(self) -> bool:
+        """Returns after all handlers, and says whether one has caused a retry."""
+        caller = self._consumer.caller
+        try:
+            async with caller.transport.open_workers(self._consumer.concurrency) as spawn:
+                try:
+                    await self._dispatch(spawn)
+                except ReckonError as error:
+                    # A broken call must not cancel running handlers.
+                    self._broken = error
+            if failure := self._fatal or self._broken:
+                raise failure
+        except (ReckonError, GeneratorExit):
+            raise
+        except BaseException:
+            # Results that are still queued must survive Ctrl-C and the cancellation of a task.
+            with suppress(ReckonError):
+                await _leave(self._call, limits.ATTEMPT_TIMEOUT_FIRST_S)
+            raise
+        self._call.send(ConsumeRequest(settle=Settle(rest_is_unhandled=True)))
+        await _leave(self._call, caller.timeout_s)
+        return self._has_retried
+
+    def is_set(self) -> bool:
+        """As a `Stop`: no further handler starts."""
+        return bool(self._fatal or self._broken) or is_set(self._consumer.stop)
+
+    async def _dispatch(self, spawn: Spawn) -> None:
+        consumer = self._consumer
+        self._call.send(ConsumeRequest(demand=Demand(add=consumer.concurrency)))
+        while (message := await receive_until(self._call, self)) is not None:
+            consumer.failures = 0
+            if consumer.until_caught_up and message.HasField("caught_up"):
+                return
+            for delivery in message.deliveries.deliveries:
+                key = delivery.key or delivery.event.stream_id
+                with self._lock:
+                    self._queues.setdefault(key, []).append(delivery)
+                    if len(self._queues[key]) > 1:
+                        continue
+                # A sole handler stays in the caller's thread, which objects such as an SQLite connection need.
+                if consumer.concurrency == 1:
+                    await self._handle_key(key)
+                else:
+                    spawn(self._handle_key(key))
+
+    async def _handle_key(self, key: str) -> None:
+        queue = self._queues[key]
+        while queue and not self.is_set():
+            try:
+                result = await self._consumer.handle(queue[0])
+            except BaseException as error:  # noqa: BLE001 - `run` raises it in the caller's thread or task
+                self._fatal = self._fatal or error
+                return
+            with self._lock:
+                self._has_retried |= bool(result.retry)
+                del queue[0]
+                if not queue:
+                    del self._queues[key]
+            self._call.send(ConsumeRequest(settle=result))
+            self._call.send(ConsumeRequest(demand=Demand(add=1)))
 
 
 async def _leave(call: Call, timeout_s: float) -> None:

@@ -6,7 +6,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Self
 
-from reckon.v1.streams_pb2 import DIRECTION_BACKWARD, CaughtUp, EventBatch, ReadAllRequest, ReadRequest
+from reckon.v1.event_pb2 import RemovedEvents
+from reckon.v1.streams_pb2 import DIRECTION_BACKWARD, CaughtUp, EventBatch, ReadAllRequest, ReadFrom, ReadRequest
 from reckon.v1.subscriptions_pb2 import FollowHeader, FollowRequest
 
 from .calls import Caller, is_set, receive_until, receive_within
@@ -82,6 +83,11 @@ class Events(ABC):
     def _report(self, lack: IncompleteError) -> None:
         self._ready.append(partial(self._on_incomplete, lack))
 
+    def _report_removed(self, removed: RemovedEvents, start: ReadFrom) -> None:
+        """A deleted and reused stream is a new stream, unless the call starts at a version of the deleted one."""
+        if not removed.deleted or (start.HasField("at") and start.at < removed.first_version):
+            self._report(IncompleteError(removed=removed))
+
     def _report_message(self, message: EventBatch | CaughtUp) -> None:
         if isinstance(message, EventBatch) and message.overtaken:
             self._report(IncompleteError(overtaken=True))
@@ -127,9 +133,12 @@ class Reading(Events):
         if self._is_stream:
             end = header.last_version + 1
             self.bounds = range(header.first_version if header.first_version >= 0 else end, end)
-        if header.HasField("removed"):
-            self._report(IncompleteError(removed=header.removed))
+        if header.next_position:
+            # A node that continues the read must first apply all events that this node has.
+            self._request.consistency.at_least_position = header.next_position - 1
         start = self._request.start_from
+        if header.HasField("removed"):
+            self._report_removed(header.removed, start)
         if not start.HasField("time_us"):
             at = self.bounds.stop if start.end else self.bounds.start if start.start else start.at
             self._continue_at(max(at, self.bounds.start) if self._step > 0 else min(at, self.bounds.stop - 1))
@@ -220,7 +229,7 @@ class Following(Events):
             self._request.start_from.at = header.from_version
         self._call, self._has_begun = call, True
         if header.left_out.HasField("removed"):
-            self._report(IncompleteError(removed=header.left_out.removed))
+            self._report_removed(header.left_out.removed, self._request.start_from)
         if header.left_out.future_positions:
             self._report(IncompleteError(future_positions=header.left_out.future_positions))
 

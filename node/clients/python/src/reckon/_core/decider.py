@@ -83,7 +83,9 @@ class Decider(Generic[S]):
                 # A deleted stream begins anew, as for the expectation "no_stream".
                 state = deepcopy(self.initial)
             elif not is_covered and not self.allow_incomplete:
-                lack.add_note("Nothing was appended. Pass allow_incomplete=True to decide without these events.")
+                lack.add_note(
+                    "Nothing was appended. Pass allow_incomplete=True if the decision does not depend on these events."
+                )
                 raise lack
 
         reading = Reading(self.caller, request, check)

@@ -55,6 +55,10 @@ class UnavailableError(ReckonError):
     """No node could execute the call within the timeout."""
 
 
+class NotSentError(UnavailableError):
+    """The request has not left this process."""
+
+
 class OutcomeUnknownError(ReckonError):
     """The append may have taken effect. `client.call(error.request, AppendResponse)` repeats it with the same ids."""
 
@@ -122,7 +126,7 @@ class IncompleteError(ReckonError):
         if self.removed and self.removed.first_version:
             return f"the events below version {self.removed.first_version} are removed"
         if self.removed:
-            return "selected events may be removed"
+            return "a stream has removed events, and the store cannot tell whether they were selected"
         if failures := self.filter_failures:
             return f"the filter failed for {failures.events} events, first at position {failures.first_position}"
         if self.future_positions:
@@ -149,6 +153,8 @@ _TYPES: dict[str | StatusCode, type[ReckonError]] = {
     StatusCode.DEADLINE_EXCEEDED: UnavailableError,
 }
 _BROKEN_CALL = (StatusCode.CANCELLED, StatusCode.UNKNOWN, StatusCode.INTERNAL)
+# gRPC reports only in its text that a call had no connection. Any other text counts as possibly sent.
+_NOT_CONNECTED = ("failed to connect to all addresses", "DNS resolution failed", "errors resolving")
 
 
 def invalid(field: str, problem: str) -> InvalidArgumentError:
@@ -173,6 +179,8 @@ def convert_status(status: RpcError) -> ReckonError:
     if info.domain == "reckon.dev":
         kind = _TYPES.get(info.reason) or _TYPES.get(code, ReckonError)
         error = kind(f"{message} [{info.reason}]", info.reason, info.metadata)
+    elif code == StatusCode.UNAVAILABLE and message.startswith(_NOT_CONNECTED):
+        error = NotSentError(message)
     else:
         error = (UnavailableError if code in _BROKEN_CALL else _TYPES.get(code, ReckonError))(message)
     error.code, error.retry_after_s = code, retry.retry_delay.ToMilliseconds() / 1000

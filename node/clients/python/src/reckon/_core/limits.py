@@ -6,6 +6,8 @@ TIMEOUT_DEFAULT_S = 10.0
 # A node delays an append by up to a second during an election. The timeout doubles each time that it passes, so that a
 # large append over a slow connection succeeds too.
 ATTEMPT_TIMEOUT_FIRST_S = 2.0
+# A shorter last attempt would time out before its connection is refused, and leave the outcome of an append unknown.
+ATTEMPT_TIMEOUT_MIN_S = 0.1
 BACKOFF_FIRST_S = 0.02
 # A node that has returned is found within a second.
 BACKOFF_MAX_S = 0.8
@@ -17,6 +19,8 @@ STOP_POLL_S = 0.1
 MESSAGE_BYTES_MAX = 16 << 20
 # The text of a handler's exception is stored with a parked event.
 REASON_CHARS_MAX = 1000
+# The highest `max_in_flight` of a subscription.
+CONCURRENCY_MAX = 100_000
 DECIDE_ATTEMPTS_DEFAULT = 10
 INT64_MAX = 2**63 - 1
 UINT32_MAX = 2**32 - 1

@@ -18,7 +18,17 @@ from reckon.v1.subscriptions_pb2 import (
 
 from . import limits
 from .append import Appended, Condition, Expect, NewEvent, StreamAppend, append_events
-from .arguments import Start, check_count, check_handler, check_number, choose_content_type, encode_data, encode_start
+from .arguments import (
+    Consistency,
+    Start,
+    check_count,
+    check_handler,
+    check_number,
+    choose_content_type,
+    encode_consistency,
+    encode_data,
+    encode_start,
+)
 from .calls import Caller, M
 from .consumer import Consumer
 from .cursors import Events, Following, OnIncomplete, Reading
@@ -55,6 +65,7 @@ class Operations:
         start: Start | None = None,
         backward: bool = False,
         limit: int | None = None,
+        consistency: Consistency = "linearizable",
         upcast: bool = False,
         on_incomplete: OnIncomplete | None = None,
     ) -> Events:
@@ -62,7 +73,8 @@ class Operations:
 
         If events may be missing, the iterator raises an `IncompleteError`, or passes it to `on_incomplete`.
         """
-        return self._read(ReadRequest(stream_id=stream, upcast=upcast), start, backward, limit, on_incomplete)
+        request = ReadRequest(stream_id=stream, consistency=encode_consistency(consistency), upcast=upcast)
+        return self._read(request, start, backward, limit, on_incomplete)
 
     def read_all(
         self,
@@ -71,11 +83,14 @@ class Operations:
         start: Start | None = None,
         backward: bool = False,
         limit: int | None = None,
+        consistency: Consistency = "linearizable",
         upcast: bool = False,
         on_incomplete: OnIncomplete | None = None,
     ) -> Events:
         """Like `read`, for all streams in the order of positions."""
-        request = ReadAllRequest(filter=encode_filter(filter), upcast=upcast)
+        request = ReadAllRequest(
+            filter=encode_filter(filter), consistency=encode_consistency(consistency), upcast=upcast
+        )
         return self._read(request, start, backward, limit, on_incomplete)
 
     def follow(
@@ -219,18 +234,21 @@ class Operations:
         handler: Callable[[Delivery], object],
         *,
         name: str = "",
+        concurrency: int = 1,
         upcast: bool = False,
         until_caught_up: bool = False,
         stop: Stop | None = None,
     ) -> None:
-        """Passes the events of a subscription to `handler`, one at a time and at least once, until `stop` is set.
+        """Passes the events of a subscription to `handler`, in order per key and at least once, until `stop` is set.
 
         A return acknowledges the event, `Park` parks it, and another exception is logged and causes a retry. Once the
         consumer has begun, it outlasts any outage. `name` is displayed among the consumers of the subscription.
+        With a `concurrency` above 1, that many handlers run in threads or tasks, each for another key.
         """
         check_handler(handler)
+        check_number("concurrency", concurrency, 1, limits.CONCURRENCY_MAX)
         request = OpenConsumer(subscription=SubscriptionRef(name=subscription), consumer=name, pull=True, upcast=upcast)
-        await Consumer(self._caller, request, handler, until_caught_up, stop).run()
+        await Consumer(self._caller, request, handler, concurrency, until_caught_up, stop).run()
 
     async def call(self, request: Message, response: type[M]) -> M:
         """Calls the unary method that takes this message of `reckon.v1`. The request must be safe to send twice."""

@@ -1,6 +1,7 @@
 """What the core needs from gRPC and from the runtime. A failed attempt raises a `ReckonError`."""
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Protocol, TypeVar
@@ -14,6 +15,7 @@ from .errors import invalid
 
 T = TypeVar("T")
 Headers = tuple[tuple[str, str], ...]
+Spawn = Callable[[Coroutine[Any, Any, None]], object]
 
 
 class Stop(Protocol):
@@ -45,6 +47,9 @@ class Transport(Protocol):
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
         """Completes the result of a user's function."""
+
+    def open_workers(self, count: int) -> AbstractAsyncContextManager[Spawn]:
+        """Runs coroutines in threads or tasks, and waits for them at the end. An exception cancels tasks."""
 
     async def sleep(self, seconds: float) -> None: ...
 
