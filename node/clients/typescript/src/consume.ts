@@ -21,7 +21,7 @@ export type Handler<E extends EventBody = EventBody> = (event: RecordedEvent<E>,
 export interface ConsumeOptions extends Abortable {
   /** How many handlers run at the same time, each for another key. Default: 1. */
   concurrency?: number | undefined;
-  /** Ends when all stored events are delivered and their handlers have ended. Later retries are not awaited. */
+  /** Ends when all stored events are acknowledged, parked, or at other consumers. */
   untilCaughtUp?: boolean | undefined;
   /** The name that the store displays. Default: the host name. */
   consumer?: string | undefined;
@@ -84,7 +84,8 @@ export async function consume<E extends EventBody>(
       );
       const consumption = new Consumption(call, handle, untilCaughtUp, connection.url.timeoutMs);
       stop = () => consumption.stop();
-      if (await consumption.run(concurrency)) return;
+      // After a retry, only a new call reports again that it has caught up.
+      if ((await consumption.run(concurrency)) && !consumption.hasRetried) return;
     } catch (error) {
       if (!connection.isStopped(opening.signal)) throw error;
     } finally {
@@ -95,6 +96,7 @@ export async function consume<E extends EventBody>(
 
 /** One call of `Consume`. It requests one event for each free handler, so no event waits here for its ack timeout. */
 class Consumption {
+  hasRetried = false;
   /** The last handler of each key. The store redelivers an event whose handler exceeds the ack timeout. */
   readonly #running = new Map<string, Promise<void>>();
   #caughtUp = false;
@@ -173,6 +175,7 @@ class Consumption {
   }
 
   #settle(value: Settle): void {
+    this.hasRetried ||= value.retry !== undefined;
     this.call.send({ message: { case: "settle", value } });
   }
 }

@@ -75,8 +75,8 @@ export async function decideByQuery<S, E extends EventBody>(
   checkKeys("decider", decider, DECIDER_KEYS);
   checkList("query", query);
   const { signal, upcast } = decider;
-  const onLack = ({ kind }: Lack) => {
-    refuseIncomplete(decider, `the query may lack ${LACK_TEXTS[kind]}`);
+  const onLack = () => {
+    refuseIncomplete(decider, "a stream has removed events, and the store cannot tell whether they matched the query");
   };
   const fold = async () => {
     const reading = new Reading<E>(connection, { filter: { query } }, { signal, upcast, onLack });
@@ -170,6 +170,6 @@ function evolve<S, E extends EventBody>(decider: Decider<S, E, unknown>, state: 
 function refuseIncomplete({ allowIncomplete }: { allowIncomplete?: boolean | undefined }, problem: string): void {
   if (!allowIncomplete)
     throw new IncompleteHistoryError(
-      `cannot decide: ${problem}; set allowIncomplete if the decision does not depend on that`,
+      `cannot decide: ${problem}; set allowIncomplete: true if the decision does not depend on these events`,
     );
 }

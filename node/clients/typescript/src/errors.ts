@@ -39,7 +39,7 @@ export class UnauthenticatedError extends ReckonError {}
 export class PermissionDeniedError extends ReckonError {}
 /** No node could answer in time. */
 export class UnavailableError extends ReckonError {}
-/** A decision needs events that are removed or erased, or whose upcast failed. Nothing was appended. */
+/** A read or follower may lack events. Or a decision lacks events or their data, and has appended nothing. */
 export class IncompleteHistoryError extends ReckonError {}
 /** An expectation or a condition is not met. Nothing was appended. */
 export class ConflictError extends ReckonError {}

@@ -46,7 +46,7 @@ export async function* follow<E extends EventBody>(
         if (fromVersion === undefined) throw new ReckonError("to follow one stream from its end, upgrade the store");
         advance(fromVersion);
       }
-      report(leftOut);
+      report(leftOut, startFrom.kind);
     } else if (message.case === "events") {
       report(message.value);
       for (const event of message.value.events) {

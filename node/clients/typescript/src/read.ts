@@ -73,8 +73,9 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       "stream" in this.#source ? `the read of ${this.#source.stream}` : "the read of all streams",
       this.#options,
     );
+    const requested = this.#from;
     for await (const message of this.#messages()) {
-      report(message);
+      report(message, requested);
       if (!("events" in message)) continue;
       for (const event of message.events) {
         const key = ofStream ? event.version : event.position;

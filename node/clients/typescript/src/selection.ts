@@ -3,7 +3,7 @@
 import { types } from "node:util";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { checkKeys, checkList, integer, invalid, microseconds } from "./check.js";
-import { warn } from "./errors.js";
+import { IncompleteHistoryError } from "./errors.js";
 import type * as v1 from "./gen/v1.js";
 
 /** Matches an event that has one of the types and all of the tags of at least one item. */
@@ -40,7 +40,10 @@ export type Lack =
   | { kind: "filterFailures"; events: bigint; missingFields: bigint; firstPosition: bigint };
 
 export interface LackOptions {
-  /** Called before the events that follow. If it throws, the call fails. Default: one process warning of each kind. */
+  /**
+   * Called before the events that follow. If it throws, the call fails. Default: a read or follower throws an
+   * `IncompleteHistoryError`, and `createSubscription` emits a process warning.
+   */
   onLack?: ((lack: Lack) => void) | undefined;
 }
 
@@ -56,17 +59,19 @@ export const LACK_TEXTS: Record<Lack["kind"], string> = {
   filterFailures: "events for which the filter could not be evaluated",
 };
 
-/** Returns a function that passes the lacks in a message to the caller. */
-export function lackReporter(subject: string, { onLack }: LackOptions): (message: LackFields | undefined) => void {
-  const warned = new Set<string>();
+/** Returns a function that passes the lacks in a message to the caller. `from` is the start of the message's call. */
+export function lackReporter(
+  subject: string,
+  { onLack }: LackOptions,
+): (message: LackFields | undefined, from?: v1.ReadFrom["kind"]) => void {
   const report =
     onLack ??
-    (({ kind }: Lack) => {
-      if (!warned.has(kind)) warn(`${subject} may lack ${LACK_TEXTS[kind]}; handle this with the option onLack`);
-      warned.add(kind);
+    ((lack: Lack) => {
+      throw new IncompleteHistoryError(describeLack(subject, lack));
     });
-  return ({ removed, overtaken, futurePositions, filterFailures } = {}) => {
-    if (removed) {
+  return ({ removed, overtaken, futurePositions, filterFailures } = {}, from) => {
+    // A deleted and reused stream is a new stream, unless the call starts at a version of the deleted one.
+    if (removed && (!removed.deleted || (from?.case === "at" && from.value < removed.firstVersion))) {
       const { firstVersion, deleted, archived } = removed;
       report({ kind: "removed", firstVersion, deleted, archived });
     }
@@ -77,6 +82,10 @@ export function lackReporter(subject: string, { onLack }: LackOptions): (message
       report({ kind: "filterFailures", events, missingFields, firstPosition });
     }
   };
+}
+
+export function describeLack(subject: string, { kind }: Lack): string {
+  return `${subject} may lack ${LACK_TEXTS[kind]}; pass a function as onLack to accept that`;
 }
 
 export function encodeQuery(query: Query): { items: Query } {

@@ -1,9 +1,10 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { checkKeys, integer, invalid } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
+import { warn } from "./errors.js";
 import * as v1 from "./gen/v1.js";
 import { ask } from "./retry.js";
-import { encodeFrom, lackReporter, type From, type LackOptions } from "./selection.js";
+import { describeLack, encodeFrom, lackReporter, type From, type LackOptions } from "./selection.js";
 
 /** The events of a subscription. An event must have all of `tags`; `expression` is CEL. */
 export type Selector =
@@ -55,7 +56,9 @@ export async function createSubscription(
     retryBackoffMsMax: time("retryBackoffMsMax"),
   };
   const { created, leftOut } = await ask(connection, v1.Subscriptions.method.create, { definition }, signal);
-  lackReporter(`the subscription ${name}`, { onLack })(leftOut);
+  // The subscription exists now, so the default must not fail the call.
+  const subject = `the subscription ${name}`;
+  lackReporter(subject, { onLack: onLack ?? ((lack) => warn(describeLack(subject, lack))) })(leftOut, encodeFrom(from));
   return { created };
 }
 

@@ -28,8 +28,8 @@ test("retried append keeps its ids", async (t) => {
 
 test("append fails certainly only with proof", async (t) => {
   const denied = refusal(status.PERMISSION_DENIED, "INSUFFICIENT_PERMISSIONS");
-  const conflict = (actual: string) =>
-    refusal(status.FAILED_PRECONDITION, "WRONG_EXPECTED_VERSION", { expected: "3", actual });
+  const conflict = (actual: string, expected = "3") =>
+    refusal(status.FAILED_PRECONDITION, "WRONG_EXPECTED_VERSION", { expected, actual });
   for (const [errors, name] of [
     [[refusal(status.RESOURCE_EXHAUSTED, "DISK_FULL"), denied], "PermissionDeniedError"],
     [[EXPIRED], "UnauthenticatedError"],
@@ -37,6 +37,7 @@ test("append fails certainly only with proof", async (t) => {
     [[refusal(status.INTERNAL, "INTERNAL")], "OutcomeUnknownError"],
     [[BROKEN, conflict("4")], "WrongExpectedVersionError"],
     [[BROKEN, conflict("2")], "OutcomeUnknownError"],
+    [[BROKEN, conflict("2", "stream_exists")], "OutcomeUnknownError"],
   ] as const) {
     const { store } = await scripted(
       t,
@@ -158,7 +159,7 @@ test("reopened consumer acknowledges before it stops", async (t) => {
 });
 
 test("calls beyond the limit wait unsent", async (t) => {
-  const { store } = await scripted(t, append, [{ answers: [{}] }]);
+  const { store, requests } = await scripted(t, append, [{ answers: [{}] }]);
   const send = (signal?: AbortSignal) => store.append("s", EVENTS, { expect: "any", signal });
   const burst = Array.from({ length: CALLS_IN_FLIGHT_MAX + 5 }, () => send());
   const stop = new AbortController();
@@ -166,4 +167,44 @@ test("calls beyond the limit wait unsent", async (t) => {
   stop.abort();
   await assert.rejects(queued, { name: "AbortError" });
   await Promise.all(burst);
+  assert.equal(new Set(requests.map((it) => it.appends[0]?.events[0]?.eventId)).size, burst.length);
+});
+
+test("removal throws unless the stream is new", async (t) => {
+  for (const [deleted, from, throws] of [
+    [true, "start", false],
+    [true, 1, true],
+    [false, "start", true],
+  ] as const) {
+    const removed = { firstVersion: 2n, deleted };
+    const header = message("header", { firstVersion: 2n, lastVersion: 2n, removed });
+    const reader = await scripted(t, read, [{ answers: [header, batch(2n)] }]);
+    const follower = await scripted(t, follow, [{ answers: [message("header", { leftOut: { removed } }), batch(2n)] }]);
+    for (const events of [reader.store.read("s", { from }), follower.store.follow({ stream: "s", from })]) {
+      const first = events[Symbol.asyncIterator]().next();
+      if (throws) await assert.rejects(first, { name: "IncompleteHistoryError", message: /onLack/ });
+      else assert.equal((await first).value?.version, 2n);
+    }
+  }
+});
+
+test("query after a removal names the option", async (t) => {
+  const { store } = await scripted(t, readAll, [{ answers: [message("header", { removed: {} })] }]);
+  const decider = { initial: () => 0, evolve: () => 0, decide: () => [] };
+  await assert.rejects(store.decideByQuery([{ tags: ["t"] }], decider), /allowIncomplete: true/);
+});
+
+test("untilCaughtUp waits for a retry", async (t) => {
+  const attempts: number[] = [];
+  const { store } = await scripted(t, consume, [
+    (stream) => {
+      stream.write(message("opened", {}));
+      stream.write(message("deliveries", { deliveries: [{ id: 1n, attempt: attempts.length + 1, event: {} }] }));
+      stream.write(message("caughtUp", {}));
+      stream.on("end", () => stream.end());
+    },
+  ]);
+  const options = { untilCaughtUp: true, onError: () => undefined };
+  await store.consume("c", (_, { attempt }) => assert.ok(attempts.push(attempt) > 1), options);
+  assert.deepEqual(attempts, [1, 2]);
 });

@@ -154,6 +154,7 @@ async function decides(store: Client) {
   assert.deepEqual(seen, [6, 7]);
   await store.raw.streams.delete({ streamId: "count" });
   for (const count of range(2)) assert.equal((await store.decide("count", counter)).state, count);
+  assert.deepEqual(await versions(store.read("count")), [8, 9]);
 }
 
 async function usesSnapshots(store: Client) {
@@ -208,7 +209,6 @@ async function consumes(store: Client) {
   await create(3);
   assert.deepEqual(await create(3), { created: false });
   await assert.rejects(create(4), { reason: "SUBSCRIPTION_EXISTS" });
-  const stop = new AbortController();
   const done = new Set<string>();
   const errors: unknown[] = [];
   const failure = new Error("€".repeat(5000));
@@ -216,17 +216,22 @@ async function consumes(store: Client) {
     "jobs",
     ({ type }) => {
       if (type === "Flaky" && errors.length === 0) throw failure;
+      if (type === "Last" && errors.length === 1) throw failure;
       if (type === "Bad") throw new Park("no address");
       done.add(type);
-      if (type === "Last") stop.abort();
     },
-    { signal: stop.signal, concurrency: 4, onError: (error) => errors.push(error) },
+    { untilCaughtUp: true, concurrency: 4, onError: (error) => errors.push(error) },
   );
-  assert.deepEqual([[...done], errors], [["Fine", "Flaky", "Last"], [failure]]);
+  assert.deepEqual(
+    [[...done], errors],
+    [
+      ["Fine", "Flaky", "Last"],
+      [failure, failure],
+    ],
+  );
   const subscription = { kind: { case: "name", value: "jobs" } } as const;
-  let parked;
-  while (!parked) [parked] = (await store.raw.subscriptions.listParked({ subscription })).events;
-  assert.deepEqual([parked.eventType, parked.reason], ["Bad", "no address"]);
+  const [parked] = (await store.raw.subscriptions.listParked({ subscription })).events;
+  assert.deepEqual([parked?.eventType, parked?.reason], ["Bad", "no address"]);
   await assert.rejects(
     store.consume("absent", () => undefined),
     NotFoundError,
