@@ -26,6 +26,7 @@ func TestLostAnswerMakesTheOutcomeUnknown(t *testing.T) {
 		"lost, then denied":         {[]step{fail(errBroken), denied}, true},
 		"lost, version passed":      {[]step{fail(errBroken), conflict("2")}, false},
 		"lost, version not reached": {[]step{fail(errBroken), conflict("4")}, true},
+		"lost, stream absent":       {[]step{fail(errBroken), conflict("stream_exists")}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := scripted(t, test.steps...).Append(t.Context(), "s", AnyVersion, NewEvent{Type: "T"})
@@ -68,12 +69,14 @@ func TestHugeVersionKeepsTheCheck(t *testing.T) {
 	equal(t, AtVersion(math.MaxUint64-1).message.GetVersion(), math.MaxInt64)
 }
 
+var counter = Decider[int]{
+	Evolve: func(count int, _ Event) (int, error) { return count + 1, nil },
+	Decide: func(int) ([]NewEvent, error) { return nil, nil },
+}
+
 func TestDecideUsesOnlyCompleteHistories(t *testing.T) {
-	decider := Decider[int]{
-		Evolve:                func(count int, _ Event) (int, error) { return count + 1, nil },
-		Decide:                func(int) ([]NewEvent, error) { return nil, nil },
-		SnapshotSchemaVersion: 1,
-	}
+	decider := counter
+	decider.SnapshotSchemaVersion = 1
 	snapshot := exchange[any, reckonv1.LoadSnapshotResponse](t, nil, `snapshot {version: 0 data: "1"}`)
 	for name, history := range map[string]step{
 		"erased":                    read(t, nil, "header {last_version: 1}", batch(0), "events {events {version: 1 erased: true}}"),

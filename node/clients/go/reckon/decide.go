@@ -149,13 +149,13 @@ func (d Decider[State]) fold(decision *Decision[State], included uint64, events 
 		case lack != nil:
 			isIncluded := included > 0 && lack.Removed.GetFirstVersion() == included
 			if !isIncluded && !d.AllowIncomplete {
-				return err
+				return refuseIncomplete(lack)
 			}
 		case err != nil:
 			return err
 		case event.Version < included:
 		case event.Erased && !d.AllowIncomplete:
-			return &IncompleteError{Erased: event.Event}
+			return refuseIncomplete(&IncompleteError{Erased: event.Event})
 		case event.UpcastError != "":
 			return fmt.Errorf("cannot upcast version %d of %q: %s", event.Version, event.StreamId, event.UpcastError)
 		default:
@@ -166,4 +166,8 @@ func (d Decider[State]) fold(decision *Decision[State], included uint64, events 
 		}
 	}
 	return nil
+}
+
+func refuseIncomplete(lack *IncompleteError) error {
+	return fmt.Errorf("%w; set Decider.AllowIncomplete if the decision does not depend on these events", lack)
 }

@@ -139,7 +139,7 @@ func (e *IncompleteError) Error() string {
 	}
 	first := e.Removed.GetFirstVersion()
 	add(first > 0, "the events below version %d were removed", first)
-	add(e.Removed != nil && first == 0, "selected events may have been removed")
+	add(e.Removed != nil && first == 0, "a stream has removed events, and the store cannot tell whether they were selected")
 	add(e.Overtaken, "events were removed during the call")
 	add(e.FuturePositions > 0, "the start is %d positions after the end of the store", e.FuturePositions)
 	add(e.FilterFailures != nil, "the filter could not be evaluated for %d events", e.FilterFailures.GetEvents())

@@ -79,7 +79,8 @@ func (f *following) receive(ctx context.Context, call openCall[*reckonv1.FollowR
 		f.From = At(*header.FromVersion)
 	}
 	leftOut := header.GetLeftOut()
-	wanted := f.yield.report(IncompleteError{Removed: leftOut.GetRemoved(), FuturePositions: leftOut.GetFuturePositions()})
+	removed := f.From.selectRemoved(leftOut.GetRemoved())
+	wanted := f.yield.report(IncompleteError{Removed: removed, FuturePositions: leftOut.GetFuturePositions()})
 	for wanted {
 		message, err := call.receive()
 		if err != nil {

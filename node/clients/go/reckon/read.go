@@ -39,6 +39,15 @@ func (yield loopBody) report(lack IncompleteError) bool {
 	return lack == IncompleteError{} || yield(Event{}, &lack)
 }
 
+// selectRemoved returns nil for a deleted and reused stream, unless the start is a version of the deleted one.
+func (s Start) selectRemoved(removed *reckonv1.RemovedEvents) *reckonv1.RemovedEvents {
+	from, isNumber := s.message.GetKind().(*reckonv1.ReadFrom_At)
+	if removed.GetDeleted() && (!isNumber || from.At >= removed.FirstVersion) {
+		return nil
+	}
+	return removed
+}
+
 // reading is the progress of a read. It numbers events by version if it has a stream, and otherwise by position. From
 // is where the next call continues.
 type reading struct {
@@ -138,7 +147,7 @@ func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error
 		if r.OnOpen != nil {
 			r.OnOpen(r.header.nextPosition)
 		}
-		if !r.yield.report(IncompleteError{Removed: r.header.removed}) {
+		if !r.yield.report(IncompleteError{Removed: r.From.selectRemoved(r.header.removed)}) {
 			return nil
 		}
 	}

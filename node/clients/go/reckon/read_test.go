@@ -1,6 +1,9 @@
 package reckon
 
 import (
+	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
@@ -46,4 +49,50 @@ func TestFollowerFromTheEndHasNoGap(t *testing.T) {
 		client := scripted(t, follow(t, nil, header), follow(t, nil, request, header, batch(5), "caught_up {}"))
 		equal(t, describe(client.Follow(t.Context(), &FollowOptions{Stream: stream, From: End, UntilCaughtUp: true})), "5")
 	}
+}
+
+func TestReusedStreamIsANewStream(t *testing.T) {
+	const reported = "the events are incomplete: the events below version 2 were removed 2"
+	for _, test := range []struct {
+		deleted bool
+		from    Start
+		want    string
+	}{{true, Start{}, "2"}, {true, At(1), reported}, {false, Start{}, reported}} {
+		removed := fmt.Sprintf("removed {first_version: 2 deleted: %v}", test.deleted)
+		client := scripted(t,
+			read(t, nil, "header {first_version: 2 last_version: 2 "+removed+"}", batch(2)),
+			follow(t, nil, "header {left_out {"+removed+"}}", batch(2), "caught_up {}"))
+		equal(t, describe(client.Read(t.Context(), "s", &ReadOptions{From: test.from})), test.want)
+		equal(t, describe(client.Follow(t.Context(), &FollowOptions{Stream: "s", From: test.from, UntilCaughtUp: true})), test.want)
+	}
+}
+
+func TestEachCallRequestsTheUpcast(t *testing.T) {
+	const request, failed = "> upcast: true direction: DIRECTION_FORWARD ", `events {events {upcast_error: "no total"}}`
+	ctx, client := t.Context(), scripted(t,
+		read(t, nil, request, "header {}", failed),
+		readAll(t, nil, request, "header {next_position: 1}", failed),
+		follow(t, nil, "> upcast: true", "header {}", failed, "caught_up {}"),
+		consume(t, nil, `> open {subscription {name: "s"} pull: true upcast: true}`, "opened {}", "> demand {add: 1}",
+			"caught_up {}", "> settle {rest_is_unhandled: true}"),
+		read(t, nil, request+"start_from {at: 0}", "header {}", failed),
+		readAll(t, nil, request+`filter {terms {query {items {tags: "t"}}}}`, "header {next_position: 1}", failed))
+	equal(t, describe(client.Read(ctx, "", &ReadOptions{Upcast: true})), "0")
+	equal(t, describe(client.ReadAll(ctx, Filter{}, &ReadOptions{Upcast: true})), "0")
+	equal(t, describe(client.Follow(ctx, &FollowOptions{Upcast: true, UntilCaughtUp: true})), "0")
+	ignore := func(context.Context, Delivery) error { return nil }
+	equal(t, client.Consume(ctx, "s", ignore, &ConsumeOptions{Upcast: true, UntilCaughtUp: true}), nil)
+
+	decider := counter
+	decider.Upcast = true
+	_, err := Decide(ctx, client, "", decider)
+	equal(t, fmt.Sprint(err), `cannot upcast version 0 of "": no total`)
+	_, err = DecideByQuery(ctx, client, Query{{Tags: []string{"t"}}}, "", decider)
+	equal(t, fmt.Sprint(err), `cannot upcast version 0 of "": no total`)
+}
+
+func TestQueryAfterARemovalNamesTheOption(t *testing.T) {
+	client := scripted(t, readAll(t, nil, "header {removed {}}"))
+	_, err := DecideByQuery(t.Context(), client, Query{{Tags: []string{"t"}}}, "s", counter)
+	equal(t, strings.Contains(fmt.Sprint(err), "set Decider.AllowIncomplete"), true)
 }

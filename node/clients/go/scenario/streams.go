@@ -152,4 +152,5 @@ func checkRemovals() {
 	must(reckon.Call(ctx, store, streams.Delete, &reckonv1.DeleteRequest{StreamId: "ticks"}))
 	equal(must(reckon.Decide(ctx, store, "ticks", restoring)).State, 0)
 	equal(must(reckon.Decide(ctx, store, "ticks", restoring)).State, 1)
+	equal(must(versions(store.Read(ctx, "ticks", nil))), []uint64{7, 8})
 }
