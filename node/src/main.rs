@@ -16,6 +16,7 @@ use tikv_jemallocator::Jemalloc;
 static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
+    reckon_nss::use_built_in_services();
     let code = match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -9,7 +9,11 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
-use reckon_e2e::{images::VERSION, manual::RELEASE, release::ReleaseFiles};
+use reckon_e2e::{
+    images::{Profile, VERSION},
+    manual::RELEASE,
+    release::ReleaseFiles,
+};
 
 use crate::{manual::Reader, suite::Fixture};
 
@@ -28,6 +32,16 @@ kubectl delete eventstore orders
 timeout 300 sh -c 'until kubectl delete pvc --all; do sleep 1; done'
 ";
 
+/// Only a program that ignores this `nsswitch.conf` finds `localhost`.
+const CONNECT_WITHOUT_NSS: &str = "\
+echo 'hosts: absent' > nsswitch.conf
+unshare --net --mount --pid --fork sh -ec '
+    ip link set lo up
+    mount --bind nsswitch.conf /etc/nsswitch.conf
+    reckon-node dev &
+    reckon count --endpoint localhost --timeout 1m'
+";
+
 pub async fn release_files_install_by_kubectl_and_helm(fixture: Arc<Fixture>) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let files = make_files(&fixture, folder.path()).await?;
@@ -43,6 +57,9 @@ pub async fn release_files_install_by_kubectl_and_helm(fixture: Arc<Fixture>) ->
     ensure!(checked.matches(": OK\n").count() == files.len() - 1, "checksums:\n{checked}");
     let node = reader.run("reckon-node --version").await?;
     ensure!(node.trim() == format!("reckon-node {VERSION}"), "{node}");
+    if Profile::of_tests()? == Profile::Released {
+        reader.run(CONNECT_WITHOUT_NSS).await?;
+    }
     for image in files.iter().filter(|file| file.extension().is_some_and(|it| it == "tar")) {
         fixture.local_cluster()?.load(image).await?;
     }

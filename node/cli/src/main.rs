@@ -34,6 +34,7 @@ use crate::output::Output;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
+    reckon_nss::use_built_in_services();
     #[cfg(feature = "kubectl")]
     if let Some(plugin) = kubectl::Plugin::from_invocation() {
         return end(plugin.output, |output| plugin.run(output));
