@@ -32,14 +32,16 @@ kubectl delete eventstore orders
 timeout 300 sh -c 'until kubectl delete pvc --all; do sleep 1; done'
 ";
 
-/// Only a program that ignores this `nsswitch.conf` finds `localhost`.
-const CONNECT_WITHOUT_NSS: &str = "\
-echo 'hosts: absent' > nsswitch.conf
-unshare --net --mount --pid --fork sh -ec '
+/// Asks an API server that does not run, with the given `nsswitch.conf`.
+const CONNECT_BY_NAME: &str = "\
+export KUBECONFIG=$PWD/absent-cluster
+kubectl config set-cluster absent --server http://localhost:1
+kubectl config set-context absent --cluster absent
+kubectl config use-context absent
+unshare --net --mount sh -ec '
     ip link set lo up
     mount --bind nsswitch.conf /etc/nsswitch.conf
-    reckon-node dev &
-    reckon count --endpoint localhost --timeout 1m'
+    kubectl-reckon orders count 2>&1 || true'
 ";
 
 pub async fn release_files_install_by_kubectl_and_helm(fixture: Arc<Fixture>) -> Result<()> {
@@ -57,9 +59,11 @@ pub async fn release_files_install_by_kubectl_and_helm(fixture: Arc<Fixture>) ->
     ensure!(checked.matches(": OK\n").count() == files.len() - 1, "checksums:\n{checked}");
     let node = reader.run("reckon-node --version").await?;
     ensure!(node.trim() == format!("reckon-node {VERSION}"), "{node}");
-    if Profile::of_tests()? == Profile::Released {
-        reader.run(CONNECT_WITHOUT_NSS).await?;
-    }
+    // Static programs find `localhost` whatever the file says.
+    let services = if Profile::of_tests()? == Profile::Released { "absent" } else { "files" };
+    let said =
+        reader.run(&format!("echo 'hosts: {services}' > nsswitch.conf\n{CONNECT_BY_NAME}")).await?;
+    ensure!(said.contains("the API server is not reachable: Connection refused"), "{said}");
     for image in files.iter().filter(|file| file.extension().is_some_and(|it| it == "tar")) {
         fixture.local_cluster()?.load(image).await?;
     }

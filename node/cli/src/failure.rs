@@ -96,6 +96,9 @@ impl Failure {
         move |error| {
             let (retryable, message) = match error {
                 kube::Error::Api(status) => (status.code >= 500, status.message.clone()),
+                error @ (kube::Error::Service(_) | kube::Error::HyperError(_)) => {
+                    (true, format!("the API server is not reachable: {}", innermost_cause(&error)))
+                }
                 error => (true, error.to_string()),
             };
             Self::Cluster { message: format!("{what}: {message}"), retryable }
@@ -356,6 +359,15 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::DiskFull => "delete or truncate streams, or enlarge the store's volumes",
         _ => return None,
     })
+}
+
+/// The innermost cause of an error. It has the useful message, such as "connection refused" instead of "client error".
+pub fn innermost_cause(error: &dyn std::error::Error) -> String {
+    let mut cause = error;
+    while let Some(inner) = cause.source() {
+        cause = inner;
+    }
+    cause.to_string()
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use super::cloud_event::{CloudEvent, Mode};
 use super::probe::{Class, Metrics};
 use super::span;
 use crate::arguments::header::Header;
-use crate::failure::Failure;
+use crate::failure::{Failure, innermost_cause};
 
 /// The most bytes of an answer that are read. This is enough for a reason, and to reuse the connection after a typical
 /// answer.
@@ -257,15 +257,6 @@ fn no_certificates() -> rustls::ClientConfig {
     rustls::ClientConfig::builder()
         .with_root_certificates(rustls::RootCertStore::empty())
         .with_no_client_auth()
-}
-
-/// The innermost cause of an error. It has the useful message, such as "connection refused" instead of "client error".
-fn innermost_cause(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
-    while let Some(inner) = cause.source() {
-        cause = inner;
-    }
-    cause.to_string()
 }
 
 #[cfg(test)]
