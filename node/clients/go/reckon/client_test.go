@@ -132,8 +132,17 @@ func TestRotatedFilesAreReadAgain(t *testing.T) {
 			}
 			return follow(t, nil, "> start_from {at: 101}", "header {}", batch(1), "caught_up {}")(call)
 		},
+		follow(t, nil, "header {}", batch(0)),
 	}, grpc.Creds(credentials.NewTLS(&tls.Config{GetConfigForClient: current})))
 	client := connect(t, address+"?ca_file=pem&certificate_file=pem&token_file=token&server_name=store.test&store=shop/orders&timeout=1m")
 	equal(t, describe(client.Follow(t.Context(), &FollowOptions{UntilCaughtUp: true})), "0 1")
 	equal(t, handshakes.Load() > 1, true)
+}
+
+func TestPipeAsTokenFileIsRefused(t *testing.T) {
+	reader, writer, err := os.Pipe()
+	defer must(reader, err).Close()
+	writer.Close()
+	_, err = Connect(fmt.Sprint("reckon://127.0.0.1?token_file=/dev/fd/", reader.Fd()))
+	equal(t, strings.Contains(fmt.Sprint(err), "is a pipe"), true)
 }

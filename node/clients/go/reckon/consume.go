@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"time"
 
@@ -39,9 +38,6 @@ type ConsumeOptions struct {
 	Name string
 	// Concurrency is the maximum number of running handlers. Each runs for another key. Default: 1.
 	Concurrency uint
-	// Prefetch is the number of events that are requested ahead for each handler, at most 999. Their ack timeout runs
-	// while they wait, so it is for fast handlers that rarely fail. 0: each event takes one round trip.
-	Prefetch uint
 	// Upcast converts each event to the current schema version of its type.
 	Upcast bool
 	// UntilCaughtUp ends the consumer when all stored events are acknowledged, parked, or at other consumers.
@@ -55,9 +51,6 @@ func (c *Client) Consume(ctx context.Context, subscription string, handler Handl
 	if handler == nil {
 		return invalidField("handler", "is nil")
 	}
-	if prefetch := orDefault(options).Prefetch; prefetch > prefetchMax {
-		return invalidField("Prefetch", "is %d, but must be at most %d", prefetch, prefetchMax)
-	}
 	return c.reopen(ctx, func() (bool, error) {
 		for wasOpen := false; ; wasOpen = true {
 			s := consumption{ConsumeOptions: orDefault(options), client: c, subscription: subscription, handler: handler}
@@ -67,14 +60,15 @@ func (c *Client) Consume(ctx context.Context, subscription string, handler Handl
 				return wasOpen, err
 			}
 			// After a retry, only a new call reports again that it has caught up.
-			if err := cmp.Or(s.run(ctx, call), ctx.Err()); err != nil || !s.needsNewCall {
+			if err := cmp.Or(s.run(ctx, call), ctx.Err()); err != nil || !s.hasRetried {
 				return true, c.explain(ctx, err)
 			}
 		}
 	})
 }
 
-// consumption is one call of Consume. It returns prefetched events to the store by ending the call.
+// consumption is one call of Consume. It requests an event only for a free handler, so no event waits in the client
+// while its ack timeout runs.
 type consumption struct {
 	ConsumeOptions
 	client       *Client
@@ -83,21 +77,13 @@ type consumption struct {
 
 	stream     reckonv1.Subscriptions_ConsumeClient
 	ackTimeout time.Duration
-	waiting    []waitingDelivery
-	// running has the keys that are in a handler.
-	running map[string]bool
+	// queues has the deliveries of each key; the first is in a handler. A second one arrives only after an ack timeout.
+	queues  map[string][]*reckonv1.Delivery
 	results chan handlerResult
 	// isEnding is true once no further handler starts.
-	isEnding bool
-	// isCaughtUp is true once UntilCaughtUp accepts no further delivery.
-	isCaughtUp   bool
-	needsNewCall bool
+	isEnding     bool
+	hasRetried   bool
 	hasAbandoned bool
-}
-
-type waitingDelivery struct {
-	*reckonv1.Delivery
-	since time.Time
 }
 
 type handlerResult struct {
@@ -111,9 +97,6 @@ func (s *consumption) start(ctx context.Context) (_ func() (*reckonv1.ConsumeRes
 	}
 	name := &reckonv1.SubscriptionRef{Kind: &reckonv1.SubscriptionRef_Name{Name: s.subscription}}
 	first := &reckonv1.OpenConsumer{Subscription: name, Consumer: s.Name, Pull: true, Upcast: s.Upcast}
-	if s.Prefetch > 0 {
-		first.KeyWindow = uint32(1 + s.Prefetch)
-	}
 	if err := s.stream.Send(&reckonv1.ConsumeRequest{Message: &reckonv1.ConsumeRequest_Open{Open: first}}); err != io.EOF {
 		return s.stream.Recv, err
 	}
@@ -123,8 +106,8 @@ func (s *consumption) start(ctx context.Context) (_ func() (*reckonv1.ConsumeRes
 // run returns when the call has ended and no handler runs.
 func (s *consumption) run(ctx context.Context, call openCall[*reckonv1.ConsumeResponse]) error {
 	defer call.cancel()
-	s.running, s.results = map[string]bool{}, make(chan handlerResult)
 	s.ackTimeout = time.Duration(call.first.GetOpened().GetSubscription().GetDefinition().GetAckTimeoutMs()) * time.Millisecond
+	s.queues, s.results = map[string][]*reckonv1.Delivery{}, make(chan handlerResult)
 	messages := make(chan *reckonv1.ConsumeResponse)
 	var ended error
 	go func() {
@@ -154,8 +137,8 @@ func (s *consumption) run(ctx context.Context, call openCall[*reckonv1.ConsumeRe
 }
 
 func (s *consumption) dispatch(ctx context.Context, messages <-chan *reckonv1.ConsumeResponse) (isOpen bool) {
-	s.demand(max(s.Concurrency, 1) * (1 + s.Prefetch))
-	for stop := ctx.Done(); !s.isEnding && !s.isCaughtUp || len(s.running) > 0; s.startHandlers(ctx) {
+	s.demand(max(s.Concurrency, 1))
+	for stop := ctx.Done(); !s.isEnding || len(s.queues) > 0; {
 		select {
 		case <-stop:
 			stop, s.isEnding = nil, true
@@ -165,63 +148,44 @@ func (s *consumption) dispatch(ctx context.Context, messages <-chan *reckonv1.Co
 			if !isOpen {
 				messages = nil
 			}
-			s.isEnding = s.isEnding || !isOpen || ctx.Err() != nil
-			s.isCaughtUp = s.isCaughtUp || s.UntilCaughtUp && message.GetCaughtUp() != nil
+			s.isEnding = s.isEnding || !isOpen || ctx.Err() != nil || s.UntilCaughtUp && message.GetCaughtUp() != nil
 			for _, delivery := range message.GetDeliveries().GetDeliveries() {
-				s.enqueue(delivery)
+				s.enqueue(ctx, delivery)
 			}
 		}
 	}
 	return messages != nil
 }
 
-func (s *consumption) enqueue(delivery *reckonv1.Delivery) {
-	// A higher epoch makes the earlier deliveries of its key invalid.
-	s.waiting = slices.DeleteFunc(s.waiting, func(earlier waitingDelivery) bool {
-		isInvalid := earlier.Epoch < delivery.Epoch && keyOf(earlier.Delivery) == keyOf(delivery)
-		if isInvalid {
-			s.needsNewCall = true
-			s.demand(1)
-		}
-		return isInvalid
-	})
-	if s.isEnding || s.isCaughtUp {
-		s.needsNewCall = s.needsNewCall || delivery.Attempt > 1
+func (s *consumption) enqueue(ctx context.Context, delivery *reckonv1.Delivery) {
+	if s.isEnding {
+		s.hasRetried = s.hasRetried || delivery.Attempt > 1
 		return
 	}
-	s.waiting = append(s.waiting, waitingDelivery{delivery, time.Now()})
-}
-
-// startHandlers gives each free handler the oldest delivery whose key is not running.
-func (s *consumption) startHandlers(ctx context.Context) {
-	// After the ack timeout, the store counts a failure and can give the key to another consumer.
-	if s.Prefetch > 0 && len(s.waiting) > 0 && time.Since(s.waiting[0].since) > s.ackTimeout/2 {
-		s.isEnding, s.needsNewCall = true, true
-	}
-	for !s.isEnding && uint(len(s.running)) < max(s.Concurrency, 1) {
-		index := slices.IndexFunc(s.waiting, func(next waitingDelivery) bool { return !s.running[keyOf(next.Delivery)] })
-		if index < 0 {
-			return
-		}
-		delivery := s.waiting[index].Delivery
-		s.waiting = slices.Delete(s.waiting, index, index+1)
-		s.running[keyOf(delivery)] = true
+	key := keyOf(delivery)
+	if s.queues[key] = append(s.queues[key], delivery); len(s.queues[key]) == 1 {
 		go s.handle(ctx, delivery)
 	}
 }
 
 func (s *consumption) handle(ctx context.Context, delivery *reckonv1.Delivery) {
 	err := errors.New("the handler did not return")
+	began := time.Now()
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("the handler panicked: %v\n%s", value, debug.Stack())
+		}
+		if took := time.Since(began); s.ackTimeout > 0 && took > s.ackTimeout {
+			slog.WarnContext(ctx, "reckon: a handler exceeded the ack timeout, so the store ignores its result; "+
+				"raise ack_timeout_ms of the subscription, or shorten the handler", "subscription", s.subscription,
+				"stream", delivery.Event.GetStreamId(), "version", delivery.Event.GetVersion(), "took", took, "ack_timeout", s.ackTimeout)
 		}
 		s.results <- handlerResult{delivery, err}
 	}()
 	err = s.handler(ctx, Delivery{Event{delivery.Event}, delivery.Attempt, delivery.Replayed})
 }
 
-// finish reports the result of a handler.
+// finish reports the result of a handler, and continues with its key.
 func (s *consumption) finish(ctx context.Context, result handlerResult) {
 	delivery, err := result.delivery, result.err
 	switch {
@@ -236,17 +200,19 @@ func (s *consumption) finish(ctx context.Context, result handlerResult) {
 		slog.WarnContext(ctx, "reckon: a handler failed", "subscription", s.subscription,
 			"position", delivery.Event.GetPosition(), "attempt", delivery.Attempt, "error", err)
 		s.settle(&reckonv1.Settle{Retry: []*reckonv1.Retry{{Id: delivery.Id, Reason: reasonOf(err)}}})
-		s.needsNewCall = true
-	}
-	// The store may have taken back the later events of the key, including those that are still in transit.
-	if s.Prefetch > 0 && err != nil {
-		s.isEnding, s.needsNewCall = true, true
+		s.hasRetried = true
 	}
 	s.isEnding = s.isEnding || ctx.Err() != nil
-	if !s.isEnding && !s.isCaughtUp {
+	if !s.isEnding {
 		s.demand(1)
 	}
-	delete(s.running, keyOf(delivery))
+	key := keyOf(delivery)
+	waiting := s.queues[key][1:]
+	delete(s.queues, key)
+	for _, next := range waiting {
+		s.hasRetried = true
+		s.enqueue(ctx, next)
+	}
 }
 
 // settle and demand ignore the error of Send, because Recv returns its cause.

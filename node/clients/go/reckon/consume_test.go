@@ -2,7 +2,6 @@ package reckon
 
 import (
 	"context"
-	"io"
 	"strings"
 	"testing"
 	"time"
@@ -67,39 +66,10 @@ func TestOnlyDifferentKeysRunConcurrently(t *testing.T) {
 	equal(t, asError(err).Reason, ErrSubscriptionNotFound)
 }
 
-func TestPrefetchHandlesOnlyValidDeliveries(t *testing.T) {
-	// A call sends all its deliveries before it reads a result.
-	call := func(deliveries string) step {
-		return func(call grpc.ServerStream) error {
-			err := consume(t, nil, `> open {subscription {name: "s"} pull: true key_window: 3}`,
-				"opened {subscription {definition {ack_timeout_ms: 600000}}}", "> demand {add: 3}",
-				"deliveries {deliveries: ["+deliveries+"]}", "caught_up {}")(call)
-			for err == nil {
-				err = call.RecvMsg(&reckonv1.ConsumeRequest{})
-			}
-			equal(t, err, io.EOF)
-			return nil
-		}
-	}
-	const a, b = `{event {event_type: "a"}}`, `{event {event_type: "b"}}`
-	for want, calls := range map[string][]step{
-		"a b":     {call(a + "," + b)},
-		"fail b":  {call(`{event {event_type: "fail"}},` + a), call(b)},
-		"park b":  {call(`{event {event_type: "park"}},` + a), call(b)},
-		"newer b": {call(a + `, {epoch: 1 event {event_type: "newer"}}`), call(b)},
-	} {
-		var handled []string
-		equal(t, scripted(t, calls...).Consume(t.Context(), "s", func(_ context.Context, delivery Delivery) error {
-			handled = append(handled, delivery.EventType)
-			return map[string]error{"fail": errBroken, "park": ErrPark}[delivery.EventType]
-		}, &ConsumeOptions{Prefetch: 2, UntilCaughtUp: true}), nil)
-		equal(t, strings.Join(handled, " "), want)
-	}
-}
-
-func TestPrefetchedEventReturnsBeforeItsTimeout(t *testing.T) {
-	s := consumption{ConsumeOptions: ConsumeOptions{Prefetch: 1}, ackTimeout: time.Hour}
-	s.waiting = []waitingDelivery{{&reckonv1.Delivery{}, time.Now().Add(-31 * time.Minute)}}
-	s.startHandlers(t.Context())
-	equal(t, []any{len(s.running), s.isEnding, s.needsNewCall}, []any{0, true, true})
+func TestHandlerBeyondTheAckTimeoutIsLogged(t *testing.T) {
+	logged := captureLog(t)
+	client := scripted(t, consume(t, refuse(codes.NotFound, ErrSubscriptionNotFound, nil), opening[0],
+		"opened {subscription {definition {ack_timeout_ms: 1}}}", opening[2], opening[3], "> settle {ack: 1}"))
+	_ = client.Consume(t.Context(), "s", func(ctx context.Context, _ Delivery) error { return sleep(ctx, 2*time.Millisecond) }, nil)
+	equal(t, strings.Contains(logged.String(), "ack_timeout=1ms"), true)
 }

@@ -87,6 +87,9 @@ func (f *fileCredentials) readHeaders() (map[string]string, error) {
 		headers["reckon-store"] = f.store
 	}
 	if f.tokenFile != "" {
+		if info, err := os.Stat(f.tokenFile); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+			return nil, fmt.Errorf("token_file: %s is a pipe, but must be a file, because it is read repeatedly", f.tokenFile)
+		}
 		content, err := os.ReadFile(f.tokenFile)
 		if err != nil {
 			// Without the path: it may be the token itself, given by mistake.

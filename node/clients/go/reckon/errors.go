@@ -42,6 +42,9 @@ func (r Reason) Error() string { return string(r) }
 // ErrClosed is the error of a call after [Client.Close].
 var ErrClosed = errors.New("the client is closed")
 
+// ErrHistoryChanged ends a follower whose last event is not in the history of the store, as after a restore.
+var ErrHistoryChanged = errors.New("the store has another history, as after a restore")
+
 // Error is a refusal by the store, or a failure to reach it.
 type Error struct {
 	// Reason is empty if the error does not come from the store.

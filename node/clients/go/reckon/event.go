@@ -101,6 +101,9 @@ type versioned interface {
 func decode(data []byte, target any, part string, owner versioned) error {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
+	if _, isSnapshot := owner.(Snapshot); isSnapshot {
+		decoder.DisallowUnknownFields()
+	}
 	err := decoder.Decode(target)
 	if err == io.EOF || err == nil && len(bytes.TrimSpace(data[decoder.InputOffset():])) > 0 {
 		err = errors.New("it is not one JSON value")

@@ -3,7 +3,10 @@ package reckon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
+	"log/slog"
+	"time"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -36,7 +39,10 @@ func (c *Client) Follow(ctx context.Context, options *FollowOptions) iter.Seq2[E
 			if err != nil {
 				return false, err
 			}
-			return true, c.explain(ctx, f.receive(ctx, call))
+			if err = c.explain(ctx, f.receive(ctx, call)); isTransient(err) {
+				f.recordFailure(ctx, err)
+			}
+			return true, err
 		})
 		if err != nil {
 			yield(Event{}, err)
@@ -50,6 +56,20 @@ type following struct {
 	client   *Client
 	yield    loopBody
 	hasBegun bool
+	// last identifies the last delivered event. It is a copy, because the caller may change the event.
+	last eventIdentity
+	// failingSince is the time of the first failure since a message other than a header.
+	failingSince time.Time
+	hasWarned    bool
+}
+
+type eventIdentity struct {
+	id, stream        string
+	version, position uint64
+}
+
+func identify(event *reckonv1.Event) eventIdentity {
+	return eventIdentity{event.EventId, event.StreamId, event.Version, event.Position}
 }
 
 func (f *following) start(ctx context.Context) (func() (*reckonv1.FollowResponse, error), error) {
@@ -67,6 +87,9 @@ func (f *following) start(ctx context.Context) (func() (*reckonv1.FollowResponse
 // receive delivers the events of one call. It returns nil if the caller's loop has ended.
 func (f *following) receive(ctx context.Context, call openCall[*reckonv1.FollowResponse]) error {
 	defer call.cancel()
+	if err := f.checkHistory(ctx); err != nil {
+		return err
+	}
 	header := call.first.GetHeader()
 	f.hasBegun = true
 	// The end moves, so a later call must begin at a number.
@@ -86,6 +109,7 @@ func (f *following) receive(ctx context.Context, call openCall[*reckonv1.FollowR
 		if err != nil {
 			return err
 		}
+		f.failingSince, f.hasWarned = time.Time{}, false
 		if caughtUp := message.GetCaughtUp(); caughtUp != nil {
 			wanted = f.handleCaughtUp(caughtUp)
 		} else if wanted, err = f.deliver(ctx, message.GetEvents()); err != nil {
@@ -95,11 +119,47 @@ func (f *following) receive(ctx context.Context, call openCall[*reckonv1.FollowR
 	return nil
 }
 
+// checkHistory fails unless the store has the last delivered event, or has removed it. It uses Follow, because Read and
+// the cluster id need further rights. It runs after the follower's call has opened, so a later restore breaks that call.
+func (f *following) checkHistory(ctx context.Context) error {
+	if f.last == (eventIdentity{}) {
+		return nil
+	}
+	probe := following{FollowOptions: FollowOptions{Stream: f.last.stream, From: At(f.last.version)}, client: f.client}
+	call, err := open(ctx, markResumed(ctx, true), f.client, probe.start)
+	if err != nil {
+		return err
+	}
+	defer call.cancel()
+	for message := call.first; err == nil; message, err = call.receive() {
+		isRemoved := message.GetHeader().GetLeftOut().GetRemoved() != nil || message.GetEvents().GetOvertaken()
+		events := message.GetEvents().GetEvents()
+		if isRemoved || len(events) > 0 && identify(events[0]) == f.last {
+			return nil
+		} else if len(events) > 0 || message.GetCaughtUp() != nil {
+			return fmt.Errorf("%w: it lacks the delivered event %s@%d with the id %s; rebuild the state of this follower",
+				ErrHistoryChanged, f.last.stream, f.last.version, f.last.id)
+		}
+	}
+	return err
+}
+
+// recordFailure warns once if calls open and then fail for longer than the timeout.
+func (f *following) recordFailure(ctx context.Context, err error) {
+	if f.failingSince.IsZero() {
+		f.failingSince = time.Now()
+	} else if !f.hasWarned && time.Since(f.failingSince) > f.client.settings.timeout {
+		f.hasWarned = true
+		slog.WarnContext(ctx, "reckon: a follower keeps failing; retrying", "stream", f.Stream, "error", err)
+	}
+}
+
 func (f *following) deliver(ctx context.Context, batch *reckonv1.EventBatch) (bool, error) {
 	if !f.yield.report(IncompleteError{Overtaken: batch.GetOvertaken(), FilterFailures: batch.GetFilterFailures()}) {
 		return false, nil
 	}
 	for _, event := range batch.GetEvents() {
+		f.last = identify(event)
 		if f.Stream == "" {
 			f.From = At(event.Position + 1)
 		} else {

@@ -24,8 +24,5 @@ const (
 	// The text of a handler's error is stored with a parked event.
 	reasonCharsMax = 1000
 
-	// With the event in its handler, one key then fills the default max_in_flight of a subscription.
-	prefetchMax = 999
-
 	decideAttemptsDefault = 10
 )

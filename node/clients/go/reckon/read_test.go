@@ -2,9 +2,11 @@ package reckon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -95,4 +97,35 @@ func TestQueryAfterARemovalNamesTheOption(t *testing.T) {
 	client := scripted(t, readAll(t, nil, "header {removed {}}"))
 	_, err := DecideByQuery(t.Context(), client, Query{{Tags: []string{"t"}}}, "s", counter)
 	equal(t, strings.Contains(fmt.Sprint(err), "set Decider.AllowIncomplete"), true)
+}
+
+func TestReopenedFollowerChecksItsLastEvent(t *testing.T) {
+	const last = `events {events {event_id: "a" stream_id: "s" version: 4}}`
+	for answer, want := range map[string]error{
+		last:                                   nil,
+		"events {overtaken: true}":             nil,
+		"caught_up {}":                         ErrHistoryChanged,
+		strings.Replace(last, `"a"`, `"b"`, 1): ErrHistoryChanged,
+	} {
+		client := scripted(t, follow(t, errBroken, "header {}", last), follow(t, nil, "header {}", "caught_up {}"),
+			follow(t, nil, `> selector {stream: "s"} start_from {at: 4}`, "header {}", batch(), answer))
+		var err error
+		for _, err = range client.Follow(t.Context(), &FollowOptions{UntilCaughtUp: true}) {
+		}
+		equal(t, errors.Is(err, want), true)
+	}
+}
+
+func TestFailingFollowerWarnsOnce(t *testing.T) {
+	logged, f := captureLog(t), following{client: scripted(t)}
+	for _, warnings := range []int{0, 0, 1, 1} {
+		f.recordFailure(t.Context(), errBroken)
+		equal(t, strings.Count(logged.String(), "keeps failing"), warnings)
+		f.failingSince = f.failingSince.Add(-3 * time.Minute)
+	}
+}
+
+func TestSnapshotOfAnotherFormIsRefused(t *testing.T) {
+	err := Snapshot{&reckonv1.Snapshot{Data: []byte(`{"b":1}`)}}.Decode(&struct{ Due int }{})
+	equal(t, strings.Contains(fmt.Sprint(err), `unknown field "b"`), true)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log"
 	"net"
 	"reflect"
 	"strings"
@@ -97,6 +98,13 @@ func describe(events iter.Seq2[Event, error]) string {
 		}
 	}
 	return strings.Join(items, " ")
+}
+
+func captureLog(t *testing.T) *strings.Builder {
+	text, previous := &strings.Builder{}, log.Writer()
+	log.SetOutput(text)
+	t.Cleanup(func() { log.SetOutput(previous) })
+	return text
 }
 
 func must[T any](value T, err error) T {

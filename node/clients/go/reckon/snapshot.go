@@ -9,7 +9,8 @@ import (
 // Snapshot is the state of a stream up to and including a version, with all fields of the protocol.
 type Snapshot struct{ *reckonv1.Snapshot }
 
-// Decode decodes the JSON data into target, like [Event.Decode].
+// Decode decodes the JSON data into target, like [Event.Decode]. It refuses a field that target lacks, because a part
+// of the state would be lost.
 func (s Snapshot) Decode(target any) error { return decode(s.Data, target, "snapshot", s) }
 
 // SaveSnapshotOptions are the options of [Client.SaveSnapshot].

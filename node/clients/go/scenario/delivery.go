@@ -117,7 +117,7 @@ func checkFailover() {
 				stop()
 			}
 			return nil
-		}, &reckon.ConsumeOptions{Concurrency: 4, Prefetch: 8}), context.Canceled)
+		}, &reckon.ConsumeOptions{Concurrency: 4}), context.Canceled)
 	})
 
 	fmt.Println("kill the leader")

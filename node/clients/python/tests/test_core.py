@@ -1,5 +1,6 @@
 """The core against scripted answers, without network or clock."""
 
+import os
 import pickle
 from copy import deepcopy
 from datetime import datetime
@@ -14,7 +15,7 @@ from reckon._core.append import _encode_event
 from reckon._core.errors import NotSentError
 from reckon._core.operations import Operations
 from reckon.v1.streams_pb2 import AppendResponse, ReadAllResponse, ReadResponse
-from reckon.v1.subscriptions_pb2 import ConsumeResponse, FollowResponse
+from reckon.v1.subscriptions_pb2 import ConsumeResponse, CreateSubscriptionResponse, FollowResponse
 
 BROKEN = reckon.UnavailableError("connection reset")
 EXPIRED = reckon.AccessDeniedError("expired", "EXPIRED")
@@ -122,6 +123,7 @@ def test_lost_answer_makes_the_outcome_unknown(answers, expected):
         (lambda store: store.append("s", [NewEvent("T", float("nan"))], expect=0), "data cannot be encoded"),
         (lambda store: store.append("s", [NewEvent("T", bytes(17 << 20))], expect=0), "at most 16777216"),
         (lambda store: store.append("s", [], condition=reckon.Condition([])), "at least one QueryItem"),
+        (lambda store: store.append("s", [NewEvent("T", [UUID(int=1)])], expect=0), "UUID; convert it"),
         (lambda store: store.read("s", limit=0), "limit is 0"),
         (lambda store: store.read("s", consistency="eventual"), "consistency is 'eventual'"),
         (lambda store: store.consume("s", print, concurrency=0), "concurrency is 0"),
@@ -207,9 +209,9 @@ def test_decide_refuses_gaps_and_erased_events(events):
 def test_follower_from_the_end_outlasts_an_outage(stream, starts):
     first = FollowResponse(header={"from_version": 7, "from_position": 57})
     event, end = batch(7, kind=FollowResponse), FollowResponse(caught_up={})
-    script = Script(first, *[BROKEN] * 100, first, event, EXPIRED, first, end)
+    script = Script(first, *[BROKEN] * 100, first, event, EXPIRED, first, first, event, end)
     assert [event.version for event in script.store.follow(stream, start="end", until_caught_up=True)] == [7]
-    assert [request.start_from.at for request in script.requests[-2:]] == starts
+    assert [request.start_from.at for request in script.requests[-3:-1]] == starts
     assert script.time_s > 30
 
 
@@ -245,3 +247,50 @@ def test_keys_that_json_would_change_are_refused():
 @pytest.mark.parametrize(("data", "kind"), [(b"\xff", "octet-stream"), (b"{}", "json"), ("text", "json")])
 def test_content_type_follows_the_data(data, kind):
     assert _encode_event(NewEvent("T", data)).data_content_type == f"application/{kind}"
+
+
+@pytest.mark.parametrize(
+    ("answer", "error"),
+    [
+        (batch(4, kind=FollowResponse, event_id="a"), reckon.AccessDeniedError),
+        (FollowResponse(events={"overtaken": True}), reckon.AccessDeniedError),
+        (batch(4, kind=FollowResponse, event_id="b"), reckon.HistoryChangedError),
+        (FollowResponse(caught_up={}), reckon.HistoryChangedError),
+    ],
+)
+def test_reopened_follower_checks_its_last_event(answer, error):
+    first, last = FollowResponse(header={}), batch(4, kind=FollowResponse, event_id="a", stream_id="s")
+    script = Script(first, last, *[BROKEN, first, first] * 2, answer, DENIED)
+    with pytest.raises(error):
+        list(script.store.follow())
+    assert (script.requests[-1].selector.stream, script.requests[-1].start_from.at, script.open_calls) == ("s", 4, 0)
+
+
+@pytest.mark.parametrize(("failures", "warnings"), [(2, 0), (100, 2)])
+def test_failing_follower_warns_once_per_outage(caplog, failures, warnings):
+    first = FollowResponse(header={})
+    outage = [*[BROKEN, first] * failures, FollowResponse(caught_up={})]
+    with pytest.raises(reckon.AccessDeniedError):
+        list(Script(first, *outage * 2, DENIED).store.follow())
+    assert caplog.text.count("keeps failing") == warnings
+
+
+@pytest.mark.parametrize(("took_s", "warnings"), [(0.4, 0), (2.5, 1)])
+def test_handler_beyond_the_ack_timeout_is_logged(caplog, took_s, warnings):
+    opened = ConsumeResponse(opened={"subscription": {"definition": {"ack_timeout_ms": 500}}})
+    script = Script(opened, DELIVERED, DENIED)
+    with pytest.raises(reckon.AccessDeniedError):
+        script.store.consume("s", lambda _: setattr(script, "time_s", took_s))
+    assert caplog.text.count("ack timeout of 500 ms") == warnings
+
+
+def test_subscription_selects_by_stream_pattern():
+    script = Script(CreateSubscriptionResponse())
+    script.store.create_subscription("s", stream_pattern="orders-*")
+    assert script.requests[0].definition.selector.event_pattern.stream == "orders-*"
+
+
+def test_pipe_as_token_file_is_refused(tmp_path):
+    os.mkfifo(tmp_path / "token")
+    with pytest.raises(reckon.InvalidArgumentError, match="is a pipe"):
+        reckon.connect(f"reckon://127.0.0.1?token_file={tmp_path}/token")

@@ -34,6 +34,13 @@ export function checkKeys<T extends object>(field: string, value: T, known: read
   }
 }
 
+export function checkArity(method: string, count: number, max: number): void {
+  if (count > max)
+    throw new InvalidArgumentError(
+      `${method} got ${count} arguments, but takes at most ${max}; put options in argument ${max}`,
+    );
+}
+
 export function checkType(field: string, value: unknown, type: "string" | "boolean" | "function"): void {
   if (typeof value !== type) throw invalid(field, value, `a ${type}`);
 }

@@ -54,8 +54,10 @@ export async function consume<E extends EventBody>(
       const problem = event ? `failed on ${event.stream}@${event.version}` : "keeps trying";
       warn(`the consumer of ${name} ${problem}: ${describe(error)}`);
     });
+  let ackTimeoutMs = 0n;
   const handle = async ({ id, attempt, replayed }: v1.Delivery, raw: v1.Event): Promise<Settle> => {
     const event = decodeEvent<E>(raw);
+    const began = performance.now();
     try {
       await handler(event, { attempt, replayed });
       return { ack: [id] };
@@ -64,6 +66,14 @@ export async function consume<E extends EventBody>(
       if (error instanceof Park) return { park: [{ id, reason }] };
       onError(error, event);
       return { retry: [{ id, reason }] };
+    } finally {
+      const tookMs = Math.round(performance.now() - began);
+      if (ackTimeoutMs > 0 && tookMs > ackTimeoutMs)
+        warn(
+          `the handler of ${name} took ${tookMs} ms for ${raw.streamId}@${raw.version} and exceeded the ack timeout ` +
+            `of ${ackTimeoutMs} ms, so the store ignores its result; raise ackTimeoutMs of the subscription, or ` +
+            "shorten the handler",
+        );
     }
   };
   const subscription = { kind: { case: "name", value: name } } as const;
@@ -75,13 +85,15 @@ export async function consume<E extends EventBody>(
     const onAbort = () => stop();
     signal?.addEventListener("abort", onAbort);
     try {
-      const { call } = await reopen(
+      const { call, first } = await reopen(
         connection,
         v1.Subscriptions.method.consume,
         request,
         { signal: opening.signal, resumed },
         onError,
       );
+      if (first.message.case === "opened")
+        ackTimeoutMs = first.message.value.subscription?.definition?.ackTimeoutMs ?? 0n;
       const consumption = new Consumption(call, handle, untilCaughtUp, connection.url.timeoutMs);
       stop = () => consumption.stop();
       // After a retry, only a new call reports again that it has caught up.

@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { checkServerIdentity } from "node:tls";
 import { ChannelCredentials, Metadata } from "@grpc/grpc-js";
 import { describe, InvalidArgumentError } from "./errors.js";
@@ -51,11 +51,13 @@ export class Credentials {
 
   #read(name: Parameter): Buffer | undefined {
     const path = this.#url.parameters[name];
+    if (path === undefined) return undefined;
     try {
-      return path === undefined ? undefined : readFileSync(path);
+      if (!statSync(path).isFIFO()) return readFileSync(path);
     } catch (error) {
       throw this.#invalid(name, `cannot be read: ${(error as NodeJS.ErrnoException).code}`);
     }
+    throw this.#invalid(name, "is a pipe, but must be a file, because it is read repeatedly");
   }
 
   #invalid(name: Parameter, problem: string): InvalidArgumentError {

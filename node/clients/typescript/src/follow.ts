@@ -1,11 +1,12 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { checkKeys } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
-import { ReckonError, warn } from "./errors.js";
+import { HistoryChangedError, ReckonError, UnavailableError, warn } from "./errors.js";
 import { decodeEvent, type EventBody, type RecordedEvent } from "./event.js";
 import * as v1 from "./gen/v1.js";
-import { nextOrBroken, reopen } from "./retry.js";
+import { open, reopen } from "./retry.js";
 import { encodeFilter, encodeFrom, lackReporter, type Filter, type From, type LackOptions } from "./selection.js";
+import { isTransient } from "./status.js";
 
 export interface FollowOptions extends Abortable, LackOptions {
   /** Default: all streams. */
@@ -17,7 +18,7 @@ export interface FollowOptions extends Abortable, LackOptions {
   upcast?: boolean | undefined;
   /** Called each time that all stored events have been returned. */
   onCaughtUp?: ((nextPosition: bigint) => unknown) | undefined;
-  /** Called when the call could not be reopened within the timeout. The follower keeps trying. Default: a warning. */
+  /** Called when calls have failed for longer than the timeout. The follower keeps trying. Default: a warning. */
   onError?: ((error: ReckonError) => void) | undefined;
 }
 
@@ -69,6 +70,8 @@ async function* answers(
   signal: AbortSignal | undefined,
   onError: (error: ReckonError) => void,
 ): AsyncGenerator<v1.FollowResponse, void> {
+  let last: v1.Event | undefined;
+  let outage: { since: number; isReported: boolean } | undefined;
   try {
     for (let resumed = false; ; resumed = true) {
       const { call, first } = await reopen(
@@ -79,13 +82,50 @@ async function* answers(
         onError,
       );
       try {
+        if (last) await checkHistory(connection, last, signal);
         yield first;
-        for (let answer; (answer = await nextOrBroken(call)) && answer !== "broken";) yield answer;
+        for (let answer; (answer = await call.next()); outage = undefined) {
+          if (answer.message.case === "events") last = answer.message.value.events.at(-1) ?? last;
+          yield answer;
+        }
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        outage ??= { since: performance.now(), isReported: false };
+        if (!outage.isReported && performance.now() - outage.since > connection.url.timeoutMs) {
+          outage.isReported = true;
+          onError(error);
+        }
       } finally {
         call.cancel();
       }
     }
   } catch (error) {
     if (!connection.isStopped(signal)) throw error;
+  }
+}
+
+/**
+ * Fails unless the store has the last delivered event, or has removed it. It uses Follow, because Read and the cluster
+ * id need further rights. It runs after the follower's call has opened, so a later restore breaks that call.
+ */
+async function checkHistory(connection: Connection, last: v1.Event, signal: AbortSignal | undefined): Promise<void> {
+  const selector = { kind: { case: "stream", value: last.streamId } } as const;
+  const request = { selector, startFrom: { kind: encodeFrom(last.version) } };
+  const { call, first } = await open(connection, v1.Subscriptions.method.follow, request, { signal, resumed: true });
+  try {
+    if (first.message.case === "header" && first.message.value.leftOut?.removed) return;
+    for (let answer; (answer = await call.next());) {
+      const batch = answer.message.case === "events" ? answer.message.value : undefined;
+      const event = batch?.events[0];
+      if (batch?.overtaken || (event?.eventId === last.eventId && event.position === last.position)) return;
+      if (event || answer.message.case === "caughtUp")
+        throw new HistoryChangedError(
+          "the store has another history, as after a restore: it lacks the delivered event " +
+            `${last.streamId}@${last.version} with the id ${last.eventId}; rebuild the state of this follower`,
+        );
+    }
+    throw new UnavailableError("the node ended the call", { retryable: true });
+  } finally {
+    call.cancel();
   }
 }

@@ -2,6 +2,7 @@ export { connect, type Client } from "./client.js";
 export {
   AppendConditionFailedError,
   ConflictError,
+  HistoryChangedError,
   IncompleteHistoryError,
   InvalidArgumentError,
   NotFoundError,

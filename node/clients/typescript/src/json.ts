@@ -44,16 +44,8 @@ function stringify(field: string, data: unknown): string {
     // With an exponent, it is read back as a number.
     if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value))
       return `${PREFIX}${value.toExponential()}`;
-    const isLost =
-      typeof value === "number"
-        ? !Number.isFinite(value)
-        : typeof value === "function" ||
-          typeof value === "symbol" ||
-          types.isMap(value) ||
-          types.isSet(value) ||
-          types.isPromise(value) ||
-          types.isAnyArrayBuffer(value);
-    if (isLost) throw invalid(key ? `${key} in ${field}` : field, value, "a value that JSON can represent");
+    const rule = findBrokenRule(this[key], value);
+    if (rule) throw invalid(key ? `${key} in ${field}` : field, this[key], rule);
     return value;
   }
   try {
@@ -63,6 +55,26 @@ function stringify(field: string, data: unknown): string {
       ? cause
       : new InvalidArgumentError(`${field}: ${describe(cause)}`, { cause });
   }
+}
+
+/** Says what a value must be, if JSON would lose or change it. `value` is `original` after its `toJSON`. */
+function findBrokenRule(original: unknown, value: unknown): string | undefined {
+  if (types.isDate(original) && Number.isNaN(original.getTime())) return "a valid Date";
+  if (ArrayBuffer.isView(original) || ArrayBuffer.isView(value)) return "a JSON value, such as a base64 string";
+  const isLost =
+    typeof value === "number"
+      ? !Number.isFinite(value)
+      : typeof value === "function" ||
+        typeof value === "symbol" ||
+        types.isMap(value) ||
+        types.isSet(value) ||
+        types.isPromise(value) ||
+        types.isAnyArrayBuffer(value);
+  if (isLost) return "a value that JSON can represent";
+  if (!value || typeof value !== "object" || Array.isArray(value) || types.isBoxedPrimitive(value)) return undefined;
+  // A plain object from another realm, as under Jest, has another `Object.prototype`.
+  const isInstance = Reflect.getPrototypeOf(Reflect.getPrototypeOf(value) ?? value) !== null;
+  return isInstance && Object.keys(value).length === 0 ? "a plain object, or have public fields or toJSON" : undefined;
 }
 
 function parse(text: string): unknown {

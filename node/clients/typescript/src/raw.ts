@@ -1,7 +1,7 @@
 // Stubs of all services, derived from the generated descriptions.
 
 import type { DescMessage, DescMethod, DescService, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import { checkKeys, encode, integer } from "./check.js";
+import { checkArity, checkKeys, encode, integer } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
 import * as v1 from "./gen/v1.js";
 import { TIMEOUT_MS_MAX } from "./limits.js";
@@ -38,7 +38,10 @@ export function rawServices(connection: Connection): RawServices {
       const call = method.methodKind === "unary" ? unary : streaming;
       return [
         method.localName,
-        (request: never, options: RawOptions = {}) => call(connection, method, request, options),
+        (request: never, options: RawOptions = {}, ...surplus: unknown[]) => {
+          checkArity(method.localName, 2 + surplus.length, 2);
+          return call(connection, method, request, options);
+        },
       ] as const;
     });
     services[service.name.replace(/^./, (first) => first.toLowerCase())] = Object.fromEntries(stubs);

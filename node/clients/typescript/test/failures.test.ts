@@ -208,3 +208,57 @@ test("untilCaughtUp waits for a retry", async (t) => {
   await store.consume("c", (_, { attempt }) => assert.ok(attempts.push(attempt) > 1), options);
   assert.deepEqual(attempts, [1, 2]);
 });
+
+test("reopened follower checks its last event", async (t) => {
+  const header = message("header", {});
+  const last = (eventId: string) => message("events", { events: [{ eventId, streamId: "s", version: 4n }] });
+  for (const [answer, throws] of [
+    [last("a"), false],
+    [message("events", { overtaken: true }), false],
+    [last("b"), true],
+    [message("caughtUp", {}), true],
+  ] as const) {
+    const { store, requests } = await scripted(t, follow, [
+      { answers: [header, last("a")] },
+      { answers: [header, batch(5n)] },
+      { answers: [header, batch(), answer] },
+    ]);
+    const events = store.follow();
+    await events.next();
+    if (throws) await assert.rejects(events.next(), { name: "HistoryChangedError" });
+    else assert.equal((await events.next()).value?.version, 5n);
+    assert.deepEqual([requests[2]?.selector?.kind.value, requests[2]?.startFrom?.kind.value], ["s", 4n]);
+  }
+});
+
+test("failing follower warns once", async (t) => {
+  const header = message("header", {});
+  const failing = { answers: [header], error: refusal(status.UNAVAILABLE, "KEY_UNAVAILABLE") };
+  const { store, requests } = await scripted(t, follow, [
+    failing,
+    failing,
+    failing,
+    failing,
+    { answers: [header, batch(0n)] },
+  ]);
+  t.mock.method(performance, "now", () => requests.length * 40_000);
+  const reports: unknown[] = [];
+  await store.follow({ onError: (error) => reports.push(requests.length, error.reason) }).next();
+  assert.deepEqual(reports, [3, "KEY_UNAVAILABLE"]);
+});
+
+test("handler beyond the ack timeout causes a warning", async (t) => {
+  const { store } = await scripted(t, consume, [
+    (stream) => {
+      stream.write(message("opened", { subscription: { definition: { ackTimeoutMs: 500n } } }));
+      stream.write(message("deliveries", { deliveries: [{ event: { streamId: "s" } }] }));
+      stream.write(message("caughtUp", {}));
+      stream.on("end", () => stream.end());
+    },
+  ]);
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const { mock } = t.mock.method(process, "emitWarning", () => undefined);
+  await store.consume("c", () => (now += 2500), { untilCaughtUp: true });
+  assert.match(String(mock.calls[0]?.arguments[0]), /of c took 2500 ms for s@0 .* 500 ms/);
+});

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
@@ -63,6 +64,9 @@ test("files are read again and never shown", (t) => {
   assert.throws(() => credentials.forCall(), withoutSecret("one token"));
   for (const name of ["ca_file", "certificate_file"])
     assert.throws(() => using(name).forChannel("a"), withoutSecret(name));
+  rmSync(file);
+  execFileSync("mkfifo", [file]);
+  assert.throws(() => credentials.forCall(), /is a pipe/);
 });
 
 test("JSON keeps integers and text exact", () => {
@@ -80,6 +84,13 @@ test("mistakes of plain JavaScript send nothing", async (t) => {
   const { store, requests } = await scripted(t, v1.Streams.method.append, []);
   const append = (options: unknown, event = {}) => store.append("s", [{ type: "T", ...event }], options as never);
   const any = { expect: "any" };
+  class Cart {
+    readonly #total = 1;
+    get total() {
+      return this.#total;
+    }
+  }
+  const surplus = ["s", {}, { attemps: 1 }] as unknown as [never, never];
   const cases: [() => unknown, RegExp][] = [
     [() => append(undefined), /options is undefined.*expect/],
     [() => append({}), /expect is undefined/],
@@ -95,6 +106,12 @@ test("mistakes of plain JavaScript send nothing", async (t) => {
     [() => append(any, { data: { total: NaN } }), /total in events\[0\].data is NaN/],
     [() => append(any, { data: new Map() }), /JSON/],
     [() => append(any, { data: new Uint8Array(17 << 20) }), /at most 16777216/],
+    [() => append(any, { data: new Cart() }), /toJSON/],
+    [() => append(any, { data: { at: new Date(NaN) } }), /valid Date/],
+    [() => append(any, { data: [new Uint8Array(1)] }), /base64/],
+    [() => append(any, { data: [Buffer.from("a")] }), /base64/],
+    [() => store.decide(...surplus), /decide got 3 arguments/],
+    [() => store.raw.streams.append(...surplus), /append got 3 arguments/],
     [() => store.read("s", { limit: 0 }), /limit is 0/],
     [() => store.readAll({ type: "T" } as never).toArray(), /filter.type is unknown/],
     [() => store.follow("s" as never).next(), /options is 's'/],

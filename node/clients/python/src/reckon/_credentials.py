@@ -59,6 +59,8 @@ class _HeaderSource(grpc.AuthMetadataPlugin):
 
 def _read_file(field: str, path: str) -> bytes:
     try:
+        if Path(path).is_fifo():
+            raise invalid(field, f"{path!r} is a pipe, but must be a file, because it is read repeatedly")
         return Path(path).read_bytes().removeprefix(b"\xef\xbb\xbf")
     except OSError as error:
         # A JWT begins like this: the user has given the token in place of its file.

@@ -108,5 +108,5 @@ def _check_keys(value: object) -> None:
 
 def _fields(value: Any) -> dict[str, Any]:
     if not dataclasses.is_dataclass(value):
-        raise TypeError(f"it contains a {type(value).__name__}")
+        raise TypeError(f"it contains a {type(value).__name__}; convert it first, such as a Decimal or UUID with str()")
     return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}

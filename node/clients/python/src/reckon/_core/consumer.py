@@ -30,6 +30,7 @@ class Consumer:
     until_caught_up: bool
     stop: Stop | None
     failures: int = 0
+    ack_timeout_ms: int = 0
 
     async def run(self) -> None:
         # The first call gives up after the timeout, so that a wrong address does not look like an idle store.
@@ -37,12 +38,13 @@ class Consumer:
         while not is_set(self.stop):
             try:
                 open_call = self.caller.reopen if has_begun else self.caller.open
-                call, _ = await open_call(ConsumeRequest(open=self.request), (), self.stop)
+                call, first = await open_call(ConsumeRequest(open=self.request), (), self.stop)
             except ReckonError:
                 if is_set(self.stop):
                     return
                 raise
             has_begun = True
+            self.ack_timeout_ms = first.opened.subscription.definition.ack_timeout_ms
             try:
                 # After a retry, only a new call reports again that it has caught up.
                 if not await _Consumption(self, call).run():
@@ -55,6 +57,7 @@ class Consumer:
 
     async def handle(self, delivery: subscriptions_pb2.Delivery) -> Settle:
         event, result = Delivery(delivery.event, delivery.attempt, delivery.replayed), Settle()
+        began_s = self.caller.transport.now_s()
         try:
             await self.caller.transport.resolve(self.handler(event))
             result.ack.append(delivery.id)
@@ -67,6 +70,17 @@ class Consumer:
                 "the handler of %r failed for %r, attempt %d", self.request.subscription.name, event, event.attempt
             )
             result.retry.add(id=delivery.id, reason=_shorten(f"{type(error).__name__}: {error}"))
+        took_ms = (self.caller.transport.now_s() - began_s) * 1000
+        if 0 < self.ack_timeout_ms < took_ms:
+            log.warning(
+                "the handler of %r took %d ms for %s@%d and exceeded the ack timeout of %d ms, so the store ignores "
+                "its result; raise ack_timeout_ms of the subscription, or shorten the handler",
+                self.request.subscription.name,
+                took_ms,
+                event.stream,
+                event.version,
+                self.ack_timeout_ms,
+            )
         return result
 
 

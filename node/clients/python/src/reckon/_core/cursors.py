@@ -10,8 +10,8 @@ from reckon.v1.event_pb2 import RemovedEvents
 from reckon.v1.streams_pb2 import DIRECTION_BACKWARD, CaughtUp, EventBatch, ReadAllRequest, ReadFrom, ReadRequest
 from reckon.v1.subscriptions_pb2 import FollowHeader, FollowRequest
 
-from .calls import Caller, is_set, receive_until, receive_within
-from .errors import IncompleteError, ReckonError
+from .calls import Caller, is_set, log, receive_until, receive_within
+from .errors import HistoryChangedError, IncompleteError, ReckonError
 from .events import Event
 from .transport import Call, Stop
 
@@ -36,6 +36,7 @@ class Events(ABC):
         self._stop: Stop | None = None
         self._is_over = False
         self._failures = 0
+        self._broken_since_s = 0.0
 
     def __aiter__(self) -> Self:
         return self
@@ -69,11 +70,15 @@ class Events(ABC):
             self._failures = 0
         except ReckonError as error:
             self._close_call()
-            self._failures += 1
             await self._handle_break(error)
 
-    async def _handle_break(self, error: ReckonError) -> None:
-        await self._caller.pause(error, self._failures)
+    def _count_failure(self) -> bool:
+        """Returns whether calls have failed for the whole timeout, with no message but their headers."""
+        now_s = self._caller.transport.now_s()
+        if not self._failures:
+            self._broken_since_s = now_s
+        self._failures += 1
+        return now_s - self._broken_since_s >= self._caller.timeout_s
 
     def _close_call(self) -> None:
         call, self._call = self._call, None
@@ -100,6 +105,9 @@ class Events(ABC):
     @abstractmethod
     async def _receive(self, call: Call) -> None: ...
 
+    @abstractmethod
+    async def _handle_break(self, error: ReckonError) -> None: ...
+
 
 class Reading(Events):
     """A read of the store as it was at the first header. The request always describes the remaining events."""
@@ -117,7 +125,6 @@ class Reading(Events):
         self._next: int | None = None
         # All events have arrived. Reports can still follow, but a broken call is not resumed.
         self._is_complete = False
-        self._broken_since_s = 0.0
 
     async def _open(self) -> None:
         is_resumed = self.next_position is not None
@@ -169,11 +176,9 @@ class Reading(Events):
             self._is_over = True
             return
         # Each new call may send its header and then fail again, for example at a damaged file.
-        if self._failures == 1:
-            self._broken_since_s = self._caller.transport.now_s()
-        elif self._caller.transport.now_s() - self._broken_since_s >= self._caller.timeout_s:
+        if self._count_failure():
             raise error
-        await super()._handle_break(error)
+        await self._caller.pause(error, self._failures)
 
     def _continue_at(self, at: int) -> None:
         self._next = at
@@ -207,6 +212,8 @@ class Following(Events):
         self._on_caught_up = on_caught_up
         self._is_stream = request.HasField("selector")
         self._has_begun = False
+        self._has_warned = False
+        self._last: Event | None = None
 
     async def _open(self) -> None:
         try:
@@ -218,6 +225,14 @@ class Following(Events):
             if is_set(self._stop):
                 return
             raise
+        try:
+            await self._check_history()
+        except BaseException as error:
+            call.close()
+            if not isinstance(error, ReckonError):
+                raise
+            await self._handle_break(error)
+            return
         header: FollowHeader = first.header
         # The end moves, so a later call must begin at a number.
         if not self._is_stream:
@@ -236,10 +251,12 @@ class Following(Events):
     async def _receive(self, call: Call) -> None:
         if (message := await receive_until(call, self._stop)) is None:
             return
+        self._has_warned = False
         start = self._request.start_from
         self._report_message(message.events)
         for event in message.events.events:
-            self._ready.append(Event(event))
+            self._last = Event(event)
+            self._ready.append(self._last)
             start.at = (event.version if self._is_stream else event.position) + 1
         if message.HasField("caught_up"):
             self._report_message(message.caught_up)
@@ -249,6 +266,38 @@ class Following(Events):
                 start.at = max(start.at, position)
             if self._on_caught_up:
                 self._ready.append(partial(self._on_caught_up, position))
+
+    async def _handle_break(self, error: ReckonError) -> None:
+        if self._count_failure() and error.retryable and not self._has_warned:
+            self._has_warned = True
+            log.warning(
+                "the follower of %s keeps failing; retrying: %s", self._request.selector.stream or "$all", error
+            )
+        await self._caller.pause(error, self._failures)
+
+    async def _check_history(self) -> None:
+        """Fails unless the store has the last delivered event, or has removed it.
+
+        It uses Follow, because Read and the cluster id need further rights. It runs after the follower's call has
+        opened, so a later restore breaks that call.
+        """
+        if (last := self._last) is None:
+            return
+        request = FollowRequest(selector={"stream": last.stream}, start_from=ReadFrom(at=last.version))
+        call, message = await self._caller.open(request, _RESUMED, self._stop)
+        try:
+            while message and not message.header.left_out.HasField("removed") and not message.events.overtaken:
+                events = message.events.events
+                if events and (events[0].event_id, events[0].position) == (last.id, last.position):
+                    return
+                if events or message.HasField("caught_up"):
+                    raise HistoryChangedError(
+                        "the store has another history, as after a restore: it lacks the delivered event "
+                        f"{last.stream}@{last.version} with the id {last.id}; rebuild the state of this follower"
+                    )
+                message = await receive_until(call, self._stop)
+        finally:
+            call.close()
 
 
 def _raise_incomplete(lack: IncompleteError) -> None:

@@ -107,6 +107,10 @@ class InvalidArgumentError(ReckonError, ValueError):
     """An argument is invalid or exceeds a limit. Nothing was changed."""
 
 
+class HistoryChangedError(ReckonError):
+    """The last event of a follower is not in the history of the store, as after a restore."""
+
+
 @dataclass(eq=False)
 class IncompleteError(ReckonError):
     """The answer may lack events or their data."""

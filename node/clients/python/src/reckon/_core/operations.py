@@ -206,6 +206,7 @@ class Operations:
         name: str,
         *,
         stream: str | None = None,
+        stream_pattern: str | None = None,
         event_type: str | None = None,
         selector: Selector | None = None,
         start: Start = "start",
@@ -216,9 +217,11 @@ class Operations:
         `settings` are fields of `SubscriptionDefinition`, such as `pool_size` or `max_retries`. The result has
         `created`, and `left_out` if events from the start on are removed.
         """
-        if sum(choice is not None for choice in (stream, event_type, selector)) > 1:
-            raise invalid("selector", "must be given once: as stream, event_type or selector")
-        if selector is None:
+        if sum(choice is not None for choice in (stream, stream_pattern, event_type, selector)) > 1:
+            raise invalid("selector", "must be given once: as stream, stream_pattern, event_type or selector")
+        if stream_pattern is not None:
+            selector = Selector(event_pattern={"stream": stream_pattern})
+        elif selector is None:
             is_all = stream is None and event_type is None
             selector = Selector(all=True) if is_all else Selector(stream=stream, event_type=event_type)
         start_from = _encode_subscription_start(start, selector)
