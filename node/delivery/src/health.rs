@@ -1,7 +1,10 @@
 //! The health of a subscription: its lag, its consumers, and whether it is stalled. This module only observes.
 
+use std::collections::BTreeSet;
+
 use reckon_api::v1;
 use reckon_base::limits;
+use reckon_engine::encryption::KeyUnavailable;
 use reckon_engine::engine::{AllRead, ReadError, Select, StateReader, SubscriptionState};
 
 use crate::definition::{Definition, DefinitionError};
@@ -16,6 +19,8 @@ pub struct Lag {
     pub is_at_least: bool,
     /// Time at which the oldest of them was appended, in microseconds since 1970 UTC.
     pub oldest_us: Option<u64>,
+    /// The count has stopped at an event that cannot be decrypted. The delivery stops there too.
+    pub missing_key: Option<KeyUnavailable>,
 }
 
 /// Why the health of a subscription cannot be determined.
@@ -41,16 +46,30 @@ pub fn lag(
         || definition.start(state),
         |progress| Start::Position(progress.next_position),
     );
-    let mut lag = Lag::default();
-    for pending in pending {
+    // After a reset, a replayed event can also be unprocessed. It counts once.
+    let is_done = |position: &u64| progress.is_some_and(|it| it.is_done(*position));
+    let replayed = state.replaying.iter().copied().filter(is_done);
+    let positions: BTreeSet<u64> = pending.iter().map(|it| it.position).chain(replayed).collect();
+    let is_served = running.is_some_and(|running| running.served > 0);
+    let (mut lag, stored) = (Lag::default(), reader.without_decryption());
+    for position in positions {
         // An event that was removed in the meantime counts as finished.
-        if let Some(event) = Source::event_at(reader, pending.position)? {
-            lag.events += 1;
+        let Some(event) = Source::event_at(&stored, position)? else { continue };
+        lag.events += 1;
+        // The age of a replayed event would make a consumer look stalled from the start of the replay.
+        if !(is_served && is_done(&position)) {
             lag.oldest_us.get_or_insert(event.epoch_us);
         }
     }
-    count_from(reader, &definition, start, &mut lag)?;
-    Ok(lag)
+    // One such event must not hide the health of all subscriptions.
+    match count_from(reader, &definition, start, &mut lag) {
+        Ok(()) => Ok(lag),
+        Err(ReadError::Select(_)) => Ok(Lag { is_at_least: true, ..lag }),
+        Err(ReadError::KeyUnavailable(error)) => {
+            Ok(Lag { is_at_least: true, missing_key: Some(error), ..lag })
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 fn count_from(
@@ -138,11 +157,13 @@ pub fn health(
     // Reading continues once parked events are replayed or discarded.
     let reading_is_paused = held_keys >= limits::SUBSCRIPTION_HELD_KEYS_MAX as u64;
     let is_overdue = lag_ms.min(unsettled_ms) > definition.ack_timeout_ms;
-    let stalled = lag.events > 0 && (is_overdue || reading_is_paused);
+    let stalled =
+        lag.missing_key.is_some() || (lag.events > 0 && (is_overdue || reading_is_paused));
     let capacity = u64::from(definition.buffer_size);
     let buffer_warning =
         running.buffered * 100 >= capacity * u64::from(definition.buffer_warning_percent);
     let reason = match (stalled, consumers) {
+        _ if let Some(error) = lag.missing_key => error.to_string(),
         _ if reading_is_paused => format!(
             "{held_keys} keys are held behind parked events, so no more events are read: replay or discard some of \
              them"
@@ -212,6 +233,6 @@ mod tests {
         let mut lag = Lag::default();
         count_from(&reader, &definition, Start::Beginning, &mut lag).unwrap();
         let last = reader.event_at(reader.next_position() - 1).unwrap().unwrap();
-        assert_eq!(lag, Lag { events: 1, is_at_least: false, oldest_us: Some(last.epoch_us) });
+        assert_eq!(lag, Lag { events: 1, oldest_us: Some(last.epoch_us), ..Lag::default() });
     }
 }

@@ -67,3 +67,24 @@ async fn peek_changes_nothing_and_shows_pending_events() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replayed_events_count_as_lag_once() {
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    append(&client, &["a", "b"]).await;
+    create(&client, all_events("mail")).await.unwrap();
+    for (line, parked, lag) in [
+        ("consume mail --limit 2 --park-on 1 --exec false", 2, 0),
+        ("subscription replay mail --all", 0, 2),
+        ("subscription reset mail --to 0", 0, 2),
+        ("consume mail --until-caught-up", 0, 0),
+    ] {
+        reckon(node, &line.split(' ').collect::<Vec<_>>());
+        eventually(line, || async {
+            let is_parked = get(&client, "mail").await.unwrap().parked == parked;
+            (is_parked && fields(node, "subscription list", "lag_events") == [lag]).then_some(())
+        })
+        .await;
+    }
+}

@@ -314,9 +314,9 @@ impl Delete {
         let subscription = Some(self.target.reference());
         let request = v1::DeleteSubscriptionRequest { subscription, r#type: self.kind };
         let name = &self.target.subscription;
-        output
-            .confirmation
-            .ask(&format!("delete the subscription `{name}` with its checkpoint"))?;
+        output.confirmation.ask(&format!(
+            "delete the subscription `{name}` with its checkpoint and its list of parked events"
+        ))?;
         client.delete_subscription(request).await?;
         show::print_deletion(name, output)
     }

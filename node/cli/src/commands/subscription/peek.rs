@@ -55,7 +55,10 @@ impl Peek {
         let (mut failures, mut left_out, mut is_overtaken) = (Failures::default(), None, false);
         let mut printed = 0;
         while printed < self.limit {
-            let followed = following.try_next().await?;
+            // A follower would wait without end, for example for a missing master key.
+            let next = tokio::time::timeout(client.options().deadline, following.try_next());
+            let Ok(followed) = next.await else { return Err(self.explain_timeout(client).await) };
+            let followed = followed?;
             left_out = left_out.or(following.take_left_out());
             is_overtaken |= following.take_overtaken();
             let Some(Followed::Events(batch)) = followed else { break };
@@ -77,14 +80,28 @@ impl Peek {
         report_left_out(left_out, None, output)?;
         for (applies, notice) in [
             (is_overtaken, OVERTAKEN),
-            (printed == 0, "no event waits"),
+            (printed == 0, "no new event waits"),
             (printed == self.limit, "--limit is reached: more events may wait"),
             // The store does not report replays, and only processed events can be parked.
-            (checkpoint.next_position > 0, "parked events and their replays are not shown"),
+            (
+                checkpoint.next_position > 0,
+                "parked events and their replays are not shown; replays count as lag",
+            ),
         ] {
             output.notices(applies.then(|| notice.to_owned()))?;
         }
         Ok(())
+    }
+
+    async fn explain_timeout(&self, client: &Client) -> Failure {
+        let request = v1::SubscriptionHealthRequest { subscription: Some(self.target.reference()) };
+        let health = match client.subscription_health(request).await {
+            Ok(mut answer) => answer.subscriptions.pop().unwrap_or_default(),
+            Err(error) => return error.into(),
+        };
+        let stall = if health.stalled { "; the subscription is stalled: " } else { "" };
+        let last = format!("no further event was found{stall}{}", health.reason);
+        Failure::WaitTimeout { wanted: "read to its end", waited: client.options().deadline, last }
     }
 
     fn to_request(

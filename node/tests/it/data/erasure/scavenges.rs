@@ -1,7 +1,7 @@
-//! Scavenges of stores with erased or unavailable keys.
+//! Scavenges and subscriptions of stores with erased or unavailable keys.
 
 use futures::TryStreamExt as _;
-use reckon_testkit::eventually;
+use reckon_testkit::{command_line, eventually};
 
 use super::*;
 use crate::client_calls::{all_events, create};
@@ -63,4 +63,36 @@ async fn missing_master_key_stops_no_scavenge() {
     };
     let streams: Vec<_> = client.scavenge(request).try_collect().await.expect("a scavenge");
     assert_eq!(streams[0].events, 0, "the snapshot cannot be loaded");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missing_master_key_stalls_only_its_subscriptions() {
+    let (store, client) = start_with_users(1, &[]).await;
+    append(&client, "clicks", vec![event("Clicked", "1")]).await;
+    let selector =
+        Some(v1::Selector { kind: Some(v1::selector::Kind::Stream("clicks".to_owned())) });
+    create(&client, v1::SubscriptionDefinition { selector, ..all_events("clicks") }).await.unwrap();
+    create(&client, all_events("mail")).await.unwrap();
+    fs::remove_file(master_folder(&store.nodes[0]).join("key-1")).expect("a removal");
+    let all = eventually("the health names the master key", || async {
+        let answer = client.subscription_health(v1::SubscriptionHealthRequest::default()).await;
+        Some(answer.unwrap().subscriptions).filter(|all| all[1].reason.contains("master key"))
+    })
+    .await;
+    assert_eq!((all[0].lag_events, all[0].lag_is_at_least), (1, false));
+    assert!(all[1].stalled && all[1].lag_is_at_least);
+
+    let mut peek = tokio::process::Command::new(command_line());
+    peek.args([
+        "subscription",
+        "peek",
+        "mail",
+        "--timeout",
+        "3s",
+        "-e",
+        &store.nodes[0].endpoint(),
+    ]);
+    let ended = peek.output().await.unwrap();
+    assert_eq!(ended.status.code(), Some(3));
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("master key"), "{ended:?}");
 }
