@@ -2,6 +2,7 @@
 
 use futures::{Stream, TryStreamExt as _};
 use reckon_api::client::{Error, NodeChannel};
+use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::{Client, v1};
 use tokio::time::{Duration, Instant, timeout, timeout_at};
 use tonic::{Response, Status};
@@ -129,6 +130,12 @@ pub async fn scan(
         (end, step) = (start, (step * 2).min(limits::SCAN_STEP_MAX));
     }
     Ok(found)
+}
+
+/// The status of the first node that answers. Needs no quorum.
+pub async fn fetch_status(client: &Client) -> Result<v1::StatusResponse, Failure> {
+    let send = |node, request| async move { ClusterClient::new(node).status(request).await };
+    ask_any(client, v1::StatusRequest {}, send).await
 }
 
 /// Sends a call to each endpoint until one answers. For single pages: the lists of the client hide their page tokens.

@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use axum::response::Html;
-use maud::{DOCTYPE, Render, html};
+use maud::{DOCTYPE, Markup, Render, html};
 
 use super::{Tone, badge};
 use crate::{Console, Failure};
@@ -37,6 +37,21 @@ const NAVIGATION: [(Section, &str, &str, &str); 8] = [
 impl Console {
     pub(crate) fn page(&self, section: Section, title: &str, body: impl Render) -> Page {
         (StatusCode::OK, self.frame(Some(section), title, &body))
+    }
+
+    /// The form stays after a failure, so that the user can correct it, or name a prefix for which they have rights.
+    pub(crate) fn page_with_form(
+        &self,
+        section: Section,
+        title: &str,
+        form: &Markup,
+        result: Result<Markup, Failure>,
+    ) -> Page {
+        let (status, result) = match result {
+            Ok(markup) => (StatusCode::OK, markup),
+            Err(failure) => (failure.status, failure.render()),
+        };
+        (status, self.frame(Some(section), title, &html! { (form) (result) }))
     }
 
     pub(crate) fn error_page(&self, failure: &Failure) -> Page {

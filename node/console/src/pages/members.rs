@@ -4,20 +4,31 @@ use maud::{Markup, html};
 use reckon_api::v1::{self, CheckKind, ConsistencyResult, HealthState};
 
 use crate::html::{Page, Section, Tone, badge, count, table, time};
-use crate::{Console, Failure, Query};
+use crate::{Console, Failure, Query, reading};
 
 /// Each part fails on its own: the checks also work without a leader, and then explain its absence.
 pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
     let client = &console.client;
-    let (members, health, consistency) = tokio::join!(
-        client.members(),
+    // First, so that the other answers are current after a wait for a leader.
+    let members = client.members().await;
+    let (health, consistency) = tokio::join!(
         client.health(v1::HealthRequest {}),
         client.consistency(v1::ConsistencyRequest {}),
     );
+    let health = health.unwrap_or_default();
     let body = html! {
         @match members {
-            Ok(members) => (list_members(members, &health.unwrap_or_default())),
-            Err(error) => (Failure::from(error)),
+            Ok(answer) => {
+                p.muted { "Store " code { (answer.cluster_id) } " · term " (answer.term) }
+                (list_members(answer.membership, &health))
+            },
+            Err(error) => {
+                (Failure::from(error))
+                @if let Ok(status) = reading::fetch_status(client).await {
+                    p.muted { "The last known members, as one node reports them:" }
+                    (list_members(status.membership, &health))
+                }
+            },
         }
         @match consistency {
             Ok(answer) => (list_checks(&answer.report.unwrap_or_default())),
@@ -37,9 +48,9 @@ pub fn result_badge(result: ConsistencyResult) -> Markup {
     }
 }
 
-fn list_members(answer: v1::MembersResponse, health: &v1::HealthResponse) -> Markup {
+fn list_members(membership: Option<v1::Membership>, health: &v1::HealthResponse) -> Markup {
     let rows = html! {
-        @for member in answer.membership.unwrap_or_default().members {
+        @for member in membership.unwrap_or_default().members {
             tr {
                 td.number { (member.node_id) }
                 td.wide { b { (member.name) } }
@@ -53,10 +64,7 @@ fn list_members(answer: v1::MembersResponse, health: &v1::HealthResponse) -> Mar
             }
         }
     };
-    html! {
-        p.muted { "Store " code { (answer.cluster_id) } " · term " (answer.term) }
-        (table("Members", &["#Id", "Name", "Role", "Health", "Client address", "#Lag in bytes"], rows))
-    }
+    table("Members", &["#Id", "Name", "Role", "Health", "Client address", "#Lag in bytes"], rows)
 }
 
 fn health_badge(node_id: u64, health: &v1::HealthResponse) -> Markup {

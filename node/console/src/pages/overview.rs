@@ -1,7 +1,7 @@
 //! The first page: the size of the store and its newest events.
 
 use maud::html;
-use reckon_api::v1::{self, cluster_client::ClusterClient};
+use reckon_api::v1;
 
 use super::members::result_badge;
 use crate::html::{Page, Section, count, empty, events, fact};
@@ -10,9 +10,7 @@ use crate::{Console, Failure, Query, limits, reading};
 pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
     let client = &console.client;
     let (status, consistency, newest) = tokio::join!(
-        reading::ask_any(client, v1::StatusRequest {}, |node, request| async move {
-            ClusterClient::new(node).status(request).await
-        }),
+        reading::fetch_status(client),
         client.consistency(v1::ConsistencyRequest {}),
         reading::look_up(client, v1::CountRequest::default(), limits::OVERVIEW_ROWS),
     );

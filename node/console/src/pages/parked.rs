@@ -55,7 +55,7 @@ pub async fn list(console: &Console, name: &str, page_token: String) -> Result<M
                     button.selected name="action" value="discard" { "Discard selected" }
                     button name="action" value="replay-all" { "Replay all " (count(page.parked)) }
                 }
-            } @else { p.muted { "To replay or discard events, run " code { "reckon console --write" } "." } }
+            } @else { p.muted { "To replay or discard events, run " code { "reckon console --write" } " or " code { "reckon-node dev --console-write" } "." } }
             (table("Parked events", &["Position", "Type", "Stream", "Reason", "#Attempts", "Parked"], rows))
         }
         (pager(&query, "/subscription", &page.next_page_token))
@@ -73,7 +73,7 @@ pub async fn confirm(console: Console, query: Query) -> Result<Page, Failure> {
         form.card.confirm method="post" action=(query.at("/parked")) {
             p {
                 "The subscription " b { (name) }
-                @if discards { " will not deliver these events again. They stay in their streams." }
+                @if discards { " will not deliver these events again. Their streams do not change." }
                 @else { " will deliver these events again." }
             }
             p.muted {

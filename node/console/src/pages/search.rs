@@ -1,6 +1,5 @@
 //! The search, and the live tail: a search that `console.js` repeats for new positions.
 
-use axum::http::StatusCode;
 use maud::{Markup, html};
 use reckon_api::v1::{self, filter_term::Kind};
 
@@ -14,39 +13,29 @@ pub const TAIL_PARAMETERS: &[&str] =
     &["type", "tag", "prefix", "where", "system", "unfold", "from"];
 
 pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
-    let found = find(&console, &query).await;
     let times = html! {
         (field(&query, "since", "Since", "-1h"))
         (field(&query, "until", "Until", "2026-03-01 12:00"))
     };
-    let body = html! {
+    let forms = html! {
         form.lookup action="/event" {
             input name="id" aria-label="Event id" placeholder="Event id" required;
             button { "Open" }
         }
         (form(&query, &times, "Search"))
-        @match &found {
-            Ok(found) => (results(&query, found)),
-            Err(failure) => (failure),
-        }
     };
-    Ok((status(&found), console.page(Section::Search, "Search", body).1))
+    let found = find(&console, &query).await.map(|found| results(&query, &found));
+    Ok(console.page_with_form(Section::Search, "Search", &forms, found))
 }
 
 pub async fn show_tail(console: Console, query: Query) -> Result<Page, Failure> {
-    let found = find(&console, &query).await;
-    let body = html! {
-        (form(&query, &html! {}, "Follow"))
-        @match &found {
-            Ok(found) => (tail(&query, found)),
-            Err(failure) => (failure),
-        }
-    };
-    Ok((status(&found), console.page(Section::Tail, "Live tail", body).1))
-}
-
-fn status(found: &Result<Found, Failure>) -> StatusCode {
-    found.as_ref().map_or_else(|failure| failure.status, |_| StatusCode::OK)
+    let found = find(&console, &query).await.map(|found| tail(&query, &found));
+    Ok(console.page_with_form(
+        Section::Tail,
+        "Live tail",
+        &form(&query, &html! {}, "Follow"),
+        found,
+    ))
 }
 
 async fn find(console: &Console, query: &Query) -> Result<Found, Failure> {
@@ -71,6 +60,12 @@ async fn find(console: &Console, query: &Query) -> Result<Found, Failure> {
         include_system: query.has("system") || query.text("prefix").starts_with('$'),
         consistency: None,
     };
+    if range.since_us.zip(range.until_us).is_some_and(|(since, until)| since > until) {
+        let (since, until) = (query.text("since"), query.text("until"));
+        return Err(Failure::invalid(format!(
+            "since is `{since}`, must not be after until, `{until}`"
+        )));
+    }
     if !(query.has("prefix") || query.has("where") || query.has("from")) {
         return Ok(reading::look_up(&console.client, range, limits::PAGE_ROWS).await?);
     }
@@ -111,6 +106,7 @@ fn results(query: &Query, found: &Found) -> Markup {
         @if let Some(position) = found.continue_at.filter(|_| found.is_unfinished) {
             (notice(format!("The search is not complete: it has not examined the positions 0 to {position} yet.")))
         } @else if found.events.is_empty() {
+            @if query.text("prefix").contains('*') { (notice("The start of a stream's name is not a pattern: * matches only itself.")) }
             (empty("No events", if query.has("to") { "No older event matches." } else { "No event matches." }))
         }
         @if !found.events.is_empty() { (events::of_store(&found.events, query.has("unfold"), "")) }
@@ -126,7 +122,11 @@ fn results(query: &Query, found: &Found) -> Markup {
 }
 
 fn tail(query: &Query, found: &Found) -> Markup {
+    let has_shrunk = query.number("from").is_ok_and(|from| from > Some(found.next_position));
     let gap = html! {
+        @if has_shrunk {
+            tr { td.warning colspan="5" { "The store was replaced or restored. The rows below are from its earlier history." } }
+        }
         @if let Some(position) = found.continue_at {
             tr { td.warning colspan="5" {
                 @if query.has("from") { "Events arrived faster than the tail shows them. " }

@@ -14,6 +14,17 @@ use crate::reading::{Found, start_at};
 use crate::{Console, Failure, Query};
 
 pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
+    let form = html! {
+        form.filter {
+            (field(&query, "prefix", "Name starts with", "orders-"))
+            (checkbox(&query, "system", "System streams"))
+            button.primary { "Filter" }
+        }
+    };
+    Ok(console.page_with_form(Section::Streams, "Streams", &form, find(&console, &query).await))
+}
+
+async fn find(console: &Console, query: &Query) -> Result<Markup, Failure> {
     let request = v1::ListStreamsRequest {
         page_size: PAGE_ROWS + 1,
         page_token: query.text("page"),
@@ -36,18 +47,12 @@ pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
             }
         }
     };
-    let body = html! {
-        form.filter {
-            (field(&query, "prefix", "Name starts with", "orders-"))
-            (checkbox(&query, "system", "System streams"))
-            button.primary { "Filter" }
-        }
+    Ok(html! {
         @if !streams.is_empty() { (table("Streams", &["Stream", "#Events", "#Last version", "Last event"], rows)) }
         @else if query.has("prefix") { (empty("No streams", "No name starts with this text.")) }
         @else { (empty("No streams", "The first append to a name creates its stream.")) }
-        (pager(&query, "/streams", token))
-    };
-    Ok(console.page(Section::Streams, "Streams", body))
+        (pager(query, "/streams", token))
+    })
 }
 
 pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {

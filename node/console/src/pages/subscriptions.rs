@@ -16,6 +16,14 @@ use crate::{Console, Failure, Query};
 pub const PARAMETERS: &[&str] = &["name", "page", "wait_ms", "replayed", "removed", "discarded"];
 
 pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
+    let form = html! {
+        form.filter { (field(&query, "prefix", "Name starts with", "billing")) button.primary { "Filter" } }
+    };
+    let found = find(&console, &query).await;
+    Ok(console.page_with_form(Section::Subscriptions, "Subscriptions", &form, found))
+}
+
+async fn find(console: &Console, query: &Query) -> Result<Markup, Failure> {
     let request = v1::ListSubscriptionsRequest {
         page_size: PAGE_ROWS + 1,
         page_token: query.text("page"),
@@ -29,7 +37,7 @@ pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
         listed.iter().map(|it| fetch_health(&console.client, name_of(it))).collect();
     let healths = stream::iter(calls).buffered(limits::LAGS_IN_FLIGHT);
     let healths: Vec<_> =
-        healths.take_until(tokio::time::sleep(lag::patience(&query)?)).collect().await;
+        healths.take_until(tokio::time::sleep(lag::patience(query)?)).collect().await;
     let rows = html! {
         @for (index, subscription) in listed.iter().enumerate() {
             tr {
@@ -50,16 +58,14 @@ pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
     };
     let headings =
         ["Subscription", "State", "#Lag in events", "#Oldest waiting", "#Consumers", "#Parked"];
-    let body = html! {
-        form.filter { (field(&query, "prefix", "Name starts with", "billing")) button.primary { "Filter" } }
+    Ok(html! {
         @if !listed.is_empty() {
-            (lag::part(&query, "/subscriptions", healths.len() == listed.len(), &table("Subscriptions", &headings, rows)))
+            (lag::part(query, "/subscriptions", healths.len() == listed.len(), &table("Subscriptions", &headings, rows)))
         }
         @else if query.has("prefix") { (empty("No subscriptions", "No name starts with this text.")) }
         @else { (empty("No subscriptions", html! { code { "reckon subscription create billing --event-type OrderPlaced" } })) }
-        (pager(&query, "/subscriptions", token))
-    };
-    Ok(console.page(Section::Subscriptions, "Subscriptions", body))
+        (pager(query, "/subscriptions", token))
+    })
 }
 
 pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use reckon_api::client::{Client, Options};
 use reckon_engine::engine::FeatureLevel;
-use reckon_testkit::{Ports, Store, command_line, copy_folder, eventually};
+use reckon_testkit::{Ports, Store, command_line, copy_folder, eventually, three_nodes};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -56,6 +56,39 @@ async fn dev_serves_only_local_readers_by_default() {
     ] {
         let answer = fetch(node.http(), request, headers).await;
         assert!(answer[9..].starts_with(status) && answer.contains(text), "{request}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn pages_explain_filters_without_results() {
+    let node = DevNode::start(&[]).await;
+    for (page, text) in [
+        ("/search?since=-1h&until=-2h", "since is `-1h`, must not be after until"),
+        ("/search?prefix=orders-*", "is not a pattern"),
+        ("/tail?from=1000", "The store was replaced or restored"),
+    ] {
+        let answer = fetch(node.http(), &format!("GET {page}"), LOCAL).await;
+        assert!(answer.contains(text) && answer.contains("<form"), "{page}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn forms_and_members_remain_without_a_quorum() {
+    let (mut store, _) = three_nodes(&[]).await;
+    store.nodes.truncate(1);
+    let ports = Ports::reserve();
+    let port = ports.numbers[0];
+    let mut command = Command::new(command_line());
+    command.args(["console", "--timeout", "2s", "-e", &store.nodes[0].endpoint()]);
+    let _console = command.arg("--port").arg(port.to_string()).kill_on_drop(true).spawn().unwrap();
+    for (page, text) in
+        [("/streams", "<form"), ("/subscriptions", "<form"), ("/members", "last known members")]
+    {
+        eventually(page, || async {
+            let answer = fetch(port, &format!("GET {page}"), LOCAL).await;
+            (answer.contains(r#"role="alert""#) && answer.contains(text)).then_some(())
+        })
+        .await;
     }
 }
 
