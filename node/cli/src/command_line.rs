@@ -14,12 +14,10 @@ use crate::commands::Command;
 use crate::failure::Failure;
 use crate::format::Format;
 use crate::help::group_commands;
+use crate::invocation::is_plugin;
 use crate::output::Output;
 use crate::output::confirmation::ConfirmationArgs;
 use crate::process::{in_callers_trace, runtime};
-
-/// The program name by which `kubectl` finds the plugin `reckon`.
-const KUBECTL_PLUGIN: &str = "kubectl-reckon";
 
 /// Append, read and consume events of a Reckon store, and administer the store.
 #[derive(Debug, Parser)]
@@ -110,11 +108,6 @@ pub fn parse_invocation<T: FromArgMatches>(command: clap::Command) -> T {
 fn command(program: Option<&OsStr>) -> clap::Command {
     let is_plugin = program.is_some_and(|program| is_plugin(Path::new(program)));
     if is_plugin { Args::command().bin_name("kubectl reckon") } else { Args::command() }
-}
-
-/// Whether the program name is that of the `kubectl` plugin.
-pub fn is_plugin(program: &Path) -> bool {
-    program.file_stem().is_some_and(|name| name == KUBECTL_PLUGIN)
 }
 
 /// Prints the completion script of a program for a shell.

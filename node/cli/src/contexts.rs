@@ -55,6 +55,17 @@ impl Contexts {
         Ok(contexts.unwrap_or_default())
     }
 
+    /// Like [`Self::read`], but a file that the user has named must exist. Otherwise a command would use another store.
+    pub fn read_to_connect() -> Result<Self, Failure> {
+        match variable(FILE_VARIABLE) {
+            Some(path) if !path.exists() => Err(Failure::usage(format!(
+                "{FILE_VARIABLE} is `{}`, but this file does not exist",
+                path.display()
+            ))),
+            _ => Self::read(),
+        }
+    }
+
     /// Changes the file atomically. Concurrent changes wait for each other.
     pub fn change(edit: impl FnOnce(&mut Self) -> Result<(), Failure>) -> Result<(), Failure> {
         let homeless = || Failure::usage(format!("there is no home folder: set {FILE_VARIABLE}"));
@@ -102,8 +113,11 @@ impl Context {
     }
 }
 
+fn variable(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from)
+}
+
 fn file() -> Option<PathBuf> {
-    let variable = |name| std::env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
     let folder = variable("XDG_CONFIG_HOME").filter(|folder| folder.is_absolute());
     let folder = folder.or_else(|| Some(std::env::home_dir()?.join(".config")));
     let path = variable(FILE_VARIABLE).or_else(|| Some(folder?.join("reckon/contexts.yaml")))?;

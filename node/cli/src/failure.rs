@@ -10,6 +10,7 @@ use reckon_api::client::{self, Error, OptionsError, Outcome};
 use serde::Serialize;
 
 use crate::format::{FAILURE, FAINT, Format, paint, wants_colour};
+use crate::invocation::is_plugin;
 
 const EXIT_REFUSED: u8 = 1;
 const EXIT_USAGE: u8 = 2;
@@ -226,7 +227,7 @@ impl Failure {
             Self::SinkGone { .. } => {
                 Some("set another sink in the subscription, or run the command again".to_owned())
             }
-            Self::NoAnswer => Some(ENDPOINT_HINT.to_owned()),
+            Self::NoAnswer => Some(endpoint_hint().to_owned()),
             Self::WaitTimeout { .. } => {
                 Some("`reckon check` shows what each check finds".to_owned())
             }
@@ -235,8 +236,13 @@ impl Failure {
     }
 }
 
-const ENDPOINT_HINT: &str =
-    "set --endpoint to the address of the store, or start one here with `reckon-node dev`";
+fn endpoint_hint() -> &'static str {
+    if std::env::args_os().next().is_some_and(|program| is_plugin(program.as_ref())) {
+        "`kubectl describe eventstore` shows why a store is not ready"
+    } else {
+        "set --endpoint to the address of the store, or start one here with `reckon-node dev`"
+    }
+}
 
 fn values(error: &Error) -> BTreeMap<&str, &str> {
     match error {
@@ -255,7 +261,7 @@ pub fn hint_for(error: &Error) -> Option<String> {
         Error::Unreachable { message, .. } if message.contains("TLS handshake") => {
             "check --ca-file and --server-name; a token also turns TLS on"
         }
-        Error::Unreachable { .. } => ENDPOINT_HINT,
+        Error::Unreachable { .. } => endpoint_hint(),
         Error::TimedOut { .. } => "increase --timeout; `reckon status` shows which nodes answer",
         Error::Refused { reason: None, .. } => {
             "check that --endpoint is the client port of a node, by default 7430, and the node's version"

@@ -13,6 +13,7 @@ mod failure;
 mod format;
 mod help;
 mod input;
+mod invocation;
 #[cfg(feature = "kubectl")]
 mod kubectl;
 #[cfg(test)]

@@ -94,7 +94,7 @@ impl Connection {
         if named.is_none() && self.has_endpoints() {
             return Ok(());
         }
-        let contexts = Contexts::read()?;
+        let contexts = Contexts::read_to_connect()?;
         let Some(name) = named.or_else(|| contexts.current.clone()) else { return Ok(()) };
         let context = contexts.get(&name)?;
         let is_own = |given: &&String| {

@@ -101,7 +101,7 @@ impl Plugin {
     /// `--version` and invalid arguments.
     pub fn from_invocation() -> Option<Self> {
         let program = std::env::args_os().next()?;
-        command_line::is_plugin(Path::new(&program)).then(|| {
+        crate::invocation::is_plugin(Path::new(&program)).then(|| {
             command_line::parse_invocation(
                 Self::command().mut_subcommand("context", |it| it.hide(true)),
             )

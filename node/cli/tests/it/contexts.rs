@@ -28,6 +28,13 @@ fn check(home: &TempDir, line: &str, code: i32, expected: &str) {
 }
 
 #[test]
+fn missing_named_file_is_refused() {
+    let home = TempDir::new().unwrap();
+    check(&home, "RECKON_CONTEXTS_FILE=mine read s", 2, "`mine`, but this file does not exist");
+    check(&home, "RECKON_CONTEXTS_FILE=mine context create a -e localhost", 0, "localhost");
+}
+
+#[test]
 fn options_beat_variables_beat_the_context() {
     let home = TempDir::new().unwrap();
     let [(_a, a), (_b, b), (_c, c)] = [(); 3].map(|()| closed_address());
