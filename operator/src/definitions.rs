@@ -84,11 +84,7 @@ async fn check_fields(client: &Client, readiness: &Readiness) -> Option<bool> {
         Ok(missing) => missing,
         Err(error) => {
             debug!(%error, "the fields of the definitions cannot be looked up");
-            let is_absent = matches!(
-                &error,
-                Error::Kubernetes(kube::Error::Api(status)) if status.is_not_found()
-            );
-            return (!is_temporary(&error)).then_some(!is_absent);
+            return (!is_temporary(&error)).then_some(!error.is_unserved());
         }
     };
     if readiness.set_missing_field(missing.clone()) {

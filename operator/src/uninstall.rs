@@ -47,7 +47,7 @@ async fn remove_finalizer<K: Namespaced>(
 ) -> Result<usize, Error> {
     let listed = match bounded(objects.list(&ListParams::default())).await {
         // The resource definition was deleted, and all its objects with it.
-        Err(error) if error.conflict() => return Ok(0),
+        Err(error) if error.is_unserved() => return Ok(0),
         listed => listed?.items,
     };
     let held = |object: &K| object.finalizers().iter().any(|one| one == finalizer);

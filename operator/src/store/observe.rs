@@ -62,6 +62,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the API server lacks the requested type. It then answers without the reason that `is_not_found` needs.
+    pub fn is_unserved(&self) -> bool {
+        matches!(self, Self::Kubernetes(kube::Error::Api(status)) if status.code == 404)
+    }
+
     /// Whether a retry may succeed without a change by a person.
     pub fn retryable(&self) -> bool {
         match self {

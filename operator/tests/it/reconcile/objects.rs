@@ -190,3 +190,12 @@ async fn uninstallation_removes_only_the_operators_finalizer() {
     let left = server.get(STORE).expect("the store stays")["metadata"]["finalizers"].clone();
     assert_eq!(left, json!(["example.com/other"]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn uninstallation_succeeds_without_the_types() {
+    let service = tower::service_fn(|_: http::Request<kube::client::Body>| {
+        let body = kube::client::Body::from(b"404 page not found".to_vec());
+        std::future::ready(http::Response::builder().status(404).body(body))
+    });
+    remove_finalizers(&kube::Client::new(service, "default"), &[]).await.expect("nothing to do");
+}
