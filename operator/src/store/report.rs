@@ -303,7 +303,13 @@ fn conditions(
         Some(id) => ("True", "Initialised", format!("The store exists. Its cluster id is {id}.")),
         None => ("False", "NotInitialised", "The store does not exist yet.".to_owned()),
     };
+    let has_sole_voter = observed.membership.as_ref().is_some_and(|it| it.voters().count() == 1);
     let (quorum, quorum_why, quorum_message) = match verdict.quorum {
+        Some(true) if has_sole_voter && observed.desired.replicas > 1 => (
+            "True",
+            "LeaderElected",
+            "The store has one voter, so it acknowledges events that only one volume has.",
+        ),
         Some(true) => ("True", "LeaderElected", "The store has a leader and a quorum."),
         Some(false) => {
             ("False", reason::NO_QUORUM, "The store has no leader, so it refuses appends.")

@@ -16,6 +16,9 @@ use super::{
 /// How long a node may take to report its identity after a restore.
 const RESTORED_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
+/// A store grows from one voter to this many in one step.
+const REPLICATED_VOTERS_MIN: i32 = 3;
+
 /// Plans for a store that has no cluster id yet.
 pub fn plan(observed: &Observed) -> Plan {
     let (step, verdict) = next_step(observed);
@@ -153,6 +156,30 @@ fn restore(
     (again.then(begin), verdict)
 }
 
+/// With too few placed pods, a new store would acknowledge events on one volume for an unlimited time. A restore does not
+/// wait, because it may follow the loss of a zone.
+fn unplaced_pods_verdict(observed: &Observed) -> Option<Verdict> {
+    let is_pending =
+        |pod: &PodView| observed.claim(pod.ordinal).is_some_and(|claim| claim.pending.is_some());
+    let is_unplaced = |pod: &&PodView| {
+        pod.start_problem.as_ref().is_some_and(|problem| problem.starts_with("Unschedulable"))
+            || is_pending(pod)
+    };
+    let placed = observed.pods.iter().filter(|pod| !is_unplaced(pod)).count();
+    let needed = usize::try_from(observed.desired.replicas.min(REPLICATED_VOTERS_MIN)).ok()?;
+    if placed >= needed || observed.desired.restore_from.is_some() {
+        return None;
+    }
+    // The module `provisioning` explains the pods with pending claims.
+    let others: Vec<_> =
+        observed.pods.iter().filter(|pod| !is_pending(pod)).map(|pod| pod.name.as_str()).collect();
+    let problems = restart::start_problems(observed, &others);
+    let message = format!(
+        "A new store needs {needed} pods with a machine and a volume, but has {placed}. {problems}"
+    );
+    Some(waiting_verdict(message.trim_end()))
+}
+
 /// Chooses the volume of the first member, and records the choice.
 fn choose_first_volume(observed: &Observed) -> (Option<Action>, Verdict) {
     let unanswered = unanswered_pods_of_earlier_store(observed);
@@ -181,6 +208,7 @@ fn choose_first_volume(observed: &Observed) -> (Option<Action>, Verdict) {
         })
     });
     match candidate {
+        Some(_) if let Some(verdict) = unplaced_pods_verdict(observed) => (None, verdict),
         Some(intent) => {
             let verdict = first_member_verdict(&intent);
             (Some(Action::RecordIntent(intent)), verdict)

@@ -179,7 +179,7 @@ fn settled_verdict(store: &Store<'_>) -> Verdict {
 }
 
 /// Why these pods do not start, as reported by Kubernetes.
-fn start_problems(observed: &Observed, pods: &[&str]) -> String {
+pub(super) fn start_problems(observed: &Observed, pods: &[&str]) -> String {
     let pods = pods.iter().filter_map(|name| observed.pod(name));
     let start_problems =
         pods.filter_map(|pod| Some(format!("{}: {}.", pod.name, pod.start_problem.as_ref()?)));

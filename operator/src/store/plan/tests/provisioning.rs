@@ -91,3 +91,18 @@ fn unused_pending_claim_neither_grows_nor_stalls() {
     observed.claims.push(ClaimView { pending, requested_bytes: 50, capacity_bytes: 0, ..claim(3) });
     assert_eq!(check(&observed, &[], reason::READY).storage.status, Some(true));
 }
+
+#[test]
+fn new_store_waits_for_three_placed_pods() {
+    for (replicas, expected) in [(3, reason::WAITING_FOR_PODS), (5, reason::INITIALISING)] {
+        let [mut pending, mut unschedulable, mut absent] = [(); 3].map(|()| created(replicas));
+        make_pending(&mut pending, 2, found(), 1);
+        unschedulable.pods[2].start_problem = Some("Unschedulable: too few zones.".to_owned());
+        absent.pods.pop();
+        for observed in [pending, unschedulable, absent] {
+            let Plan { verdict, actions, .. } = plan(&observed);
+            assert_eq!(verdict.reason, expected, "{}", verdict.message);
+            assert_eq!(matches!(actions.last(), Some(Action::RecordIntent(_))), replicas == 5);
+        }
+    }
+}
