@@ -1,6 +1,8 @@
 global:
   # Replaces the registry in `image.repository` and `nodeImage.repository`. It may have a path: `example.com/mirror`.
   imageRegistry: ""
+  # Added to `imagePullSecrets`: names, or objects with a name.
+  imagePullSecrets: []
 
 # The start of the names of all objects, at most 40 characters. Empty: a name made from the release name.
 fullnameOverride: ""

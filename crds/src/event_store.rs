@@ -321,7 +321,7 @@ pub struct Storage {
 pub struct AutoGrow {
     /// The used share of a volume's file system, in percent, above which all volumes grow.
     #[serde(default = "threshold_percent_default")]
-    #[schemars(range(min = 50, max = 95))]
+    #[schemars(range(min = 50, max = 95), extend("format" = "int32"))]
     pub threshold_percent: u8,
 
     /// How much the volumes grow in one step: a percentage of their size from `1%` to `100%`, or a quantity such as

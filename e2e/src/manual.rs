@@ -104,7 +104,10 @@ pub const STORE: [Page; 10] = [
         // The chart of Argo CD is not available. Any chart accepts these values.
         before: "helm create ~/argo-cd\n",
         changes: &[
-            ("helm upgrade argocd argo/argo-cd --reuse-values", "helm template argocd ~/argo-cd"),
+            (
+                "helm upgrade argocd argo/argo-cd --namespace argocd --version INSTALLED_VERSION --reuse-values",
+                "helm template argocd ~/argo-cd",
+            ),
             // The page names files relative to its own folder.
             ("=reckon/files/", "=charts/reckon/files/"),
         ],

@@ -38,6 +38,9 @@ spec:
     path: charts/reckon
     helm:
       valueFiles: [../production/values.yaml]
+      # Argo CD can run the hook that removes the finalizers although it keeps the operator.
+      valuesObject:
+        uninstall: {removeFinalizers: false}
   destination:
     server: https://kubernetes.default.svc
     namespace: reckon-system

@@ -1288,7 +1288,7 @@ spec:
                         description: >-
                           The used share of a volume's file system, in percent, above which all volumes
                           grow.
-                        format: uint8
+                        format: int32
                         maximum: 95.0
                         minimum: 50.0
                         type: integer

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::suite::Fixture;
 
 /// Each value of the chart `reckon` with another value than its default, in the format of `helm --set-json`.
-const VALUES: [(&str, &str); 55] = [
+const VALUES: [(&str, &str); 56] = [
     ("global.imageRegistry", r#""mirror.example:5000/team""#),
     ("fullnameOverride", r#""events""#),
     ("image.digest", DIGEST),
@@ -20,6 +20,7 @@ const VALUES: [(&str, &str); 55] = [
         "topologySpreadConstraints",
         r#"[{"maxSkew":1,"topologyKey":"rack","whenUnsatisfiable":"DoNotSchedule"}]"#,
     ),
+    ("global.imagePullSecrets", r#"["mirror",{"name":"registry"}]"#),
     ("replicas", "3"),
     ("image.repository", r#""registry.example/operator""#),
     ("image.tag", r#""1.2.3""#),
