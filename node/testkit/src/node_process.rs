@@ -15,6 +15,7 @@ use reckon_api::v1::peer_client::PeerClient;
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_engine::engine::FeatureLevel;
+use rustix::process::{WaitId, WaitIdOptions, waitid};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::ports::Ports;
@@ -176,6 +177,10 @@ impl NodeProcess {
     /// Sends SIGSTOP: the process keeps its connections but does not answer.
     pub fn pause(&self) {
         self.signal(rustix::process::Signal::STOP);
+        // The other threads run until the one that receives the signal is scheduled.
+        let pid = rustix::process::Pid::from_child(self.child.as_ref().expect("a running process"));
+        let changes = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(pid), changes).expect("the process stops");
     }
 
     /// Sends SIGCONT. It has no effect on a process that is not paused.
