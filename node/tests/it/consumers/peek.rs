@@ -74,8 +74,10 @@ async fn replayed_events_count_as_lag_once() {
     let node = &store.nodes[0];
     append(&client, &["a", "b"]).await;
     create(&client, all_events("mail")).await.unwrap();
+    // `--exec` takes all later arguments.
+    let park = format!("consume mail -e {} --limit 2 --park-on 1 --exec false", node.endpoint());
     for (line, parked, lag) in [
-        ("consume mail --limit 2 --park-on 1 --exec false", 2, 0),
+        (park.as_str(), 2, 0),
         ("subscription replay mail --all", 0, 2),
         ("subscription reset mail --to 0", 0, 2),
         ("consume mail --until-caught-up", 0, 0),

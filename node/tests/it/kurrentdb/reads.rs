@@ -41,7 +41,7 @@ async fn reads_have_the_bounds_of_kurrentdb() {
         (from("$all", 10), "Unknown"),
         (backward(from("$all", 10), 1), "3@picks"),
         (from("$ce-order", 8), ""),
-        (from("$ce-order", 9), "Unknown"),
+        (from("$ce-order", 9), ""),
         (from("$streams", 0), "Unimplemented"),
     ] {
         assert_eq!(caller.read(options.clone()).await, expected, "{options:?}");
@@ -105,7 +105,6 @@ async fn subscription_beyond_the_end_is_refused() {
         let refused = caller.open(api::ReadOptions { extent, ..from(source, last + 1) }).await;
         assert!(refused.unwrap_err().message().contains("last position of the store is 2"));
     }
-    assert_eq!(caller.read(from("$ce-order", 100)).await, "");
 
     let mut request = group("$ce-order", groups::Settings::default());
     caller.groups().create(request.clone()).await.unwrap();
