@@ -11,8 +11,9 @@ import (
 
 // ReadOptions are the options of [Client.Read] and [Client.ReadAll].
 type ReadOptions struct {
-	From     Start
-	Backward bool
+	From        Start
+	Backward    bool
+	Consistency Consistency
 	// Limit is the maximum number of events. 0: no limit.
 	Limit uint64
 	// Upcast converts each event to the current schema version of its type.
@@ -121,6 +122,7 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 	if r.stream == nil {
 		call, err := c.streams.ReadAll(ctx, &reckonv1.ReadAllRequest{
 			Filter: r.filter, Direction: direction, StartFrom: r.From.message, Limit: limit, Upcast: r.Upcast,
+			Consistency: r.Consistency.message,
 		})
 		return func() (readMessage, error) {
 			message, err := call.Recv()
@@ -130,6 +132,7 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 	}
 	call, err := c.streams.Read(ctx, &reckonv1.ReadRequest{
 		StreamId: *r.stream, Direction: direction, StartFrom: r.From.message, Limit: limit, Upcast: r.Upcast,
+		Consistency: r.Consistency.message,
 	})
 	return func() (readMessage, error) {
 		message, err := call.Recv()
@@ -144,6 +147,10 @@ func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error
 	defer call.cancel()
 	if r.header == nil {
 		r.header = &call.first
+		// A later call must not continue on a node that is behind this one.
+		if r.Consistency != (Consistency{}) && r.header.nextPosition > 0 {
+			r.Consistency = AtLeast(r.header.nextPosition - 1)
+		}
 		if r.OnOpen != nil {
 			r.OnOpen(r.header.nextPosition)
 		}

@@ -37,6 +37,17 @@ func TestBrokenReadContinuesInItsFirstState(t *testing.T) {
 	}
 }
 
+func TestResumedStaleReadWaitsForItsFirstState(t *testing.T) {
+	const stale = "> direction: DIRECTION_FORWARD consistency {stale: true}"
+	const resumed = "> direction: DIRECTION_FORWARD consistency {at_least_position: 108}"
+	const header = "header {next_position: 109}"
+	client := scripted(t, read(t, errBroken, stale, header), read(t, nil, resumed, header, batch(0)),
+		readAll(t, errBroken, stale, header), readAll(t, nil, resumed, header, batch(0)))
+	options := &ReadOptions{Consistency: Stale}
+	equal(t, describe(client.Read(t.Context(), "", options)), "0")
+	equal(t, describe(client.ReadAll(t.Context(), Filter{}, options)), "0")
+}
+
 func TestBrokenScanContinuesAtItsProgress(t *testing.T) {
 	client := scripted(t,
 		readAll(t, errBroken, "header {next_position: 109}", batch(1), "events {continue_at: 105}"),

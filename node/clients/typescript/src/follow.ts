@@ -1,5 +1,5 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
-import { checkKeys } from "./check.js";
+import { checkKeys, checkType } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
 import { HistoryChangedError, ReckonError, UnavailableError, warn } from "./errors.js";
 import { decodeEvent, type EventBody, type RecordedEvent } from "./event.js";
@@ -16,6 +16,8 @@ export interface FollowOptions extends Abortable, LackOptions {
   from?: From | undefined;
   /** Converts each event to the current schema version of its type. */
   upcast?: boolean | undefined;
+  /** Ends the iteration when all stored events have been returned. */
+  untilCaughtUp?: boolean | undefined;
   /** Called each time that all stored events have been returned. */
   onCaughtUp?: ((nextPosition: bigint) => unknown) | undefined;
   /** Called when calls have failed for longer than the timeout. The follower keeps trying. Default: a warning. */
@@ -26,8 +28,19 @@ export async function* follow<E extends EventBody>(
   connection: Connection,
   options: FollowOptions,
 ): AsyncGenerator<RecordedEvent<E>, void> {
-  checkKeys("options", options, ["stream", "filter", "from", "upcast", "onCaughtUp", "onError", "onLack", "signal"]);
-  const { stream = "$all", from = "start", upcast, signal, onCaughtUp } = options;
+  checkKeys("options", options, [
+    "stream",
+    "filter",
+    "from",
+    "upcast",
+    "untilCaughtUp",
+    "onCaughtUp",
+    "onError",
+    "onLack",
+    "signal",
+  ]);
+  const { stream = "$all", from = "start", untilCaughtUp = false, upcast, signal, onCaughtUp } = options;
+  checkType("untilCaughtUp", untilCaughtUp, "boolean");
   const subject = `the follower of ${stream}`;
   const { onError = (error: Error) => warn(`${subject} keeps trying: ${error.message}`) } = options;
   const report = lackReporter(subject, options);
@@ -59,6 +72,7 @@ export async function* follow<E extends EventBody>(
       report(message.value);
       if (!byVersion) advance(message.value.nextPosition);
       await onCaughtUp?.(message.value.nextPosition);
+      if (untilCaughtUp) return;
     }
   }
 }

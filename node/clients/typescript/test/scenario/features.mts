@@ -196,6 +196,9 @@ async function follows(store: Client) {
   for await (const event of store.follow({ filter: { types: ["Live"] }, from: "end", onCaughtUp: append }))
     if (seen.push(event.version) === 2) break;
   assert.deepEqual(seen, [1n, 2n]);
+  const stored = [];
+  for await (const event of store.follow({ stream: "live", untilCaughtUp: true })) stored.push(event.version);
+  assert.deepEqual(stored.slice(0, 3), [0n, 1n, 2n]);
 }
 
 async function consumes(store: Client) {
