@@ -214,25 +214,61 @@ pub fn health(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use prost::Message as _;
+    use reckon_engine::engine::Progress;
     use reckon_engine::limits::READ_PAGE_WORK_MAX;
 
     use super::*;
-    use crate::source::tests::store;
+    use crate::source::tests::{COSTLY, store};
+
+    #[expect(
+        clippy::default_trait_access,
+        reason = "the types of the empty sets do not matter here"
+    )]
+    fn subscription(expression: &str) -> SubscriptionState {
+        let payload =
+            v1::EventPayload { expression: expression.to_owned(), conditions: Vec::new() };
+        let selector = Some(v1::Selector { kind: Some(v1::selector::Kind::EventPayload(payload)) });
+        let definition = v1::SubscriptionDefinition { selector, ..Default::default() };
+        SubscriptionState {
+            id: 0,
+            definition: definition.encode_to_vec().into(),
+            revision: 1,
+            generation: 0,
+            term: 0,
+            created_at_us: 0,
+            updated_at_us: 0,
+            progress: None,
+            parked: Default::default(),
+            replaying: Default::default(),
+            held: Default::default(),
+            dropped: 0,
+        }
+    }
 
     #[test]
     fn event_behind_many_unselected_ones_has_an_age() {
         let reader = store(&[vec![0; READ_PAGE_WORK_MAX + 1], vec![1]].concat());
-        let payload = v1::EventPayload {
-            expression: "event.data.l.size() == 1".to_owned(),
-            conditions: Vec::new(),
-        };
-        let selector = Some(v1::Selector { kind: Some(v1::selector::Kind::EventPayload(payload)) });
-        let definition =
-            Definition::compile(v1::SubscriptionDefinition { selector, ..Default::default() })
-                .unwrap();
-        let mut lag = Lag::default();
-        count_from(&reader, &definition, Start::Beginning, &mut lag).unwrap();
+        let lag = lag(&reader, &subscription("event.data.l.size() == 1"), None).unwrap();
         let last = reader.event_at(reader.next_position() - 1).unwrap().unwrap();
         assert_eq!(lag, Lag { events: 1, oldest_us: Some(last.epoch_us), ..Lag::default() });
+    }
+
+    #[test]
+    fn too_costly_event_makes_lag_a_lower_bound() {
+        let lag = lag(&store(&[1, 200, 1]), &subscription(COSTLY), None).unwrap();
+        assert!(lag.is_at_least && lag.events == 1, "{lag:?}");
+    }
+
+    #[test]
+    fn replay_has_an_age_only_without_consumers() {
+        let state = SubscriptionState { replaying: Arc::new([0].into()), ..subscription("true") };
+        for served in [0, 1] {
+            let running = Running { served, progress: Progress::upto(2), ..Running::default() };
+            let lag = lag(&store(&[1, 1]), &state, Some(&running)).unwrap();
+            assert_eq!((lag.events, lag.oldest_us.is_some()), (1, served == 0));
+        }
     }
 }

@@ -2931,7 +2931,8 @@ type SubscriptionHealth struct {
 	Type  string                 `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
 	// The number of selected events that are not processed.
 	LagEvents uint64 `protobuf:"varint,4,opt,name=lag_events,json=lagEvents,proto3" json:"lag_events,omitempty"`
-	// True: `lag_events` is a lower bound, because the count was stopped at its limit.
+	// True: `lag_events` is a lower bound, because the count stopped: at its limit, at an event that is too costly for the
+	// selector, or at an event whose master key is missing.
 	LagIsAtLeast bool `protobuf:"varint,5,opt,name=lag_is_at_least,json=lagIsAtLeast,proto3" json:"lag_is_at_least,omitempty"`
 	// The age of the oldest event that is not processed, in milliseconds.
 	LagMs uint64 `protobuf:"varint,6,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
@@ -2962,7 +2963,8 @@ type SubscriptionHealth struct {
 	Acknowledged uint64 `protobuf:"varint,20,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`
 	Skipped      uint64 `protobuf:"varint,21,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// True if the subscription has unprocessed events and makes no progress: either the oldest of them is older than the
-	// ack timeout and no event was settled within that time, or reading is suspended because of `held_keys`.
+	// ack timeout and no event was settled within that time, or reading is suspended because of `held_keys` or a missing
+	// master key.
 	Stalled bool `protobuf:"varint,22,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	// Why the subscription is stalled or reads no further events, in one sentence. Empty: neither is the case.
 	Reason             string `protobuf:"bytes,23,opt,name=reason,proto3" json:"reason,omitempty"`

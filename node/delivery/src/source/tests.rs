@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::*;
 
 /// Exceeds the cost limit if the list has many numbers.
-const COSTLY: &str =
+pub const COSTLY: &str =
     "event.data.l.map(a, event.data.l.map(b, event.data.l.map(c, a + b + c))).size() >= 0";
 
 /// A store of one stream. Each event has a list with this many numbers.

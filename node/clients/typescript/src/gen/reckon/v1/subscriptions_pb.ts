@@ -1385,7 +1385,8 @@ export type SubscriptionHealth = Message<"reckon.v1.SubscriptionHealth"> & {
   lagEvents: bigint;
 
   /**
-   * True: `lag_events` is a lower bound, because the count was stopped at its limit.
+   * True: `lag_events` is a lower bound, because the count stopped: at its limit, at an event that is too costly for the
+   * selector, or at an event whose master key is missing.
    *
    * @generated from field: bool lag_is_at_least = 5;
    */
@@ -1497,7 +1498,8 @@ export type SubscriptionHealth = Message<"reckon.v1.SubscriptionHealth"> & {
 
   /**
    * True if the subscription has unprocessed events and makes no progress: either the oldest of them is older than the
-   * ack timeout and no event was settled within that time, or reading is suspended because of `held_keys`.
+   * ack timeout and no event was settled within that time, or reading is suspended because of `held_keys` or a missing
+   * master key.
    *
    * @generated from field: bool stalled = 22;
    */
