@@ -11,7 +11,8 @@ pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
     let client = &console.client;
     // First, so that the other answers are current after a wait for a leader.
     let members = client.members().await;
-    let (health, consistency) = tokio::join!(
+    let (status, health, consistency) = tokio::join!(
+        async { if members.is_err() { reading::fetch_status(client).await.ok() } else { None } },
         client.health(v1::HealthRequest {}),
         client.consistency(v1::ConsistencyRequest {}),
     );
@@ -24,7 +25,7 @@ pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
             },
             Err(error) => {
                 (Failure::from(error))
-                @if let Ok(status) = reading::fetch_status(client).await {
+                @if let Some(status) = status {
                     p.muted { "The last known members, as one node reports them:" }
                     (list_members(status.membership, &health))
                 }

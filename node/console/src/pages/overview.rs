@@ -1,20 +1,27 @@
 //! The first page: the size of the store and its newest events.
 
 use maud::html;
+use reckon_api::client::Error;
 use reckon_api::v1;
+use tonic::Code;
 
 use super::members::result_badge;
-use crate::html::{Page, Section, count, empty, events, fact};
+use crate::html::{Page, Section, count, empty, events, fact, field};
 use crate::{Console, Failure, Query, limits, reading};
 
-pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
+pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     let client = &console.client;
     let (status, consistency, newest) = tokio::join!(
         reading::fetch_status(client),
         client.consistency(v1::ConsistencyRequest {}),
         reading::look_up(client, v1::CountRequest::default(), limits::OVERVIEW_ROWS),
     );
-    if let (Err(_), Err(error)) = (&status, &newest) {
+    let lacks_right = newest
+        .as_ref()
+        .is_err_and(|error| matches!(error, Error::Refused { code: Code::PermissionDenied, .. }));
+    if let (Err(_), Err(error)) = (&status, &newest)
+        && !lacks_right
+    {
         return Err(error.clone().into());
     }
     let result = consistency.ok().and_then(|it| it.report).unwrap_or_default().result();
@@ -38,6 +45,13 @@ pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
                 .actions { a.button href="/search" { "All events" } }
             },
             Err(error) => (Failure::from(error)),
+        }
+        @if lacks_right {
+            p { "If your rights cover only some streams, enter the start of their names." }
+            form.filter action="/streams" {
+                (field(&query, "prefix", "Name starts with", "orders-"))
+                button.primary { "Show streams" }
+            }
         }
     };
     Ok(console.page(Section::Overview, "Overview", body))

@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 use crate::clients::program;
+use crate::security::store::SecureStore;
 
 const INSTALL: &str = "chromium --version && npm install --silent --no-audit --no-fund --ignore-scripts --prefix . \
                        playwright-core@1.64.1 axe-core@4.14.1";
@@ -89,6 +90,24 @@ async fn forms_and_members_remain_without_a_quorum() {
             (answer.contains(r#"role="alert""#) && answer.contains(text)).then_some(())
         })
         .await;
+    }
+}
+
+#[tokio::test]
+async fn overview_asks_restricted_reader_for_a_prefix() {
+    let policy =
+        "grants: [{to: {serviceAccount: shop/cart}, can: [stream/read], on: ['stream/carts-*']}]";
+    let store = SecureStore::start(1, policy).await;
+    let ports = Ports::reserve();
+    let port = ports.numbers[0];
+    let mut command = Command::new(command_line());
+    command.args(["console", "--port", &port.to_string(), "-e", &store.node(0).endpoint()]);
+    command.env("RECKON_CA_FILE", store.folder(0).join("..data/ca.crt"));
+    let _console =
+        command.env("RECKON_TOKEN", store.token("shop/cart")).kill_on_drop(true).spawn().unwrap();
+    for (page, text) in [("/", r#"action="/streams""#), ("/streams?prefix=carts-", "No streams")] {
+        let answer = fetch(port, &format!("GET {page}"), LOCAL).await;
+        assert!(answer.starts_with("HTTP/1.1 200") && answer.contains(text), "{page}: {answer}");
     }
 }
 
