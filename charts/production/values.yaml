@@ -3,6 +3,8 @@ image:
   repository: registry.example.com/reckon/operator
 nodeImage:
   repository: registry.example.com/reckon/node
+deletionProtection:
+  resourceTypes: true
 log:
   format: json
 monitoring:

@@ -125,6 +125,8 @@ deletionProtection:
   # Create ValidatingAdmissionPolicies that refuse to delete an EventStore with `spec.deletionProtection`, its volumes
   # and its namespace.
   enforce: true
+  # Create a policy that refuses to delete the resource types EventStore and Subscription, and with them all stores.
+  resourceTypes: false
 
 uninstall:
   # Run a Job after `helm uninstall` that removes the operator's finalizers from all EventStores and Subscriptions. With

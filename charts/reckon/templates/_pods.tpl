@@ -80,6 +80,9 @@ the version from the tag. */}}
 {{- $root := first . }}
 {{- $image := last . }}
 {{- $repository := $image.repository }}
+{{- if regexMatch ":[^/@]*$" $repository }}
+{{- fail (printf "the `repository` of an image is %q, must have no tag or digest: set `tag` or `digest` beside it" $repository) }}
+{{- end }}
 {{- with ($root.Values.global | default dict).imageRegistry }}
 {{- $prefix := printf "%s/" (trimSuffix "/" .) }}
 {{- if not (hasPrefix $prefix $repository) }}

@@ -85,3 +85,28 @@ spec:
 ---
 {{- include "reckon.protection" (list . "namespace-protection" true) }}
 {{- end }}
+{{- if .Values.deletionProtection.resourceTypes }}
+---
+# Protects the resource types. A policy for an object outside of namespaces cannot look for protected stores.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "reckon.clusterWide" . }}-type-protection
+  labels:
+    {{- include "reckon.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [apiextensions.k8s.io]
+        apiVersions: [v1]
+        operations: [DELETE]
+        resources: [customresourcedefinitions]
+  validations:
+    # Not `resourceNames`: the deletion of a collection has no name.
+    - expression: "oldObject.spec.group != 'reckon.dev'"
+      messageExpression: "'Deleting ' + oldObject.metadata.name + ' deletes each ' + oldObject.spec.names.kind + ': set deletionProtection.resourceTypes of the chart reckon to false first'"
+      reason: Forbidden
+---
+{{- include "reckon.protection" (list . "type-protection" false) }}
+{{- end }}

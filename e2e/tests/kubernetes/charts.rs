@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::suite::Fixture;
 
 /// Each value of the chart `reckon` with another value than its default, in the format of `helm --set-json`.
-const VALUES: [(&str, &str); 56] = [
+const VALUES: [(&str, &str); 57] = [
     ("global.imageRegistry", r#""mirror.example:5000/team""#),
     ("fullnameOverride", r#""events""#),
     ("image.digest", DIGEST),
@@ -61,6 +61,7 @@ const VALUES: [(&str, &str); 56] = [
     ("monitoring.dashboard.enabled", "true"),
     ("monitoring.dashboard.labels.grafana_dashboard", r#""2""#),
     ("deletionProtection.enforce", "false"),
+    ("deletionProtection.resourceTypes", "true"),
     ("uninstall.removeFinalizers", "false"),
     ("networkPolicy.enabled", "true"),
     ("networkPolicy.metricsFrom", r#"[{"podSelector":{}}]"#),
@@ -161,7 +162,7 @@ pub async fn chart_sets_no_user_on_openshift(fixture: Arc<Fixture>) -> Result<()
 async fn check_reused_values(fixture: &Fixture) -> Result<()> {
     let absent = "--set=podUser=null,uninstall=null,gateway=null,global=null,commonLabels=null,\
                   fullnameOverride=null,image.digest=null,nodeImage.digest=null,extraEnv=null,\
-                  topologySpreadConstraints=null";
+                  topologySpreadConstraints=null,deletionProtection.resourceTypes=null";
     let chart = chart("reckon");
     let defaults = fixture.kubernetes.helm(&["template", "reckon", &chart]).await?;
     let reused = fixture.kubernetes.helm(&["template", "reckon", &chart, absent]).await?;
@@ -254,6 +255,7 @@ async fn check_refused_values(fixture: &Fixture) -> Result<()> {
         ("extraEnv[0].name=A,extraEnv[1].name=A", "twice"),
         ("extraEnv[0].name=A,extraEnv[0].value=1", "string"),
         ("podLabels.a=true", "string"),
+        ("image.repository=registry.example:5000/operator:1.2.3", "must have no tag"),
     ] {
         let result = fixture.kubernetes.helm(&["template", "reckon", &chart, "--set", value]).await;
         let error = result.err().with_context(|| format!("{value} is accepted"))?;

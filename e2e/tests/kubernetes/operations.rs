@@ -13,6 +13,7 @@ use reckon_e2e::{
 };
 
 use crate::{
+    charts::chart,
     failures::wait_for_appends,
     maintenance::pod_uids,
     suite::{Fixture, READY_LIMIT, SOON, manifest},
@@ -107,7 +108,35 @@ pub async fn protected_volumes_survive_namespace_deletion(fixture: Arc<Fixture>)
         Ok(kubernetes.kubectl(&["get", "namespace", &namespace]).await.is_err().then_some(()))
     })
     .await?;
+    check_protected_types(&fixture).await?;
     kubernetes.install(fixture.progress).await
+}
+
+/// Turns the protection of the resource types on, and off again.
+async fn check_protected_types(fixture: &Fixture) -> Result<()> {
+    let (kubernetes, chart) = (&fixture.kubernetes, chart("reckon"));
+    for protects in [true, false] {
+        let set = format!("--set=deletionProtection.resourceTypes={protects}");
+        let upgrade =
+            ["upgrade", "reckon", &chart, "--namespace=reckon-system", "--reuse-values", &set];
+        kubernetes.helm(&upgrade).await?;
+        for name in ["eventstores.reckon.dev", "subscriptions.reckon.dev"] {
+            wait_until("the policy follows the value", SOON, || async {
+                let is_refused = match kubernetes
+                    .kubectl(&["delete", "crd", name, "--dry-run=server"])
+                    .await
+                {
+                    Err(error) if format!("{error:#}").contains(&format!("Deleting {name}")) => {
+                        true
+                    }
+                    other => other.map(|_| false)?,
+                };
+                Ok((is_refused == protects).then_some(()))
+            })
+            .await?;
+        }
+    }
+    Ok(())
 }
 
 pub async fn broken_image_stops_rollout_after_one_pod(fixture: Arc<Fixture>) -> Result<()> {

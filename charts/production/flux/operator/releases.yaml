@@ -47,6 +47,8 @@ spec:
       repository: registry.example.com/reckon/operator
     nodeImage:
       repository: registry.example.com/reckon/node
+    deletionProtection:
+      resourceTypes: true
     log:
       format: json
     monitoring:
