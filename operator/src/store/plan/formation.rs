@@ -161,11 +161,9 @@ fn restore(
 fn unplaced_pods_verdict(observed: &Observed) -> Option<Verdict> {
     let is_pending =
         |pod: &PodView| observed.claim(pod.ordinal).is_some_and(|claim| claim.pending.is_some());
-    let is_unplaced = |pod: &&PodView| {
-        pod.start_problem.as_ref().is_some_and(|problem| problem.starts_with("Unschedulable"))
-            || is_pending(pod)
-    };
-    let placed = observed.pods.iter().filter(|pod| !is_unplaced(pod)).count();
+    let is_unschedulable = |pod: &PodView| pod.machine.is_none() && pod.start_problem.is_some();
+    let placed =
+        observed.pods.iter().filter(|pod| !is_unschedulable(pod) && !is_pending(pod)).count();
     let needed = usize::try_from(observed.desired.replicas.min(REPLICATED_VOTERS_MIN)).ok()?;
     if placed >= needed || observed.desired.restore_from.is_some() {
         return None;

@@ -98,6 +98,7 @@ fn new_store_waits_for_three_placed_pods() {
         let [mut pending, mut unschedulable, mut absent] = [(); 3].map(|()| created(replicas));
         make_pending(&mut pending, 2, found(), 1);
         unschedulable.pods[2].start_problem = Some("Unschedulable: too few zones.".to_owned());
+        unschedulable.pods[2].machine = None;
         absent.pods.pop();
         for observed in [pending, unschedulable, absent] {
             let Plan { verdict, actions, .. } = plan(&observed);
