@@ -271,7 +271,8 @@ fn not_leader(leader: &str) -> Status {
 
 /// The refusal of a request whose deadline has passed.
 pub fn deadline_exceeded() -> Status {
-    Reason::DeadlineExceeded.plain("the deadline passed; the request may have taken effect")
+    Reason::DeadlineExceeded
+        .plain("the deadline passed; if the request is a change, it may have taken effect")
 }
 
 fn is_transport(status: &Status) -> bool {
