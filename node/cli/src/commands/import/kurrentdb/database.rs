@@ -12,7 +12,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 use super::connection_string::ConnectionString;
-use crate::failure::Failure;
+use crate::failure::{Failure, innermost_cause};
 
 /// The most events in a page of `$all`, and the size at which it ends earlier.
 const PAGE_EVENTS_MAX: u64 = 4_000;
@@ -165,9 +165,8 @@ impl Database {
     }
 
     fn describe(&self, status: &Status) -> String {
-        let causes =
-            std::iter::successors(std::error::Error::source(status), |error| error.source());
-        let cause = causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string);
+        let cause = std::error::Error::source(status)
+            .map_or_else(|| status.message().to_owned(), innermost_cause);
         let advice = match status.code() {
             Code::Unauthenticated | Code::PermissionDenied => {
                 "; its user must be allowed to read $all"
