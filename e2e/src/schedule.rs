@@ -5,9 +5,6 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 /// The maximum number of tests that run at a time by default. [`crate::processors`] may allow fewer.
 pub const RUNNING_MAX: usize = 3;
 
-/// The maximum number of tests that share a cluster at a time.
-const SHARING_MAX: usize = 2;
-
 /// The part of a cluster that a test changes or measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Needs {
@@ -125,16 +122,15 @@ impl State {
     fn cluster_for(&self, needs: Needs) -> Option<usize> {
         let is_idle = |cluster: &usize| self.running.iter().all(|test| test.cluster != *cluster);
         let idle = self.clusters.iter().copied().find(is_idle);
-        let sharing: Vec<_> =
-            self.running.iter().filter(|test| test.needs == Needs::Namespace).collect();
+        let shared = self.running.iter().find(|test| test.needs == Needs::Namespace);
         // Tests that need a cluster mostly wait, the others mostly compute. A mix makes the best use of the processors.
-        let mixes = self.clusters.len() > 1
-            && self.waiting.iter().any(|(_, needs)| *needs != Needs::Namespace);
+        let needs_cluster = |needs| !matches!(needs, Needs::Namespace | Needs::Machine);
+        let mixes = idle.is_some() && self.waiting.iter().any(|(_, needs)| needs_cluster(*needs));
         match needs {
             _ if self.running.iter().any(|test| test.needs == Needs::Machine) => None,
             Needs::Machine => idle.filter(|_| self.running.is_empty()),
-            Needs::Namespace if sharing.len() >= if mixes { 1 } else { SHARING_MAX } => None,
-            Needs::Namespace => sharing.first().map(|test| test.cluster).or(idle),
+            Needs::Namespace if mixes && shared.is_some() => None,
+            Needs::Namespace => shared.map(|test| test.cluster).or(idle),
             Needs::Installation if self.clusters.len() == 1 && self.waiting.len() > 1 => None,
             Needs::Nodes | Needs::Operator | Needs::Installation => idle,
         }
@@ -172,12 +168,18 @@ mod tests {
     fn only_namespace_tests_share_a_cluster() {
         let needs = [Namespace, Nodes, Namespace, Operator];
         check(&needs, 1, 9, &["a0 c0", "c0", "b0", "d0"]);
-        check(&needs, 2, 9, &["a0 b1", "b1 c0", "c0 d1", "d1"]);
+        check(&needs, 2, 9, &["a0 b1 c0", "b1 c0", "c0 d1", "d1"]);
+    }
+
+    #[test]
+    fn namespace_tests_yield_only_to_startable_tests() {
+        check(&[Namespace, Namespace, Nodes], 2, 2, &["a0 c1", "c1 b0", "b0"]);
+        check(&[Namespace, Namespace, Machine], 2, 2, &["a0 b0", "b0", "c0"]);
     }
 
     #[test]
     fn running_tests_are_limited() {
-        check(&[Namespace; 4], 2, 9, &["a0 b0", "b0 c0", "c0 d0", "d0"]);
+        check(&[Namespace; 4], 2, 2, &["a0 b0", "b0 c0", "c0 d0", "d0"]);
         check(&[Machine, Nodes, Machine, Namespace], 2, 9, &["a0", "b0 d1", "d1", "c0"]);
         check(&[Nodes, Namespace, Operator], 3, 1, &["a0", "b0", "c0"]);
     }

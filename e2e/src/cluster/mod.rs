@@ -54,8 +54,8 @@ use crate::{
 /// Limit for each step of the start, for a busy machine.
 const STEP_LIMIT: Duration = Duration::from_mins(2);
 
-/// The environment of Go programs. They collect garbage less often than by default, which saves processor time.
-pub const GO_ENVIRONMENT: [(&str, &str); 1] = [("GOGC", "300")];
+/// The environment of Go programs. Fewer collections of garbage and fewer threads save processor time.
+pub const GO_ENVIRONMENT: [(&str, &str); 2] = [("GOGC", "300"), ("GOMAXPROCS", "1")];
 
 /// The number of last log lines of a failed component that an error shows.
 const LOG_LINES_SHOWN: usize = 12;

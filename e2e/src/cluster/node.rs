@@ -264,6 +264,8 @@ SystemdCgroup = false
             // The controller manager treats a node as lost after 16 s. The node must renew its lease in much less time.
             "nodeStatusUpdateFrequency": "4s",
             "nodeLeaseDurationSeconds": 12,
+            // Otherwise each update would also write an unchanged status.
+            "nodeStatusReportFrequency": "5m",
             "volumePluginDir": "/var/lib/kubelet/flex",
         })
     }

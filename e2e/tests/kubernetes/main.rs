@@ -44,8 +44,9 @@ use crate::suite::{Suite, Test};
 
 const LAST_TEST: &str = "removed_cluster_leaves_nothing_on_the_machine";
 
-/// Runs only with `--ignored` or `--include-ignored`, because it needs the programs of an earlier release.
-const IGNORED_TEST: &str = "upgrade_from_earlier_release_loses_nothing";
+/// These run only with `--ignored` or `--include-ignored`. `.ci/release` provides the programs that they are meant for.
+const IGNORED_TESTS: [&str; 2] =
+    ["upgrade_from_earlier_release_loses_nothing", "release_files_install_by_kubectl_and_helm"];
 
 /// Creates one test for each function, with the name of the function.
 macro_rules! tests {
@@ -95,13 +96,13 @@ const TESTS: &[Test] = tests![
     Operator: manual::documented_store_commands_succeed,
     Nodes: remediation::recovery_loses_only_events_named_in_plan,
     Nodes: remediation::stale_volume_is_fenced_and_healed_after_approval,
-    Installation: manual::documented_installation_commands_succeed,
+    Operator: release_files::release_files_install_by_kubectl_and_helm,
     Nodes: remediation::returning_quorum_withdraws_the_plan,
     Nodes: maintenance::draining_every_node_loses_no_append,
     Operator: security::authority_rollover_loses_no_append,
     Operator: operations::protected_volumes_survive_namespace_deletion,
     Operator: lifecycle::operator_upgrade_and_uninstall_keep_stores_running,
-    Operator: release_files::release_files_install_by_kubectl_and_helm,
+    Installation: manual::documented_installation_commands_succeed,
     Nodes: failures::isolated_leader_refuses_appends_and_majority_continues,
     Nodes: failures::leader_that_cannot_send_is_replaced,
     Nodes: failures::crashed_node_rejoins_with_its_data,
@@ -138,5 +139,5 @@ fn main() -> ExitCode {
 }
 
 fn trial(name: &str, run: impl FnOnce() -> Result<Completion, Failed> + Send + 'static) -> Trial {
-    Trial::ignorable_test(name, run).with_ignored_flag(name == IGNORED_TEST)
+    Trial::ignorable_test(name, run).with_ignored_flag(IGNORED_TESTS.contains(&name))
 }

@@ -117,7 +117,9 @@ struct Local {
 impl Suite {
     /// Schedules these tests, at most `running_max` at a time. Each must be passed to [`Self::run`] in its own thread.
     pub fn new(tests: &[Test], running_max: usize) -> Self {
-        let clusters = if context_from_environment().is_some() { 1 } else { CLUSTERS.len() };
+        // An idle cluster uses about a sixth of a processor, so a small machine is faster with fewer of them.
+        let local = std::thread::available_parallelism().map_or(1, usize::from).min(CLUSTERS.len());
+        let clusters = if context_from_environment().is_some() { 1 } else { local };
         let tests = tests.iter().map(|test| (test.name, test.needs)).collect();
         Self {
             schedule: Schedule::new(tests, clusters, running_max),
