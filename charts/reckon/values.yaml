@@ -125,7 +125,8 @@ deletionProtection:
   # Create ValidatingAdmissionPolicies that refuse to delete an EventStore with `spec.deletionProtection`, its volumes
   # and its namespace.
   enforce: true
-  # Create a policy that refuses to delete the resource types EventStore and Subscription, and with them all stores.
+  # Create a policy that refuses to delete the resource types EventStore and Subscription. Their deletion would
+  # delete all stores. Independent of `enforce`.
   resourceTypes: false
 
 uninstall:
