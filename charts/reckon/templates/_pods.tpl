@@ -90,7 +90,14 @@ the version from the tag. */}}
 {{- $repository = print $prefix (regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" $repository "") }}
 {{- end }}
 {{- end }}
-{{- $repository }}:{{ $image.tag | default $root.Chart.AppVersion }}{{ with $image.digest }}@{{ . }}{{ end }}
+{{- $reference := print $repository ":" ($image.tag | default $root.Chart.AppVersion) }}
+{{- with $image.digest }}{{ $reference = print $reference "@" . }}{{ end }}
+{{- $host := `([-.a-zA-Z0-9]+|\[[:a-fA-F0-9]+\])(:[0-9]+)?/` }}
+{{- $part := `[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*` }}
+{{- if not (regexMatch (printf `^(%s)?%s(/%s)*(:\w[-.\w]{0,127})?(@[a-z0-9]+:[a-f0-9]{32,})?$` $host $part $part) $reference) }}
+{{- fail (printf "the image %q is invalid: `repository` must be [HOST/]PATH with the path in lower case, `tag` may have letters, digits, `_`, `.` and `-`, and a digest belongs in `digest`" $reference) }}
+{{- end }}
+{{- $reference }}
 {{- end }}
 
 {{/* The spread constraints of a Deployment. Arguments: `list . SELECTOR DEFAULT-TOPOLOGY-KEYS`. */}}

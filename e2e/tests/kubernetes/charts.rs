@@ -256,6 +256,9 @@ async fn check_refused_values(fixture: &Fixture) -> Result<()> {
         ("extraEnv[0].name=A,extraEnv[0].value=1", "string"),
         ("podLabels.a=true", "string"),
         ("image.repository=registry.example:5000/operator:1.2.3", "must have no tag"),
+        ("image.repository=https://registry.example/operator", "is invalid"),
+        ("nodeImage.repository=registry.example/Node", "is invalid"),
+        ("image.tag=1.2.3+build", "is invalid"),
     ] {
         let result = fixture.kubernetes.helm(&["template", "reckon", &chart, "--set", value]).await;
         let error = result.err().with_context(|| format!("{value} is accepted"))?;
