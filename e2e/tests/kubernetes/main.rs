@@ -44,9 +44,8 @@ use crate::suite::{Suite, Test};
 
 const LAST_TEST: &str = "removed_cluster_leaves_nothing_on_the_machine";
 
-/// These run only with `--ignored` or `--include-ignored`. `.ci/release` provides the programs that they are meant for.
-const IGNORED_TESTS: [&str; 2] =
-    ["upgrade_from_earlier_release_loses_nothing", "release_files_install_by_kubectl_and_helm"];
+/// Runs only with `--ignored` or `--include-ignored`, because it needs the programs of an earlier release.
+const IGNORED_TEST: &str = "upgrade_from_earlier_release_loses_nothing";
 
 /// Creates one test for each function, with the name of the function.
 macro_rules! tests {
@@ -139,5 +138,5 @@ fn main() -> ExitCode {
 }
 
 fn trial(name: &str, run: impl FnOnce() -> Result<Completion, Failed> + Send + 'static) -> Trial {
-    Trial::ignorable_test(name, run).with_ignored_flag(IGNORED_TESTS.contains(&name))
+    Trial::ignorable_test(name, run).with_ignored_flag(name == IGNORED_TEST)
 }
