@@ -6,7 +6,7 @@ use reckon_api::v1;
 use tonic::Code;
 
 use super::members::result_badge;
-use crate::html::{Page, Section, count, empty, events, fact, field};
+use crate::html::{Page, Section, count, empty, events, fact};
 use crate::{Console, Failure, Query, limits, reading};
 
 pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
@@ -49,7 +49,7 @@ pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
         @if lacks_right {
             p { "If your rights cover only some streams, enter the start of their names." }
             form.filter action="/streams" {
-                (field(&query, "prefix", "Name starts with", "orders-"))
+                (super::streams::prefix_field(&query))
                 button.primary { "Show streams" }
             }
         }

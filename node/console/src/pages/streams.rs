@@ -16,12 +16,16 @@ use crate::{Console, Failure, Query};
 pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
     let form = html! {
         form.filter {
-            (field(&query, "prefix", "Name starts with", "orders-"))
+            (prefix_field(&query))
             (checkbox(&query, "system", "System streams"))
             button.primary { "Filter" }
         }
     };
     Ok(console.page_with_form(Section::Streams, "Streams", &form, find(&console, &query).await))
+}
+
+pub(super) fn prefix_field(query: &Query) -> Markup {
+    field(query, "prefix", "Name starts with", "orders-")
 }
 
 async fn find(console: &Console, query: &Query) -> Result<Markup, Failure> {
