@@ -455,7 +455,7 @@ impl Node {
         if self.shared.recovered.load(Ordering::SeqCst) {
             return Ok(());
         }
-        Err("the node is replaying its log".to_owned())
+        Err("the node has restarted, and is replaying its log or waiting for a leader to confirm it".to_owned())
     }
 
     /// Whether the node has joined, has caught up with the store since it started, and is not stopping; otherwise the

@@ -6,7 +6,7 @@ import "reckon.dev/reckon.git/node/clients/go/reckonv1"
 // that was acknowledged before it.
 type Consistency struct{ message *reckonv1.Consistency }
 
-// Stale accepts the state that the node has. It needs no leader.
+// Stale accepts the state that the node has. It needs no leader, except once after each start of the node.
 var Stale = Consistency{&reckonv1.Consistency{Kind: &reckonv1.Consistency_Stale{Stale: true}}}
 
 // AtLeast waits until the node has the event at this position.
