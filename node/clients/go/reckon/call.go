@@ -127,10 +127,10 @@ func (c *Client) reopen(ctx context.Context, call func() (wasOpen bool, err erro
 		}
 		failure := asError(err)
 		if !wasOpen {
-			if failures == 1 || !failure.Retryable() {
+			if failures == 1 {
 				return err
 			}
-			slog.WarnContext(ctx, "reckon: the store is unavailable; retrying", "error", err)
+			slog.WarnContext(ctx, "reckon: a call cannot be reopened; retrying", "error", err)
 		}
 		if time.Since(began) > c.settings.timeout {
 			failures = 1

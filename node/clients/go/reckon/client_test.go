@@ -146,3 +146,17 @@ func TestPipeAsTokenFileIsRefused(t *testing.T) {
 	_, err = Connect(fmt.Sprint("reckon://127.0.0.1?token_file=/dev/fd/", reader.Fd()))
 	equal(t, strings.Contains(fmt.Sprint(err), "is a pipe"), true)
 }
+
+func TestTokenInUTF16IsDecoded(t *testing.T) {
+	equal(t, decodeASCII("\xFF\xFEx\x00y\x00")+decodeASCII("\xFE\xFF\x00z"), "xyz")
+}
+
+func TestReopeningOutlastsARestoreAndALateToken(t *testing.T) {
+	captureLog(t)
+	results := []error{convertStatus(errBroken), &Error{Reason: "NOT_INITIALISED"}, &Error{Reason: ErrExpired}, nil}
+	calls := 0
+	equal(t, scripted(t).reopen(t.Context(), func() (bool, error) {
+		calls++
+		return calls == 1, results[calls-1]
+	}), nil)
+}

@@ -95,11 +95,19 @@ func (f *fileCredentials) readHeaders() (map[string]string, error) {
 			// Without the path: it may be the token itself, given by mistake.
 			return nil, fmt.Errorf("token_file cannot be read: %w", errors.Unwrap(err))
 		}
-		token := strings.TrimSpace(strings.TrimPrefix(string(content), "\uFEFF"))
+		token := strings.TrimSpace(decodeASCII(string(content)))
 		if token == "" || !fitsHeader(token) {
 			return nil, fmt.Errorf("token_file: %s must contain one token, in ASCII without spaces", f.tokenFile)
 		}
 		headers["authorization"] = "Bearer " + token
 	}
 	return headers, nil
+}
+
+// decodeASCII removes a byte order mark, and the zero bytes of ASCII in UTF-16, which PowerShell writes.
+func decodeASCII(content string) string {
+	if strings.HasPrefix(content, "\xFF\xFE") || strings.HasPrefix(content, "\xFE\xFF") {
+		return strings.ReplaceAll(content[2:], "\x00", "")
+	}
+	return strings.TrimPrefix(content, "\uFEFF")
 }

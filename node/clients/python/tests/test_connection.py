@@ -163,8 +163,8 @@ def test_replaced_credentials_are_read_again(connect, start_node, tmp_path):
     token.write_text("zero")
     query = f"ca_file={ca}&certificate_file={certificate}&token_file={token}&server_name=store.test&store=orders"
     store = connect(f"reckon://{untrusted.address},{first.address},{second.address}?{query}&timeout=2m")
-    for text in ("one", "two"):
-        token.write_bytes(f"\ufeff{text}\r\n".encode())
+    for text in ("utf-8", "utf-16-le", "utf-16-be"):
+        token.write_bytes(f"\ufeff{text}\r\n".encode(text))
         store.call(CountRequest(), CountResponse)
         assert first.headers[-1]["authorization"] == f"Bearer {text}"
     write_certificates(new)

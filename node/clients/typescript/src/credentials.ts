@@ -37,6 +37,7 @@ export class Credentials {
     if (performance.now() - this.#tokenReadAt > TOKEN_AGE_MS_MAX) {
       const bytes = this.#read("token_file");
       // PowerShell writes UTF-16. `trim` also removes a byte order mark.
+      if (bytes?.[0] === 0xfe && bytes.length % 2 === 0) bytes.swap16();
       const token = bytes?.toString(bytes[0] === 0xff ? "utf16le" : "utf8").trim();
       // grpc-js would put an invalid token into its error.
       if (token !== undefined && !/^[!-~]+$/.test(token)) throw this.#invalid("token_file", "must contain one token");

@@ -2,6 +2,7 @@
 
 import re
 import ssl
+from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 from pathlib import Path
 
 import grpc
@@ -37,10 +38,12 @@ def load_credentials(url: Url) -> grpc.ChannelCredentials | None:
 def read_headers(url: Url) -> tuple[tuple[str, str], ...]:
     headers = [("reckon-store", url.store)] if url.store else []
     if url.token_file:
-        token = _read_file("token_file", url.token_file).strip()
-        if not re.fullmatch(b"[!-~]+", token):
+        content = _read_file("token_file", url.token_file)
+        # PowerShell writes UTF-16.
+        token = content.decode("utf-16" if content[:2] in (BOM_UTF16_LE, BOM_UTF16_BE) else "ascii", "replace").strip()
+        if not re.fullmatch("[!-~]+", token):
             raise invalid("token_file", f"{url.token_file!r} must contain one token of printable ASCII")
-        headers.append(("authorization", f"Bearer {token.decode()}"))
+        headers.append(("authorization", f"Bearer {token}"))
     return tuple(headers)
 
 
@@ -61,7 +64,7 @@ def _read_file(field: str, path: str) -> bytes:
     try:
         if Path(path).is_fifo():
             raise invalid(field, f"{path!r} is a pipe, but must be a file, because it is read repeatedly")
-        return Path(path).read_bytes().removeprefix(b"\xef\xbb\xbf")
+        return Path(path).read_bytes().removeprefix(BOM_UTF8)
     except OSError as error:
         # A JWT begins like this: the user has given the token in place of its file.
         shown = "(a token, not a path)" if path.startswith("eyJ") else repr(path)

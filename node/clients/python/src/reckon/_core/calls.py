@@ -80,10 +80,10 @@ class Caller:
         while True:
             try:
                 return await self.open(request, headers, stop)
-            except UnavailableError as error:
-                if is_set(stop):
+            except ReckonError as error:
+                if is_set(stop) or not _is_transient(error):
                     raise
-                log.warning("the store is unavailable; retrying: %s", error)
+                log.warning("a call cannot be reopened; retrying: %s", error)
 
     async def _retry(self, attempt: Callable[[float], Awaitable[T]], stop: Stop | None = None) -> T:
         deadline_s = self.transport.now_s() + self.timeout_s
