@@ -250,6 +250,9 @@ pub const REMOVAL_SEARCH_NAMES_MAX: usize = 2_000;
 /// Most notices and heads that this search reads.
 pub const REMOVAL_SEARCH_READS_MAX: usize = 256;
 
+/// Most removed records of one stream that are compared with the types and tags of a read.
+pub const REMOVED_RECORDS_EXAMINED_MAX: usize = 1_000;
+
 /// Most names that are examined for a page of a list.
 pub const LIST_PAGE_NAMES_MAX: usize = 2_000;
 

@@ -23,8 +23,11 @@ pub(crate) fn left_out(
     };
     let removed = if let Some(stream_id) = selector.stream() {
         let first_version = reader.stream(stream_id)?.summary().map_or(0, |it| it.first_version);
-        let is_after = matches!(start, Start::Version(version) if version >= first_version);
-        let lacks = !is_after && reader.lacks_events_from(stream_id, position, since_us)?;
+        let lacks = match start {
+            // Also if the stream is deleted now: the caller has asked for one of its events.
+            Start::Version(version) => version < first_version,
+            _ => reader.lacks_events_from(stream_id, position, since_us)?,
+        };
         lacks.then(|| removed_below(reader, stream_id, first_version)).transpose()?
     } else {
         let is_selected = |stream_id: &str| !selector.rules_out_stream(stream_id);
@@ -32,8 +35,27 @@ pub(crate) fn left_out(
         may_lack.then(v1::RemovedEvents::default)
     };
     let future_positions = position.saturating_sub(reader.next_position());
-    let found = v1::LeftOut { removed, future_positions };
-    Ok((found != v1::LeftOut::default()).then_some(found))
+    Ok(unless_empty(v1::LeftOut { removed, future_positions, future_versions: 0 }))
+}
+
+/// Like [`left_out`], for a follower stream. It continues one stream by version, and a subscription by position.
+pub(crate) fn left_out_by_follower(
+    reader: &StateReader,
+    selector: &Selector,
+    start: Start,
+    is_resumed: bool,
+) -> Result<Option<v1::LeftOut>, ReadError> {
+    if let (None, Start::Position(position), true) = (selector.stream(), start, is_resumed) {
+        // The first page reports the removals, after a search that is complete and considers types and tags.
+        let future_positions = position.saturating_sub(reader.next_position());
+        return Ok(unless_empty(v1::LeftOut { future_positions, ..Default::default() }));
+    }
+    let mut found = left_out(reader, selector, start)?.unwrap_or_default();
+    if let (Some(stream_id), Start::Version(version)) = (selector.stream(), start) {
+        let last = reader.stream(stream_id)?.summary().and_then(|it| it.last_version);
+        found.future_versions = version.saturating_sub(last.map_or(0, |last| last + 1));
+    }
+    Ok(unless_empty(found))
 }
 
 /// The source events that were removed before a link has processed them. May read files.
@@ -51,4 +73,8 @@ pub(crate) fn removed_sources(
         Some(_) => return Ok(None),
     };
     Ok(left_out(reader, &source, start)?.and_then(|left_out| left_out.removed))
+}
+
+fn unless_empty(found: v1::LeftOut) -> Option<v1::LeftOut> {
+    (found != v1::LeftOut::default()).then_some(found)
 }

@@ -6,7 +6,7 @@ use futures::{StreamExt as _, stream};
 use reckon_api::v1;
 use reckon_base::limits::STREAM_SILENCE_INTERVAL;
 use reckon_requests::answer::Pages;
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 /// A message of a stream without an end.
 pub trait Repeat: Clone + Send + 'static {
@@ -16,8 +16,7 @@ pub trait Repeat: Clone + Send + 'static {
 
 /// Adds repetitions to the silent times of a stream.
 pub fn with_repetitions<T: Repeat>(mut answers: Pages<T>) -> Pages<T> {
-    let mut ticks = interval_at(Instant::now() + STREAM_SILENCE_INTERVAL, STREAM_SILENCE_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = silence_ticks();
     let (mut repetition, mut is_silent) = (None, false);
     Box::pin(stream::poll_fn(move |context| {
         if let Poll::Ready(next) = answers.poll_next_unpin(context) {
@@ -33,6 +32,13 @@ pub fn with_repetitions<T: Repeat>(mut answers: Pages<T>) -> Pages<T> {
         }
         Poll::Pending
     }))
+}
+
+/// Ticks after each [`STREAM_SILENCE_INTERVAL`] from now on.
+pub(crate) fn silence_ticks() -> Interval {
+    let mut ticks = interval_at(Instant::now() + STREAM_SILENCE_INTERVAL, STREAM_SILENCE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
 }
 
 impl Repeat for v1::FollowResponse {

@@ -120,8 +120,17 @@ impl Reopen for Follow {
             Message::Header(header) => {
                 self.has_begun = true;
                 self.resume_at_position(header.from_position);
-                if header.left_out.is_some() {
-                    self.unreported.lock().left_out = header.left_out;
+                // A reopened call must not report the removals before this version. A time may be in the future.
+                let from = self.request.from.and_then(|from| from.kind);
+                if let Some(version) = header.from_version
+                    && !matches!(from, Some(read_from::Kind::TimeUs(_)))
+                {
+                    self.resume_at(version);
+                }
+                if let Some(new) = header.left_out {
+                    let left_out = &mut self.unreported.lock().left_out;
+                    let removed = new.removed.or(left_out.and_then(|it| it.removed));
+                    *left_out = Some(v1::LeftOut { removed, ..new });
                 }
                 None
             }

@@ -43,12 +43,13 @@ pub fn report_left_out(
     stream: Option<&str>,
     output: &mut Output,
 ) -> Result<(), Failure> {
-    let v1::LeftOut { removed, future_positions } = left_out.unwrap_or_default();
+    let v1::LeftOut { removed, future_positions, future_versions } = left_out.unwrap_or_default();
     report_removed(removed, stream.filter(|stream| *stream != ALL_STREAM), output)?;
-    output.notices((future_positions > 0).then(|| {
-        let positions = count(future_positions, "position");
+    let ends = [(future_positions, "position", "store"), (future_versions, "version", "stream")];
+    output.notices(ends.into_iter().filter(|(gap, ..)| *gap > 0).map(|(gap, unit, whole)| {
+        let gap = count(gap, unit);
         format!(
-            "the start is {positions} after the end of the store: events that get these are skipped"
+            "the start is {gap} after the end of the {whole}: events that get these are skipped"
         )
     }))
 }

@@ -127,6 +127,8 @@ type IncompleteError struct {
 	Overtaken bool
 	// FuturePositions is the distance from the end of the store to the start of a follower. These events are skipped.
 	FuturePositions uint64
+	// FutureVersions is the same from the end of the stream, for a follower of one stream.
+	FutureVersions uint64
 	// FilterFailures counts the events for which the expression of a filter could not be evaluated.
 	FilterFailures *reckonv1.FilterFailures
 	// Erased is an event whose data was needed, but is erased.
@@ -145,6 +147,7 @@ func (e *IncompleteError) Error() string {
 	add(e.Removed != nil && first == 0, "a stream has removed events, and the store cannot tell whether they were selected")
 	add(e.Overtaken, "events were removed during the call")
 	add(e.FuturePositions > 0, "the start is %d positions after the end of the store", e.FuturePositions)
+	add(e.FutureVersions > 0, "the start is %d versions after the end of the stream", e.FutureVersions)
 	add(e.FilterFailures != nil, "the filter could not be evaluated for %d events", e.FilterFailures.GetEvents())
 	add(e.Erased != nil, "the data of version %d of %q is erased", e.Erased.GetVersion(), e.Erased.GetStreamId())
 	return "the events are incomplete: " + strings.Join(parts, "; ")

@@ -92,18 +92,22 @@ func (f *following) receive(ctx context.Context, call openCall[*reckonv1.FollowR
 	}
 	header := call.first.GetHeader()
 	f.hasBegun = true
-	// The end moves, so a later call must begin at a number.
-	if f.Stream == "" {
-		f.From = At(header.GetFromPosition())
-	} else if f.From == End {
-		if header == nil || header.FromVersion == nil {
-			return errors.New("following one stream from its end needs a store of version 0.2.3 or later")
-		}
-		f.From = At(*header.FromVersion)
-	}
 	leftOut := header.GetLeftOut()
-	removed := f.From.selectRemoved(leftOut.GetRemoved())
-	wanted := f.yield.report(IncompleteError{Removed: removed, FuturePositions: leftOut.GetFuturePositions()})
+	lack := IncompleteError{
+		Removed:         f.From.selectRemoved(leftOut.GetRemoved()),
+		FuturePositions: leftOut.GetFuturePositions(),
+		FutureVersions:  leftOut.GetFutureVersions(),
+	}
+	// The beginning and the end move, so a later call must begin at a number.
+	switch _, isTime := f.From.message.GetKind().(*reckonv1.ReadFrom_TimeUs); {
+	case f.Stream == "":
+		f.From = At(header.GetFromPosition())
+	case header != nil && header.FromVersion != nil && !isTime:
+		f.From = At(*header.FromVersion)
+	case f.From == End:
+		return errors.New("following one stream from its end needs a store of version 0.2.3 or later")
+	}
+	wanted := f.yield.report(lack)
 	for wanted {
 		message, err := call.receive()
 		if err != nil {

@@ -56,11 +56,13 @@ func TestBrokenScanContinuesAtItsProgress(t *testing.T) {
 	equal(t, describe(client.ReadAll(t.Context(), Filter{}, nil)), "1 overtaken 8")
 }
 
-func TestFollowerFromTheEndHasNoGap(t *testing.T) {
+func TestFollowerContinuesAtTheStartInItsHeader(t *testing.T) {
 	const header = "header {from_position: 105 from_version: 5}"
 	for stream, request := range map[string]string{"": "> start_from {at: 105}", "s": `> selector {stream: "s"} start_from {at: 5}`} {
-		client := scripted(t, follow(t, nil, header), follow(t, nil, request, header, batch(5), "caught_up {}"))
-		equal(t, describe(client.Follow(t.Context(), &FollowOptions{Stream: stream, From: End, UntilCaughtUp: true})), "5")
+		for _, from := range []Start{{}, End} {
+			client := scripted(t, follow(t, nil, header), follow(t, nil, request, header, batch(5), "caught_up {}"))
+			equal(t, describe(client.Follow(t.Context(), &FollowOptions{Stream: stream, From: from, UntilCaughtUp: true})), "5")
+		}
 	}
 }
 

@@ -382,7 +382,7 @@ type RemovedEvents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The stream's first readable version. All events below it are removed.
 	FirstVersion uint64 `protobuf:"varint,1,opt,name=first_version,json=firstVersion,proto3" json:"first_version,omitempty"`
-	// The stream was deleted with all these events, and an append has opened it again.
+	// The stream was deleted with all these events. An append may have opened it again.
 	Deleted bool `protobuf:"varint,2,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	// `Archives.Read` returns some or all of these events.
 	Archived      bool `protobuf:"varint,3,opt,name=archived,proto3" json:"archived,omitempty"`

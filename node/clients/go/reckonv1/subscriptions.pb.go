@@ -2266,7 +2266,8 @@ type FollowResponse_Events struct {
 }
 
 type FollowResponse_CaughtUp struct {
-	// Sent each time that all stored events have been delivered. If there are none, it follows the header.
+	// Sent each time that all stored events have been delivered. If there are none, it follows the header. While only
+	// other events are stored, it can repeat with a higher position.
 	CaughtUp *CaughtUp `protobuf:"bytes,3,opt,name=caught_up,json=caughtUp,proto3,oneof"`
 }
 
@@ -2281,7 +2282,7 @@ type FollowHeader struct {
 	// The client receives all selected events from this position on.
 	FromPosition uint64   `protobuf:"varint,1,opt,name=from_position,json=fromPosition,proto3" json:"from_position,omitempty"`
 	LeftOut      *LeftOut `protobuf:"bytes,2,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
-	// With the selector `stream`: the version with which the follower stream begins.
+	// With the selector `stream`: the version with which the follower stream begins, after any removed ones.
 	FromVersion   *uint64 `protobuf:"varint,3,opt,name=from_version,json=fromVersion,proto3,oneof" json:"from_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2346,8 +2347,10 @@ type LeftOut struct {
 	Removed *RemovedEvents `protobuf:"bytes,1,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The start is this many positions after the end of the store. Events that get these positions are skipped.
 	FuturePositions uint64 `protobuf:"varint,2,opt,name=future_positions,json=futurePositions,proto3" json:"future_positions,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Only in `Follow` of one stream: the same in versions after the end of the stream.
+	FutureVersions uint64 `protobuf:"varint,3,opt,name=future_versions,json=futureVersions,proto3" json:"future_versions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LeftOut) Reset() {
@@ -2390,6 +2393,13 @@ func (x *LeftOut) GetRemoved() *RemovedEvents {
 func (x *LeftOut) GetFuturePositions() uint64 {
 	if x != nil {
 		return x.FuturePositions
+	}
+	return 0
+}
+
+func (x *LeftOut) GetFutureVersions() uint64 {
+	if x != nil {
+		return x.FutureVersions
 	}
 	return 0
 }
@@ -3367,10 +3377,11 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\rfrom_position\x18\x01 \x01(\x04R\ffromPosition\x12-\n" +
 	"\bleft_out\x18\x02 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\x12&\n" +
 	"\ffrom_version\x18\x03 \x01(\x04H\x00R\vfromVersion\x88\x01\x01B\x0f\n" +
-	"\r_from_version\"h\n" +
+	"\r_from_version\"\x91\x01\n" +
 	"\aLeftOut\x122\n" +
 	"\aremoved\x18\x01 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12)\n" +
-	"\x10future_positions\x18\x02 \x01(\x04R\x0ffuturePositions\"\x8f\x01\n" +
+	"\x10future_positions\x18\x02 \x01(\x04R\x0ffuturePositions\x12'\n" +
+	"\x0ffuture_versions\x18\x03 \x01(\x04R\x0efutureVersions\"\x8f\x01\n" +
 	"\x11ListParkedRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\rR\bpageSize\x12\x1d\n" +

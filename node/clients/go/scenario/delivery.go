@@ -17,6 +17,8 @@ func checkFollowers() {
 	equal(must(versions(store.Follow(ctx, &reckon.FollowOptions{Stream: "ticks", UntilCaughtUp: true}))), numbers(5))
 	future := &reckon.FollowOptions{From: reckon.At(1 << 40), UntilCaughtUp: true}
 	equal(as[*reckon.IncompleteError](failure(versions(store.Follow(ctx, future)))).FuturePositions > 0, true)
+	future.Stream, future.From = "ticks", reckon.At(7)
+	equal(as[*reckon.IncompleteError](failure(versions(store.Follow(ctx, future)))).FutureVersions, 2)
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	is(failure(versions(store.Follow(running, &reckon.FollowOptions{OnCaughtUp: func(uint64) { stop() }}))), context.Canceled)

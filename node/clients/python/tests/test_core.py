@@ -206,13 +206,21 @@ def test_decide_refuses_gaps_and_erased_events(events):
 
 
 @pytest.mark.parametrize(("stream", "starts"), [("s", [7, 8]), (None, [57, 58])])
-def test_follower_from_the_end_outlasts_an_outage(stream, starts):
+@pytest.mark.parametrize("cause", [BROKEN, EXPIRED, reckon.ReckonError("restoring", "NOT_INITIALISED")])
+@pytest.mark.parametrize("start", ["start", "end"])
+def test_follower_outlasts_an_outage(stream, starts, cause, start):
     first = FollowResponse(header={"from_version": 7, "from_position": 57})
     event, end = batch(7, kind=FollowResponse), FollowResponse(caught_up={})
-    script = Script(first, *[BROKEN] * 100, first, event, EXPIRED, first, first, event, end)
-    assert [event.version for event in script.store.follow(stream, start="end", until_caught_up=True)] == [7]
+    script = Script(first, *[cause] * 200, first, event, EXPIRED, first, first, event, end)
+    assert [event.version for event in script.store.follow(stream, start=start, until_caught_up=True)] == [7]
     assert [request.start_from.at for request in script.requests[-3:-1]] == starts
     assert script.time_s > 30
+
+
+def test_follower_beyond_its_stream_is_incomplete():
+    script = Script(FollowResponse(header={"left_out": {"future_versions": 2}}))
+    with pytest.raises(reckon.IncompleteError, match="2 versions after the end of the stream"):
+        next(script.store.follow("s", start=5))
 
 
 @pytest.mark.parametrize("call", [lambda store: next(store.follow()), lambda store: store.consume("s", print)])

@@ -54,13 +54,12 @@ export async function* follow<E extends EventBody>(
   for await (const { message } of answers(connection, request, signal, onError)) {
     if (message.case === "header") {
       const { fromPosition, fromVersion, leftOut } = message.value;
-      // The end moves with each event, so a reopened call needs a number.
-      if (!byVersion) advance(fromPosition);
-      else if (startFrom.kind.case === "end") {
-        if (fromVersion === undefined) throw new ReckonError("to follow one stream from its end, upgrade the store");
-        advance(fromVersion);
-      }
       report(leftOut, startFrom.kind);
+      // The beginning and the end move, so a reopened call needs a number.
+      if (!byVersion) advance(fromPosition);
+      else if (fromVersion !== undefined && startFrom.kind.case !== "timeUs") advance(fromVersion);
+      else if (startFrom.kind.case === "end")
+        throw new ReckonError("to follow one stream from its end, upgrade the store");
     } else if (message.case === "events") {
       report(message.value);
       for (const event of message.value.events) {

@@ -36,6 +36,8 @@ export type Lack =
   | { kind: "overtaken" }
   /** The start is after the end of the store. */
   | { kind: "futurePositions"; positions: bigint }
+  /** The start of a follower is after the end of its stream. */
+  | { kind: "futureVersions"; versions: bigint }
   /** The expression of the filter could not be evaluated. After a broken connection, some may count twice. */
   | { kind: "filterFailures"; events: bigint; missingFields: bigint; firstPosition: bigint };
 
@@ -49,13 +51,15 @@ export interface LackOptions {
 
 /** Any message of the store that can report a lack. */
 type LackFields = Partial<
-  Pick<v1.LeftOut, "removed" | "futurePositions"> & Pick<v1.EventBatch, "overtaken" | "filterFailures">
+  Pick<v1.LeftOut, "removed" | "futurePositions" | "futureVersions"> &
+    Pick<v1.EventBatch, "overtaken" | "filterFailures">
 >;
 
 export const LACK_TEXTS: Record<Lack["kind"], string> = {
   removed: "events that were removed",
   overtaken: "events that were removed during the call",
   futurePositions: "the events before its start, which is after the end of the store",
+  futureVersions: "the events before its start, which is after the end of the stream",
   filterFailures: "events for which the filter could not be evaluated",
 };
 
@@ -69,7 +73,7 @@ export function lackReporter(
     ((lack: Lack) => {
       throw new IncompleteHistoryError(describeLack(subject, lack));
     });
-  return ({ removed, overtaken, futurePositions, filterFailures } = {}, from) => {
+  return ({ removed, overtaken, futurePositions, futureVersions, filterFailures } = {}, from) => {
     // A deleted and reused stream is a new stream, unless the call starts at a version of the deleted one.
     if (removed && (!removed.deleted || (from?.case === "at" && from.value < removed.firstVersion))) {
       const { firstVersion, deleted, archived } = removed;
@@ -77,6 +81,7 @@ export function lackReporter(
     }
     if (overtaken) report({ kind: "overtaken" });
     if (futurePositions) report({ kind: "futurePositions", positions: futurePositions });
+    if (futureVersions) report({ kind: "futureVersions", versions: futureVersions });
     if (filterFailures) {
       const { events, missingFields, firstPosition } = filterFailures;
       report({ kind: "filterFailures", events, missingFields, firstPosition });

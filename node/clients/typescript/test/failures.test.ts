@@ -108,11 +108,12 @@ test("decision on an incomplete history is refused", async (t) => {
   }
 });
 
-test("follower from the end outlasts an expired token", async (t) => {
+test("follower outlasts an expired token", async (t) => {
   const header = message("header", { fromPosition: 70n, fromVersion: 7n });
-  for (const [stream, start] of [
-    ["s", 7n],
-    [undefined, 70n],
+  for (const [stream, from, start] of [
+    ["s", "end", 7n],
+    ["s", "start", 7n],
+    [undefined, "end", 70n],
   ] as const) {
     const { store, requests } = await scripted(t, follow, [
       { answers: [header], error: EXPIRED },
@@ -123,7 +124,7 @@ test("follower from the end outlasts an expired token", async (t) => {
     const reports: unknown[] = [];
     const following = store.follow({
       stream,
-      from: "end",
+      from,
       onError: (error) => reports.push(error.reason),
       onLack: (lack: Lack) => reports.push(lack.kind),
     });

@@ -89,7 +89,7 @@ impl Scan {
         from: u64,
         overtaking: &mut Overtaking,
     ) -> Result<bool, ReadError> {
-        overtaking.check_store(reader, self.unread_from(from), &|it| self.may_select(it))
+        overtaking.check_store(reader, self.unread_from(from), &|it| self.may_select(it), None)
     }
 
     /// The lowest position that the scan has not read when it is at `position`.

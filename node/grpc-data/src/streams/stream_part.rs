@@ -36,10 +36,8 @@ impl StreamPart {
         let last_version = summary.last_version.unwrap_or(0);
         let bounds = bounds(reader, &stream_id, (summary.first_version, last_version), times)?;
         let first_version = summary.first_version;
-        let until_us =
-            if summary.events == 0 { summary.last_epoch_us } else { summary.first_epoch_us };
-        let is_in_range = first_version > 0 && times.since_us.is_none_or(|since| since <= until_us);
-        let removed_until_us = is_in_range.then_some(until_us);
+        let removed_until_us =
+            removed_until_us(summary).filter(|&until_us| times.since_us.unwrap_or(0) <= until_us);
         Ok(Self { stream_id, direction, first_version, last_version, bounds, removed_until_us })
     }
 
@@ -136,6 +134,12 @@ impl StreamPart {
         }
         Ok(page)
     }
+}
+
+/// No removed event of the stream is younger, in microseconds since 1970 UTC. `None`: it has none.
+pub(crate) fn removed_until_us(stream: &StreamSummary) -> Option<u64> {
+    let until_us = if stream.events == 0 { stream.last_epoch_us } else { stream.first_epoch_us };
+    (stream.first_version > 0).then_some(until_us)
 }
 
 /// Describes the removed events of a stream that begins above version 0.

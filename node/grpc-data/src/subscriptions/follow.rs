@@ -23,13 +23,14 @@ use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::{admission, consistency, wire};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
+use tokio::time::Interval;
 use tonic::{Request, Status};
 use v1::follow_response::Message;
 
 use super::SubscriptionsService;
-use crate::left_out::left_out;
+use crate::left_out::left_out_by_follower;
 use crate::overtaking::Overtaking;
-use crate::silence::with_repetitions;
+use crate::silence::{silence_ticks, with_repetitions};
 
 impl SubscriptionsService {
     pub async fn follow(
@@ -61,18 +62,7 @@ impl SubscriptionsService {
         let start = begin(from, &selector);
         let selecting = Arc::clone(&selector);
         let opened = admission::read_state(&member, deadline, move |reader| {
-            let mut overtaking = Overtaking::begin(reader, selecting.stream())?;
-            let left_out = left_out(reader, &selecting, start)?;
-            let mut source = Source::new(selecting, start);
-            let from_position = source.begin(reader)?;
-            if is_resumed {
-                overtaking = Overtaking::resume(reader, from_position)?;
-            }
-            let from_version = source.next_version();
-            Ok((
-                Cursor { source, overtaking },
-                v1::FollowHeader { from_position, left_out, from_version },
-            ))
+            Cursor::open(reader, selecting, start, is_resumed)
         });
         let (source, header) = opened.await?;
         let follower = Follower {
@@ -85,6 +75,8 @@ impl SubscriptionsService {
             to_upcast: Vec::new(),
             is_caught_up: false,
             is_overtaken: false,
+            reported_position: 0,
+            progress_ticks: silence_ticks(),
             next: Step::Header(header),
             _slot: slot,
             _observed: self.admission.metrics().subscriptions().count_follower(),
@@ -121,6 +113,9 @@ struct Follower {
     is_caught_up: bool,
     /// A removal has overtaken the stream, and no message has said so yet.
     is_overtaken: bool,
+    /// The position in the last `CaughtUp`.
+    reported_position: u64,
+    progress_ticks: Interval,
     next: Step,
     _slot: OwnedSemaphorePermit,
     _observed: FollowerObserved,
@@ -145,7 +140,7 @@ enum Step {
     Header(v1::FollowHeader),
     Read,
     TellCaughtUp { next_position: u64 },
-    Wait,
+    Wait { next_position: u64 },
     End,
 }
 
@@ -189,11 +184,14 @@ impl Follower {
                     self.next = Step::Read;
                     return Ok(Some(Message::Header(header)));
                 }
-                Step::Wait => {
+                Step::Wait { next_position } => {
                     tokio::select! {
                         biased;
                         status = admission::interruption(&self.node) => return Err(status),
                         () = self.registered.notified() => self.next = Step::Read,
+                        _ = self.progress_ticks.tick(), if self.selector.stream().is_none() => {
+                            self.report_progress(next_position);
+                        }
                     }
                 }
                 Step::Read => {
@@ -214,9 +212,9 @@ impl Follower {
                     }
                 }
                 Step::TellCaughtUp { next_position } => {
-                    self.next = Step::Wait;
+                    self.next = Step::Wait { next_position };
                     if !self.is_caught_up {
-                        self.is_caught_up = true;
+                        (self.is_caught_up, self.reported_position) = (true, next_position);
                         let filter_failures = self.selector.take_failures();
                         return Ok(Some(Message::CaughtUp(v1::CaughtUp {
                             next_position,
@@ -226,6 +224,18 @@ impl Follower {
                 }
                 Step::End => return Ok(None),
             }
+        }
+    }
+
+    /// Moves the client's position past the events that are not selected. Otherwise their later removal could look like
+    /// a gap. A selector of types or tags is not notified about other events, and skips them through its index.
+    fn report_progress(&mut self, next_position: u64) {
+        if self.selector.candidates().is_some()
+            && next_position < self.member.reader().next_position()
+        {
+            (self.is_caught_up, self.next) = (false, Step::Read);
+        } else if self.reported_position < next_position {
+            (self.is_caught_up, self.next) = (false, Step::TellCaughtUp { next_position });
         }
     }
 
@@ -246,7 +256,7 @@ impl Follower {
             SourceState::ReadsAhead(reading) => reading,
             SourceState::Idle(mut cursor) => {
                 let (reader, source) = (self.member.reader(), &cursor.source);
-                if !source.selector().is_costly() && source.is_short_and_in_memory(&reader) {
+                if cursor.is_cheap(&reader) {
                     let page =
                         cursor.read(&reader, limits::LIVE_PAGE_EVENTS_MAX, self.upcasts.is_some());
                     self.source = Some(SourceState::Idle(cursor));
@@ -299,6 +309,36 @@ async fn wait_for_memory(node: &Node, member: &Member) -> Result<(), Status> {
 }
 
 impl Cursor {
+    fn open(
+        reader: &StateReader,
+        selector: Arc<Selector>,
+        start: Start,
+        is_resumed: bool,
+    ) -> Result<(Self, v1::FollowHeader), ReadError> {
+        let mut overtaking = Overtaking::begin(reader, selector.stream())?;
+        let left_out = left_out_by_follower(reader, &selector, start, is_resumed)?;
+        let mut source = Source::new(selector, start);
+        let from_position = source.begin(reader)?;
+        if is_resumed {
+            overtaking = Overtaking::resume(reader, from_position)?;
+            if let (Some(stream), Start::Time(time_us)) = (source.selector().stream(), start) {
+                overtaking.check_time(reader, stream, time_us)?;
+            }
+        }
+        let from_version = source.next_version().map(|it| it.max(overtaking.first_version()));
+        let header = v1::FollowHeader { from_position, left_out, from_version };
+        Ok((Self { source, overtaking }, header))
+    }
+
+    /// Whether the next page may be read on any thread. After a removal, many records can need a comparison.
+    fn is_cheap(&self, reader: &StateReader) -> bool {
+        let selector = self.source.selector();
+        let compares_records = selector.stream().is_none() && selector.candidates().is_some();
+        !selector.is_costly()
+            && self.source.is_short_and_in_memory(reader)
+            && (!compares_records || self.overtaking.is_current(reader))
+    }
+
     fn read(
         &mut self,
         reader: &StateReader,
@@ -309,10 +349,11 @@ impl Cursor {
         let (position, version) = (source.next_position(), source.next_version());
         let page = source.page(reader, events_max, limits::READ_PAGE_BYTES_MAX)?;
         let selector = source.selector();
+        let is_selected = |stream: &str| !selector.rules_out_stream(stream);
         let overtaken = match selector.stream().zip(version) {
             Some((stream, version)) => overtaking.check_stream(reader, stream, version)?,
             None => {
-                overtaking.check_store(reader, position, &|it| !selector.rules_out_stream(it))?
+                overtaking.check_store(reader, position, &is_selected, selector.candidates())?
             }
         };
         let (events, to_upcast) = if upcast {

@@ -2,6 +2,7 @@
 
 mod answers;
 mod calls;
+mod followers;
 mod links;
 mod members;
 mod refusals;

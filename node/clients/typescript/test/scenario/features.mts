@@ -121,6 +121,8 @@ async function reportsLacks(store: Client) {
   reported("removed");
   await store.createSubscription("future", "all", { from: 1_000_000, ...options });
   reported("futurePositions");
+  await store.follow({ stream: "cut", from: 4, untilCaughtUp: true, ...options }).next();
+  reported("futureVersions");
   const lenient = { ...counter, decide: () => [], allowIncomplete: true };
   assert.equal((await store.decide("cut", lenient)).state, 1);
   assert.equal((await store.decideByQuery([{ types: ["Enrolled"] }], lenient)).state, 2);

@@ -12,6 +12,7 @@ mod key_life;
 mod levels;
 mod lifecycle;
 mod reads;
+mod removed;
 mod rewritten;
 mod scavenging;
 mod sealed_keys;

@@ -233,20 +233,25 @@ class Following(Events):
                 raise
             await self._handle_break(error)
             return
-        header: FollowHeader = first.header
-        # The end moves, so a later call must begin at a number.
-        if not self._is_stream:
-            self._request.start_from.at = header.from_position
-        elif self._request.start_from.end:
-            if not header.HasField("from_version"):
-                call.close()
-                raise ReckonError("following one stream from its end needs a store of version 0.2.3 or later")
-            self._request.start_from.at = header.from_version
+        if self._is_stream and self._request.start_from.end and not first.header.HasField("from_version"):
+            call.close()
+            raise ReckonError("following one stream from its end needs a store of version 0.2.3 or later")
         self._call, self._has_begun = call, True
-        if header.left_out.HasField("removed"):
-            self._report_removed(header.left_out.removed, self._request.start_from)
-        if header.left_out.future_positions:
-            self._report(IncompleteError(future_positions=header.left_out.future_positions))
+        self._handle_header(first.header)
+
+    def _handle_header(self, header: FollowHeader) -> None:
+        start, left_out = self._request.start_from, header.left_out
+        if left_out.HasField("removed"):
+            self._report_removed(left_out.removed, start)
+        if left_out.future_positions:
+            self._report(IncompleteError(future_positions=left_out.future_positions))
+        if left_out.future_versions:
+            self._report(IncompleteError(future_versions=left_out.future_versions))
+        # The beginning and the end move, so a later call must begin at a number.
+        if not self._is_stream:
+            start.at = header.from_position
+        elif header.HasField("from_version") and not start.HasField("time_us"):
+            start.at = header.from_version
 
     async def _receive(self, call: Call) -> None:
         if (message := await receive_until(call, self._stop)) is None:

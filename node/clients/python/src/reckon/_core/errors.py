@@ -1,7 +1,7 @@
 """The exceptions of the package."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import Any
 
 from google.rpc.error_details_pb2 import ErrorInfo, RetryInfo
@@ -119,12 +119,13 @@ class IncompleteError(ReckonError):
     overtaken: bool = False
     filter_failures: FilterFailures | None = None
     future_positions: int = 0
+    future_versions: int = 0
     erased_position: int | None = None
 
     def __post_init__(self) -> None:
         super().__init__("")
         # Pickling passes these to the constructor.
-        self.args = (self.removed, self.overtaken, self.filter_failures, self.future_positions, self.erased_position)
+        self.args = tuple(getattr(self, field.name) for field in fields(self))
 
     def __str__(self) -> str:
         if self.removed and self.removed.first_version:
@@ -135,6 +136,8 @@ class IncompleteError(ReckonError):
             return f"the filter failed for {failures.events} events, first at position {failures.first_position}"
         if self.future_positions:
             return f"the start is {self.future_positions} positions after the end of the store; these are skipped"
+        if self.future_versions:
+            return f"the start is {self.future_versions} versions after the end of the stream; these are skipped"
         if self.overtaken:
             return "events were removed during the call"
         return f"the data of the event at position {self.erased_position} is erased"

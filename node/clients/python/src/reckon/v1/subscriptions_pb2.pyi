@@ -344,12 +344,14 @@ class FollowHeader(_message.Message):
     def __init__(self, from_position: _Optional[int] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., from_version: _Optional[int] = ...) -> None: ...
 
 class LeftOut(_message.Message):
-    __slots__ = ("removed", "future_positions")
+    __slots__ = ("removed", "future_positions", "future_versions")
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     FUTURE_POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    FUTURE_VERSIONS_FIELD_NUMBER: _ClassVar[int]
     removed: _event_pb2.RemovedEvents
     future_positions: int
-    def __init__(self, removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., future_positions: _Optional[int] = ...) -> None: ...
+    future_versions: int
+    def __init__(self, removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., future_positions: _Optional[int] = ..., future_versions: _Optional[int] = ...) -> None: ...
 
 class ListParkedRequest(_message.Message):
     __slots__ = ("subscription", "page_size", "page_token")

@@ -256,7 +256,7 @@ export type RemovedEvents = Message<"reckon.v1.RemovedEvents"> & {
   firstVersion: bigint;
 
   /**
-   * The stream was deleted with all these events, and an append has opened it again.
+   * The stream was deleted with all these events. An append may have opened it again.
    *
    * @generated from field: bool deleted = 2;
    */
