@@ -135,12 +135,18 @@ func (f *following) checkHistory(ctx context.Context) error {
 		return err
 	}
 	defer call.cancel()
+	// A node before version 0.2.3 does not report removals, so a missing version proves nothing.
+	header := call.first.GetHeader()
+	reportsRemovals := header != nil && header.FromVersion != nil
 	for message := call.first; err == nil; message, err = call.receive() {
 		isRemoved := message.GetHeader().GetLeftOut().GetRemoved() != nil || message.GetEvents().GetOvertaken()
 		events := message.GetEvents().GetEvents()
 		if isRemoved || len(events) > 0 && identify(events[0]) == f.last {
 			return nil
 		} else if len(events) > 0 || message.GetCaughtUp() != nil {
+			if !reportsRemovals && (len(events) == 0 || events[0].Version != f.last.version) {
+				return nil
+			}
 			return fmt.Errorf("%w: it lacks the delivered event %s@%d with the id %s; rebuild the state of this follower",
 				ErrHistoryChanged, f.last.stream, f.last.version, f.last.id)
 		}

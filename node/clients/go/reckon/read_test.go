@@ -114,14 +114,19 @@ func TestQueryAfterARemovalNamesTheOption(t *testing.T) {
 
 func TestReopenedFollowerChecksItsLastEvent(t *testing.T) {
 	const last = `events {events {event_id: "a" stream_id: "s" version: 4}}`
-	for answer, want := range map[string]error{
-		last:                                   nil,
-		"events {overtaken: true}":             nil,
-		"caught_up {}":                         ErrHistoryChanged,
-		strings.Replace(last, `"a"`, `"b"`, 1): ErrHistoryChanged,
+	const current, older = "header {from_version: 4}", "header {}"
+	other := strings.Replace(last, `"a"`, `"b"`, 1)
+	for answers, want := range map[[2]string]error{
+		{current, last}:                       nil,
+		{current, "events {overtaken: true}"}: nil,
+		{current, "caught_up {}"}:             ErrHistoryChanged,
+		{current, other}:                      ErrHistoryChanged,
+		{older, other}:                        ErrHistoryChanged,
+		{older, batch(5)}:                     nil,
+		{older, "caught_up {}"}:               nil,
 	} {
 		client := scripted(t, follow(t, errBroken, "header {}", last), follow(t, nil, "header {}", "caught_up {}"),
-			follow(t, nil, `> selector {stream: "s"} start_from {at: 4}`, "header {}", batch(), answer))
+			follow(t, nil, `> selector {stream: "s"} start_from {at: 4}`, answers[0], batch(), answers[1]))
 		var err error
 		for _, err = range client.Follow(t.Context(), &FollowOptions{UntilCaughtUp: true}) {
 		}

@@ -258,16 +258,20 @@ def test_content_type_follows_the_data(data, kind):
 
 
 @pytest.mark.parametrize(
-    ("answer", "error"),
+    ("from_version", "answer", "error"),
     [
-        (batch(4, kind=FollowResponse, event_id="a"), reckon.AccessDeniedError),
-        (FollowResponse(events={"overtaken": True}), reckon.AccessDeniedError),
-        (batch(4, kind=FollowResponse, event_id="b"), reckon.HistoryChangedError),
-        (FollowResponse(caught_up={}), reckon.HistoryChangedError),
+        (4, batch(4, kind=FollowResponse, event_id="a"), reckon.AccessDeniedError),
+        (4, FollowResponse(events={"overtaken": True}), reckon.AccessDeniedError),
+        (4, batch(4, kind=FollowResponse, event_id="b"), reckon.HistoryChangedError),
+        (4, FollowResponse(caught_up={}), reckon.HistoryChangedError),
+        (None, batch(4, kind=FollowResponse, event_id="b"), reckon.HistoryChangedError),
+        (None, batch(5, kind=FollowResponse, event_id="b"), reckon.AccessDeniedError),
+        (None, FollowResponse(caught_up={}), reckon.AccessDeniedError),
     ],
 )
-def test_reopened_follower_checks_its_last_event(answer, error):
-    first, last = FollowResponse(header={}), batch(4, kind=FollowResponse, event_id="a", stream_id="s")
+def test_reopened_follower_checks_its_last_event(from_version, answer, error):
+    first = FollowResponse(header={"from_version": from_version})
+    last = batch(4, kind=FollowResponse, event_id="a", stream_id="s")
     script = Script(first, last, *[BROKEN, first, first] * 2, answer, DENIED)
     with pytest.raises(error):
         list(script.store.follow())

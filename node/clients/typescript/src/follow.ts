@@ -59,7 +59,7 @@ export async function* follow<E extends EventBody>(
       if (!byVersion) advance(fromPosition);
       else if (fromVersion !== undefined && startFrom.kind.case !== "timeUs") advance(fromVersion);
       else if (startFrom.kind.case === "end")
-        throw new ReckonError("to follow one stream from its end, upgrade the store");
+        throw new ReckonError("to follow one stream from its end, upgrade the store to version 0.2.3");
     } else if (message.case === "events") {
       report(message.value);
       for (const event of message.value.events) {
@@ -126,16 +126,19 @@ async function checkHistory(connection: Connection, last: v1.Event, signal: Abor
   const request = { selector, startFrom: { kind: encodeFrom(last.version) } };
   const { call, first } = await open(connection, v1.Subscriptions.method.follow, request, { signal, resumed: true });
   try {
-    if (first.message.case === "header" && first.message.value.leftOut?.removed) return;
+    const header = first.message.case === "header" ? first.message.value : undefined;
+    if (header?.leftOut?.removed) return;
     for (let answer; (answer = await call.next());) {
       const batch = answer.message.case === "events" ? answer.message.value : undefined;
       const event = batch?.events[0];
       if (batch?.overtaken || (event?.eventId === last.eventId && event.position === last.position)) return;
-      if (event || answer.message.case === "caughtUp")
-        throw new HistoryChangedError(
-          "the store has another history, as after a restore: it lacks the delivered event " +
-            `${last.streamId}@${last.version} with the id ${last.eventId}; rebuild the state of this follower`,
-        );
+      if (!event && answer.message.case !== "caughtUp") continue;
+      // A node before version 0.2.3 does not report removals, so a missing version proves nothing.
+      if (header?.fromVersion === undefined && event?.version !== last.version) return;
+      throw new HistoryChangedError(
+        "the store has another history, as after a restore: it lacks the delivered event " +
+          `${last.streamId}@${last.version} with the id ${last.eventId}; rebuild the state of this follower`,
+      );
     }
     throw new UnavailableError("the node ended the call", { retryable: true });
   } finally {

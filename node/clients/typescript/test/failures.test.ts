@@ -211,13 +211,16 @@ test("untilCaughtUp waits for a retry", async (t) => {
 });
 
 test("reopened follower checks its last event", async (t) => {
-  const header = message("header", {});
+  const [current, older] = [message("header", { fromVersion: 4n }), message("header", {})];
   const last = (eventId: string) => message("events", { events: [{ eventId, streamId: "s", version: 4n }] });
-  for (const [answer, throws] of [
-    [last("a"), false],
-    [message("events", { overtaken: true }), false],
-    [last("b"), true],
-    [message("caughtUp", {}), true],
+  for (const [header, answer, throws] of [
+    [current, last("a"), false],
+    [current, message("events", { overtaken: true }), false],
+    [current, last("b"), true],
+    [current, message("caughtUp", {}), true],
+    [older, last("b"), true],
+    [older, batch(5n), false],
+    [older, message("caughtUp", {}), false],
   ] as const) {
     const { store, requests } = await scripted(t, follow, [
       { answers: [header, last("a")] },

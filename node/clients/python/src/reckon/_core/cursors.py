@@ -290,12 +290,16 @@ class Following(Events):
             return
         request = FollowRequest(selector={"stream": last.stream}, start_from=ReadFrom(at=last.version))
         call, message = await self._caller.open(request, _RESUMED, self._stop)
+        # A node before version 0.2.3 does not report removals, so a missing version proves nothing.
+        reports_removals = message.header.HasField("from_version")
         try:
             while message and not message.header.left_out.HasField("removed") and not message.events.overtaken:
                 events = message.events.events
                 if events and (events[0].event_id, events[0].position) == (last.id, last.position):
                     return
                 if events or message.HasField("caught_up"):
+                    if not reports_removals and not (events and events[0].version == last.version):
+                        return
                     raise HistoryChangedError(
                         "the store has another history, as after a restore: it lacks the delivered event "
                         f"{last.stream}@{last.version} with the id {last.id}; rebuild the state of this follower"
