@@ -51,6 +51,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     // Maps are encoded in the order of their keys, so that equal messages have equal bytes.
     let builder = tonic_prost_build::configure().bytes(".").btree_map(".");
+    // A release has these traits. `prost` does not derive them for a message with a list of messages.
+    let builder = builder.message_attribute(path("EraseResponse"), "#[derive(Eq, Hash)]");
     derive_json(builder, &descriptors).compile_fds(descriptors.clone())?;
     generate_partial_servers(descriptors, &out.join("partial"))
 }

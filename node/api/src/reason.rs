@@ -48,6 +48,7 @@ macro_rules! reasons {
     };
 }
 
+// New reasons come last, because programs can cast a reason to its number.
 reasons! {
     /// The last version of a stream differs from the expected version; `actual` is the last version.
     WrongExpectedVersion = "WRONG_EXPECTED_VERSION", FailedPrecondition;
@@ -217,12 +218,12 @@ reasons! {
     InvalidResource = "INVALID_RESOURCE", PermissionDenied;
     /// A token or a request for authorisation names an unknown action.
     InvalidAction = "INVALID_ACTION", PermissionDenied;
+    /// An internal error of the node; its log has the details.
+    Internal = "INTERNAL", Internal;
     /// The call names no store, or one that the gateway does not serve.
     StoreNotFound = "STORE_NOT_FOUND", NotFound;
     /// The gateway or sidecar cannot connect to the store. It has not sent the call.
     StoreUnreachable = "STORE_UNREACHABLE", Unavailable;
-    /// An internal error of the node; its log has the details.
-    Internal = "INTERNAL", Internal;
 }
 
 impl Reason {

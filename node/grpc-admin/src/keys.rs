@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
-use reckon_engine::engine::keys::{KeyCommand, KeyLookUp as _, Keys};
+use reckon_engine::engine::keys::{KeyCommand, KeyLookUp as _, KeyRule, Keys, RuleTarget};
 use reckon_member::keys::status::{LocationProblem, check_location};
 use reckon_member::keys::{self, reports};
 use reckon_requests::admission::{Admission, read_state};
@@ -31,6 +31,14 @@ serve!(Keys for KeysService, control);
 leader_handlers! {
     KeysService, via KeysClient::new, since FeatureLevel::DATA, |this, leading, request|;
     encrypt(EncryptRequest) -> EncryptResponse => this.set_rule(leading, request).await;
+    examine_rule(ExamineEncryptionRuleRequest) -> ExamineEncryptionRuleResponse => {
+        let (keys, rule) = (keys_of(&leading)?, wire::key_rule(request.rule)?);
+        wire::check_new_key_rule(&rule.target, &keys)?;
+        Ok(v1::ExamineEncryptionRuleResponse {
+            replaced_key: find_replaced_key(&keys, &rule).unwrap_or_default(),
+            uncovered: this.find_plain_data(&leading, rule.target).await,
+        })
+    };
     remove_rule(RemoveEncryptionRuleRequest) -> RemoveEncryptionRuleResponse => {
         let command = KeyCommand::RemoveRule(wire::key_rule(request.rule)?.target);
         Ok(v1::RemoveEncryptionRuleResponse {
@@ -103,20 +111,23 @@ impl KeysService {
         let (member, deadline, target) = (&leading.member, leading.deadline, rule.target.clone());
         let before = member.reader().keys();
         wire::check_new_key_rule(&target, &before)?;
-        let replaced = before.rules().find(|other| other.target == target && other.key != rule.key);
-        let replaced_key = replaced.and_then(|other| other.key.clone()).unwrap_or_default();
+        let replaces_key = find_replaced_key(&before, &rule).is_some();
         until(deadline, keys::require_master(self.admission.node(), member)).await?;
         let changed = self.change(&leading, KeyCommand::SetRule(rule)).await?;
-        let now = Instant::now();
-        let search = Search::new(
-            member,
-            &self.archiver,
-            Wanted::Plain,
-            now + deadline.saturating_duration_since(now) / 2,
-        );
-        let uncovered = search.run(vec![target]).await;
+        let uncovered = self.find_plain_data(&leading, target).await;
         let plain_events = uncovered.iter().any(|data| !data.unexamined);
-        Ok(v1::EncryptResponse { changed, plain_events, uncovered, replaced_key, examined: true })
+        let complete = uncovered.iter().all(|data| !data.unexamined);
+        Ok(v1::EncryptResponse { changed, plain_events, complete, replaces_key })
+    }
+
+    async fn find_plain_data(
+        &self,
+        leading: &Leading,
+        target: RuleTarget,
+    ) -> Vec<v1::UncoveredData> {
+        let now = Instant::now();
+        let give_up = now + leading.deadline.saturating_duration_since(now) / 2;
+        Search::new(&leading.member, &self.archiver, Wanted::Plain, give_up).run(vec![target]).await
     }
 
     /// Executes a command, and returns whether it changed anything.
@@ -156,4 +167,9 @@ async fn list_keys(
     let (keys, last) = listing.await?;
     let keys = keys.iter().map(wire::encryption_key).collect();
     Ok(v1::ListKeysResponse { keys, next_page_token: last.unwrap_or_default() })
+}
+
+/// The shared key that the streams of a new rule no longer use.
+fn find_replaced_key(keys: &Keys, rule: &KeyRule) -> Option<String> {
+    keys.rules().find(|other| other.target == rule.target && other.key != rule.key)?.key.clone()
 }

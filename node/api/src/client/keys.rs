@@ -12,6 +12,8 @@ use crate::v1::keys_client::KeysClient;
 calls! { keys;
     /// Adds or replaces a rule that says which key encrypts the new events of streams.
     call_long encrypt = encrypt(EncryptRequest) -> EncryptResponse;
+    /// Names the data that a rule does not cover, and the shared key that it would replace. Changes nothing.
+    call_long examine_encryption_rule = examine_rule(ExamineEncryptionRuleRequest) -> ExamineEncryptionRuleResponse;
     /// Removes a rule. Keys and stored events do not change.
     call remove_encryption_rule = remove_rule(RemoveEncryptionRuleRequest) -> RemoveEncryptionRuleResponse;
     /// Describes one key.

@@ -117,9 +117,15 @@ impl Retention {
             }
             RetentionCommand::Clear => None,
         };
-        let request = v1::SetRetentionRequest { retention };
-        let v1::SetRetentionResponse { changed, unmatched_patterns } =
+        let request = v1::SetRetentionRequest { retention: retention.clone() };
+        let v1::SetRetentionResponse { changed, unmatched_rules, unmatched_rules_from_64 } =
             client.set_retention(request).await?;
+        let bits = u128::from(unmatched_rules_from_64) << 64 | u128::from(unmatched_rules);
+        let rules = (0..u128::BITS).zip(retention.unwrap_or_default().rules);
+        let unmatched_patterns: Vec<_> = rules
+            .filter(|(index, _)| bits >> index & 1 == 1)
+            .map(|(_, rule)| rule.pattern)
+            .collect();
         for pattern in &unmatched_patterns {
             output.notice(&format!("the pattern `{pattern}` matches no stream at the moment"))?;
         }

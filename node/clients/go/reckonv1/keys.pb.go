@@ -302,15 +302,12 @@ type EncryptResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// False: the store had this rule already.
 	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
-	// A stream of the rule has data that is not encrypted. No erasure covers such data.
+	// A stream of the rule has data that is not encrypted. No erasure covers such data. `ExamineRule` names it.
 	PlainEvents bool `protobuf:"varint,2,opt,name=plain_events,json=plainEvents,proto3" json:"plain_events,omitempty"`
-	// Where that data is, and where more of it may be.
-	Uncovered []*UncoveredData `protobuf:"bytes,3,rep,name=uncovered,proto3" json:"uncovered,omitempty"`
-	// The shared key of the rule that this one has replaced. Earlier data keeps it, but an erasure of this key no longer
-	// examines the streams of the rule. Empty: there is none.
-	ReplacedKey string `protobuf:"bytes,4,opt,name=replaced_key,json=replacedKey,proto3" json:"replaced_key,omitempty"`
-	// False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
-	Examined      bool `protobuf:"varint,5,opt,name=examined,proto3" json:"examined,omitempty"`
+	// All data of these streams was examined. Nodes before version 0.2.3 examine less, and never set it.
+	Complete bool `protobuf:"varint,6,opt,name=complete,proto3" json:"complete,omitempty"`
+	// The rule has replaced one with another shared key: see `ExamineEncryptionRuleResponse`.
+	ReplacesKey   bool `protobuf:"varint,7,opt,name=replaces_key,json=replacesKey,proto3" json:"replaces_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -359,25 +356,117 @@ func (x *EncryptResponse) GetPlainEvents() bool {
 	return false
 }
 
-func (x *EncryptResponse) GetUncovered() []*UncoveredData {
+func (x *EncryptResponse) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *EncryptResponse) GetReplacesKey() bool {
+	if x != nil {
+		return x.ReplacesKey
+	}
+	return false
+}
+
+type ExamineEncryptionRuleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rule          *EncryptionRule        `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExamineEncryptionRuleRequest) Reset() {
+	*x = ExamineEncryptionRuleRequest{}
+	mi := &file_reckon_v1_keys_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExamineEncryptionRuleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExamineEncryptionRuleRequest) ProtoMessage() {}
+
+func (x *ExamineEncryptionRuleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_keys_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExamineEncryptionRuleRequest.ProtoReflect.Descriptor instead.
+func (*ExamineEncryptionRuleRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ExamineEncryptionRuleRequest) GetRule() *EncryptionRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+type ExamineEncryptionRuleResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The data of the rule's streams that is not encrypted, and where more of it may be.
+	Uncovered []*UncoveredData `protobuf:"bytes,1,rep,name=uncovered,proto3" json:"uncovered,omitempty"`
+	// The shared key of the rule that this one would replace. Earlier data keeps it, but an erasure of this key then no
+	// longer examines the streams of the rule. Empty: there is none.
+	ReplacedKey   string `protobuf:"bytes,2,opt,name=replaced_key,json=replacedKey,proto3" json:"replaced_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExamineEncryptionRuleResponse) Reset() {
+	*x = ExamineEncryptionRuleResponse{}
+	mi := &file_reckon_v1_keys_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExamineEncryptionRuleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExamineEncryptionRuleResponse) ProtoMessage() {}
+
+func (x *ExamineEncryptionRuleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_keys_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExamineEncryptionRuleResponse.ProtoReflect.Descriptor instead.
+func (*ExamineEncryptionRuleResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ExamineEncryptionRuleResponse) GetUncovered() []*UncoveredData {
 	if x != nil {
 		return x.Uncovered
 	}
 	return nil
 }
 
-func (x *EncryptResponse) GetReplacedKey() string {
+func (x *ExamineEncryptionRuleResponse) GetReplacedKey() string {
 	if x != nil {
 		return x.ReplacedKey
 	}
 	return ""
-}
-
-func (x *EncryptResponse) GetExamined() bool {
-	if x != nil {
-		return x.Examined
-	}
-	return false
 }
 
 // Data of a stream that a rule does not encrypt, or that an erasure has left readable. An answer names at most 20 places,
@@ -395,7 +484,7 @@ type UncoveredData struct {
 
 func (x *UncoveredData) Reset() {
 	*x = UncoveredData{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[4]
+	mi := &file_reckon_v1_keys_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -407,7 +496,7 @@ func (x *UncoveredData) String() string {
 func (*UncoveredData) ProtoMessage() {}
 
 func (x *UncoveredData) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[4]
+	mi := &file_reckon_v1_keys_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -420,7 +509,7 @@ func (x *UncoveredData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncoveredData.ProtoReflect.Descriptor instead.
 func (*UncoveredData) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{4}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UncoveredData) GetPlace() DataPlace {
@@ -454,7 +543,7 @@ type RemoveEncryptionRuleRequest struct {
 
 func (x *RemoveEncryptionRuleRequest) Reset() {
 	*x = RemoveEncryptionRuleRequest{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[5]
+	mi := &file_reckon_v1_keys_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -466,7 +555,7 @@ func (x *RemoveEncryptionRuleRequest) String() string {
 func (*RemoveEncryptionRuleRequest) ProtoMessage() {}
 
 func (x *RemoveEncryptionRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[5]
+	mi := &file_reckon_v1_keys_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -479,7 +568,7 @@ func (x *RemoveEncryptionRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEncryptionRuleRequest.ProtoReflect.Descriptor instead.
 func (*RemoveEncryptionRuleRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{5}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RemoveEncryptionRuleRequest) GetRule() *EncryptionRule {
@@ -499,7 +588,7 @@ type RemoveEncryptionRuleResponse struct {
 
 func (x *RemoveEncryptionRuleResponse) Reset() {
 	*x = RemoveEncryptionRuleResponse{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[6]
+	mi := &file_reckon_v1_keys_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -511,7 +600,7 @@ func (x *RemoveEncryptionRuleResponse) String() string {
 func (*RemoveEncryptionRuleResponse) ProtoMessage() {}
 
 func (x *RemoveEncryptionRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[6]
+	mi := &file_reckon_v1_keys_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -524,7 +613,7 @@ func (x *RemoveEncryptionRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEncryptionRuleResponse.ProtoReflect.Descriptor instead.
 func (*RemoveEncryptionRuleResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{6}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemoveEncryptionRuleResponse) GetChanged() bool {
@@ -544,7 +633,7 @@ type ListEncryptionRulesRequest struct {
 
 func (x *ListEncryptionRulesRequest) Reset() {
 	*x = ListEncryptionRulesRequest{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[7]
+	mi := &file_reckon_v1_keys_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -556,7 +645,7 @@ func (x *ListEncryptionRulesRequest) String() string {
 func (*ListEncryptionRulesRequest) ProtoMessage() {}
 
 func (x *ListEncryptionRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[7]
+	mi := &file_reckon_v1_keys_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -569,7 +658,7 @@ func (x *ListEncryptionRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEncryptionRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListEncryptionRulesRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{7}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListEncryptionRulesRequest) GetPageToken() string {
@@ -590,7 +679,7 @@ type ListEncryptionRulesResponse struct {
 
 func (x *ListEncryptionRulesResponse) Reset() {
 	*x = ListEncryptionRulesResponse{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[8]
+	mi := &file_reckon_v1_keys_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -602,7 +691,7 @@ func (x *ListEncryptionRulesResponse) String() string {
 func (*ListEncryptionRulesResponse) ProtoMessage() {}
 
 func (x *ListEncryptionRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[8]
+	mi := &file_reckon_v1_keys_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -615,7 +704,7 @@ func (x *ListEncryptionRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEncryptionRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListEncryptionRulesResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{8}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListEncryptionRulesResponse) GetRules() []*EncryptionRule {
@@ -647,7 +736,7 @@ type GetKeyRequest struct {
 
 func (x *GetKeyRequest) Reset() {
 	*x = GetKeyRequest{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[9]
+	mi := &file_reckon_v1_keys_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +748,7 @@ func (x *GetKeyRequest) String() string {
 func (*GetKeyRequest) ProtoMessage() {}
 
 func (x *GetKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[9]
+	mi := &file_reckon_v1_keys_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +761,7 @@ func (x *GetKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetKeyRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{9}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetKeyRequest) GetTarget() isGetKeyRequest_Target {
@@ -726,7 +815,7 @@ type GetKeyResponse struct {
 
 func (x *GetKeyResponse) Reset() {
 	*x = GetKeyResponse{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[10]
+	mi := &file_reckon_v1_keys_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -738,7 +827,7 @@ func (x *GetKeyResponse) String() string {
 func (*GetKeyResponse) ProtoMessage() {}
 
 func (x *GetKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[10]
+	mi := &file_reckon_v1_keys_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -751,7 +840,7 @@ func (x *GetKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetKeyResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetKeyResponse) GetKey() *EncryptionKey {
@@ -773,7 +862,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[11]
+	mi := &file_reckon_v1_keys_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +874,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[11]
+	mi := &file_reckon_v1_keys_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +887,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListKeysRequest) GetPrefix() string {
@@ -826,7 +915,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[12]
+	mi := &file_reckon_v1_keys_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +927,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[12]
+	mi := &file_reckon_v1_keys_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +940,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListKeysResponse) GetKeys() []*EncryptionKey {
@@ -877,7 +966,7 @@ type RenewKeyRequest struct {
 
 func (x *RenewKeyRequest) Reset() {
 	*x = RenewKeyRequest{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[13]
+	mi := &file_reckon_v1_keys_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +978,7 @@ func (x *RenewKeyRequest) String() string {
 func (*RenewKeyRequest) ProtoMessage() {}
 
 func (x *RenewKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[13]
+	mi := &file_reckon_v1_keys_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +991,7 @@ func (x *RenewKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewKeyRequest.ProtoReflect.Descriptor instead.
 func (*RenewKeyRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RenewKeyRequest) GetKey() string {
@@ -922,7 +1011,7 @@ type RenewKeyResponse struct {
 
 func (x *RenewKeyResponse) Reset() {
 	*x = RenewKeyResponse{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[14]
+	mi := &file_reckon_v1_keys_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1023,7 @@ func (x *RenewKeyResponse) String() string {
 func (*RenewKeyResponse) ProtoMessage() {}
 
 func (x *RenewKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[14]
+	mi := &file_reckon_v1_keys_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1036,7 @@ func (x *RenewKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewKeyResponse.ProtoReflect.Descriptor instead.
 func (*RenewKeyResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RenewKeyResponse) GetChanged() bool {
@@ -965,7 +1054,7 @@ type KeyStatusRequest struct {
 
 func (x *KeyStatusRequest) Reset() {
 	*x = KeyStatusRequest{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[15]
+	mi := &file_reckon_v1_keys_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1066,7 @@ func (x *KeyStatusRequest) String() string {
 func (*KeyStatusRequest) ProtoMessage() {}
 
 func (x *KeyStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[15]
+	mi := &file_reckon_v1_keys_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1079,7 @@ func (x *KeyStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyStatusRequest.ProtoReflect.Descriptor instead.
 func (*KeyStatusRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{17}
 }
 
 type KeyStatusResponse struct {
@@ -1011,7 +1100,7 @@ type KeyStatusResponse struct {
 
 func (x *KeyStatusResponse) Reset() {
 	*x = KeyStatusResponse{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[16]
+	mi := &file_reckon_v1_keys_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1112,7 @@ func (x *KeyStatusResponse) String() string {
 func (*KeyStatusResponse) ProtoMessage() {}
 
 func (x *KeyStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[16]
+	mi := &file_reckon_v1_keys_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1125,7 @@ func (x *KeyStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyStatusResponse.ProtoReflect.Descriptor instead.
 func (*KeyStatusResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *KeyStatusResponse) GetKeys() uint64 {
@@ -1101,7 +1190,7 @@ type MasterKeyStatus struct {
 
 func (x *MasterKeyStatus) Reset() {
 	*x = MasterKeyStatus{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[17]
+	mi := &file_reckon_v1_keys_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1202,7 @@ func (x *MasterKeyStatus) String() string {
 func (*MasterKeyStatus) ProtoMessage() {}
 
 func (x *MasterKeyStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[17]
+	mi := &file_reckon_v1_keys_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1215,7 @@ func (x *MasterKeyStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterKeyStatus.ProtoReflect.Descriptor instead.
 func (*MasterKeyStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MasterKeyStatus) GetId() string {
@@ -1183,7 +1272,7 @@ type KeyLocation struct {
 
 func (x *KeyLocation) Reset() {
 	*x = KeyLocation{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[18]
+	mi := &file_reckon_v1_keys_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1284,7 @@ func (x *KeyLocation) String() string {
 func (*KeyLocation) ProtoMessage() {}
 
 func (x *KeyLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[18]
+	mi := &file_reckon_v1_keys_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1297,7 @@ func (x *KeyLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyLocation.ProtoReflect.Descriptor instead.
 func (*KeyLocation) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *KeyLocation) GetUrl() string {
@@ -1235,7 +1324,7 @@ type ForgetLocationRequest struct {
 
 func (x *ForgetLocationRequest) Reset() {
 	*x = ForgetLocationRequest{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[19]
+	mi := &file_reckon_v1_keys_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1336,7 @@ func (x *ForgetLocationRequest) String() string {
 func (*ForgetLocationRequest) ProtoMessage() {}
 
 func (x *ForgetLocationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[19]
+	mi := &file_reckon_v1_keys_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1349,7 @@ func (x *ForgetLocationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetLocationRequest.ProtoReflect.Descriptor instead.
 func (*ForgetLocationRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ForgetLocationRequest) GetUrl() string {
@@ -1280,7 +1369,7 @@ type ForgetLocationResponse struct {
 
 func (x *ForgetLocationResponse) Reset() {
 	*x = ForgetLocationResponse{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[20]
+	mi := &file_reckon_v1_keys_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1381,7 @@ func (x *ForgetLocationResponse) String() string {
 func (*ForgetLocationResponse) ProtoMessage() {}
 
 func (x *ForgetLocationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[20]
+	mi := &file_reckon_v1_keys_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1394,7 @@ func (x *ForgetLocationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetLocationResponse.ProtoReflect.Descriptor instead.
 func (*ForgetLocationResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ForgetLocationResponse) GetChanged() bool {
@@ -1330,7 +1419,7 @@ type EraseRequest struct {
 
 func (x *EraseRequest) Reset() {
 	*x = EraseRequest{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[21]
+	mi := &file_reckon_v1_keys_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1431,7 @@ func (x *EraseRequest) String() string {
 func (*EraseRequest) ProtoMessage() {}
 
 func (x *EraseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[21]
+	mi := &file_reckon_v1_keys_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1444,7 @@ func (x *EraseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseRequest.ProtoReflect.Descriptor instead.
 func (*EraseRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EraseRequest) GetTarget() isEraseRequest_Target {
@@ -1415,7 +1504,7 @@ type EraseResponse struct {
 	Restored bool `protobuf:"varint,5,opt,name=restored,proto3" json:"restored,omitempty"`
 	// The data of the key's streams that stays readable, and where more of it may be.
 	Uncovered []*UncoveredData `protobuf:"bytes,6,rep,name=uncovered,proto3" json:"uncovered,omitempty"`
-	// As in `EncryptResponse`.
+	// False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
 	Examined      bool `protobuf:"varint,7,opt,name=examined,proto3" json:"examined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1423,7 +1512,7 @@ type EraseResponse struct {
 
 func (x *EraseResponse) Reset() {
 	*x = EraseResponse{}
-	mi := &file_reckon_v1_keys_proto_msgTypes[22]
+	mi := &file_reckon_v1_keys_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1524,7 @@ func (x *EraseResponse) String() string {
 func (*EraseResponse) ProtoMessage() {}
 
 func (x *EraseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_keys_proto_msgTypes[22]
+	mi := &file_reckon_v1_keys_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1537,7 @@ func (x *EraseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EraseResponse.ProtoReflect.Descriptor instead.
 func (*EraseResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_keys_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EraseResponse) GetKey() *EncryptionKey {
@@ -1518,13 +1607,17 @@ const file_reckon_v1_keys_proto_rawDesc = "" +
 	"erasedAtUs\x12\"\n" +
 	"\rmaster_key_id\x18\x05 \x01(\tR\vmasterKeyId\"?\n" +
 	"\x0eEncryptRequest\x12-\n" +
-	"\x04rule\x18\x01 \x01(\v2\x19.reckon.v1.EncryptionRuleR\x04rule\"\xc5\x01\n" +
+	"\x04rule\x18\x01 \x01(\v2\x19.reckon.v1.EncryptionRuleR\x04rule\"\x93\x01\n" +
 	"\x0fEncryptResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12!\n" +
-	"\fplain_events\x18\x02 \x01(\bR\vplainEvents\x126\n" +
-	"\tuncovered\x18\x03 \x03(\v2\x18.reckon.v1.UncoveredDataR\tuncovered\x12!\n" +
-	"\freplaced_key\x18\x04 \x01(\tR\vreplacedKey\x12\x1a\n" +
-	"\bexamined\x18\x05 \x01(\bR\bexamined\"x\n" +
+	"\fplain_events\x18\x02 \x01(\bR\vplainEvents\x12\x1a\n" +
+	"\bcomplete\x18\x06 \x01(\bR\bcomplete\x12!\n" +
+	"\freplaces_key\x18\a \x01(\bR\vreplacesKeyJ\x04\b\x03\x10\x06\"M\n" +
+	"\x1cExamineEncryptionRuleRequest\x12-\n" +
+	"\x04rule\x18\x01 \x01(\v2\x19.reckon.v1.EncryptionRuleR\x04rule\"z\n" +
+	"\x1dExamineEncryptionRuleResponse\x126\n" +
+	"\tuncovered\x18\x01 \x03(\v2\x18.reckon.v1.UncoveredDataR\tuncovered\x12!\n" +
+	"\freplaced_key\x18\x02 \x01(\tR\vreplacedKey\"x\n" +
 	"\rUncoveredData\x12*\n" +
 	"\x05place\x18\x01 \x01(\x0e2\x14.reckon.v1.DataPlaceR\x05place\x12\x1b\n" +
 	"\tstream_id\x18\x02 \x01(\tR\bstreamId\x12\x1e\n" +
@@ -1602,9 +1695,10 @@ const file_reckon_v1_keys_proto_rawDesc = "" +
 	"\x14DATA_PLACE_SNAPSHOTS\x10\x02\x12\x17\n" +
 	"\x13DATA_PLACE_ARCHIVES\x10\x03\x12\x15\n" +
 	"\x11DATA_PLACE_COPIES\x10\x04\x12\x1e\n" +
-	"\x1aDATA_PLACE_FURTHER_STREAMS\x10\x052\xe2\x05\n" +
+	"\x1aDATA_PLACE_FURTHER_STREAMS\x10\x052\xd3\x06\n" +
 	"\x04Keys\x12S\n" +
-	"\aEncrypt\x12\x19.reckon.v1.EncryptRequest\x1a\x1a.reckon.v1.EncryptResponse\"\x11\xb2\x85\x1c\tkey/write\xb8\x85\x1c\x01\x12p\n" +
+	"\aEncrypt\x12\x19.reckon.v1.EncryptRequest\x1a\x1a.reckon.v1.EncryptResponse\"\x11\xb2\x85\x1c\tkey/write\xb8\x85\x1c\x01\x12o\n" +
+	"\vExamineRule\x12'.reckon.v1.ExamineEncryptionRuleRequest\x1a(.reckon.v1.ExamineEncryptionRuleResponse\"\r\xb2\x85\x1c\tkey/write\x12p\n" +
 	"\n" +
 	"RemoveRule\x12&.reckon.v1.RemoveEncryptionRuleRequest\x1a'.reckon.v1.RemoveEncryptionRuleResponse\"\x11\xb2\x85\x1c\tkey/write\xb8\x85\x1c\x01\x12h\n" +
 	"\tListRules\x12%.reckon.v1.ListEncryptionRulesRequest\x1a&.reckon.v1.ListEncryptionRulesResponse\"\f\xb2\x85\x1c\bkey/read\x12H\n" +
@@ -1628,66 +1722,71 @@ func file_reckon_v1_keys_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_keys_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_keys_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_reckon_v1_keys_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_reckon_v1_keys_proto_goTypes = []any{
-	(DataPlace)(0),                       // 0: reckon.v1.DataPlace
-	(*EncryptionRule)(nil),               // 1: reckon.v1.EncryptionRule
-	(*EncryptionKey)(nil),                // 2: reckon.v1.EncryptionKey
-	(*EncryptRequest)(nil),               // 3: reckon.v1.EncryptRequest
-	(*EncryptResponse)(nil),              // 4: reckon.v1.EncryptResponse
-	(*UncoveredData)(nil),                // 5: reckon.v1.UncoveredData
-	(*RemoveEncryptionRuleRequest)(nil),  // 6: reckon.v1.RemoveEncryptionRuleRequest
-	(*RemoveEncryptionRuleResponse)(nil), // 7: reckon.v1.RemoveEncryptionRuleResponse
-	(*ListEncryptionRulesRequest)(nil),   // 8: reckon.v1.ListEncryptionRulesRequest
-	(*ListEncryptionRulesResponse)(nil),  // 9: reckon.v1.ListEncryptionRulesResponse
-	(*GetKeyRequest)(nil),                // 10: reckon.v1.GetKeyRequest
-	(*GetKeyResponse)(nil),               // 11: reckon.v1.GetKeyResponse
-	(*ListKeysRequest)(nil),              // 12: reckon.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),             // 13: reckon.v1.ListKeysResponse
-	(*RenewKeyRequest)(nil),              // 14: reckon.v1.RenewKeyRequest
-	(*RenewKeyResponse)(nil),             // 15: reckon.v1.RenewKeyResponse
-	(*KeyStatusRequest)(nil),             // 16: reckon.v1.KeyStatusRequest
-	(*KeyStatusResponse)(nil),            // 17: reckon.v1.KeyStatusResponse
-	(*MasterKeyStatus)(nil),              // 18: reckon.v1.MasterKeyStatus
-	(*KeyLocation)(nil),                  // 19: reckon.v1.KeyLocation
-	(*ForgetLocationRequest)(nil),        // 20: reckon.v1.ForgetLocationRequest
-	(*ForgetLocationResponse)(nil),       // 21: reckon.v1.ForgetLocationResponse
-	(*EraseRequest)(nil),                 // 22: reckon.v1.EraseRequest
-	(*EraseResponse)(nil),                // 23: reckon.v1.EraseResponse
+	(DataPlace)(0),                        // 0: reckon.v1.DataPlace
+	(*EncryptionRule)(nil),                // 1: reckon.v1.EncryptionRule
+	(*EncryptionKey)(nil),                 // 2: reckon.v1.EncryptionKey
+	(*EncryptRequest)(nil),                // 3: reckon.v1.EncryptRequest
+	(*EncryptResponse)(nil),               // 4: reckon.v1.EncryptResponse
+	(*ExamineEncryptionRuleRequest)(nil),  // 5: reckon.v1.ExamineEncryptionRuleRequest
+	(*ExamineEncryptionRuleResponse)(nil), // 6: reckon.v1.ExamineEncryptionRuleResponse
+	(*UncoveredData)(nil),                 // 7: reckon.v1.UncoveredData
+	(*RemoveEncryptionRuleRequest)(nil),   // 8: reckon.v1.RemoveEncryptionRuleRequest
+	(*RemoveEncryptionRuleResponse)(nil),  // 9: reckon.v1.RemoveEncryptionRuleResponse
+	(*ListEncryptionRulesRequest)(nil),    // 10: reckon.v1.ListEncryptionRulesRequest
+	(*ListEncryptionRulesResponse)(nil),   // 11: reckon.v1.ListEncryptionRulesResponse
+	(*GetKeyRequest)(nil),                 // 12: reckon.v1.GetKeyRequest
+	(*GetKeyResponse)(nil),                // 13: reckon.v1.GetKeyResponse
+	(*ListKeysRequest)(nil),               // 14: reckon.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 15: reckon.v1.ListKeysResponse
+	(*RenewKeyRequest)(nil),               // 16: reckon.v1.RenewKeyRequest
+	(*RenewKeyResponse)(nil),              // 17: reckon.v1.RenewKeyResponse
+	(*KeyStatusRequest)(nil),              // 18: reckon.v1.KeyStatusRequest
+	(*KeyStatusResponse)(nil),             // 19: reckon.v1.KeyStatusResponse
+	(*MasterKeyStatus)(nil),               // 20: reckon.v1.MasterKeyStatus
+	(*KeyLocation)(nil),                   // 21: reckon.v1.KeyLocation
+	(*ForgetLocationRequest)(nil),         // 22: reckon.v1.ForgetLocationRequest
+	(*ForgetLocationResponse)(nil),        // 23: reckon.v1.ForgetLocationResponse
+	(*EraseRequest)(nil),                  // 24: reckon.v1.EraseRequest
+	(*EraseResponse)(nil),                 // 25: reckon.v1.EraseResponse
 }
 var file_reckon_v1_keys_proto_depIdxs = []int32{
 	1,  // 0: reckon.v1.EncryptRequest.rule:type_name -> reckon.v1.EncryptionRule
-	5,  // 1: reckon.v1.EncryptResponse.uncovered:type_name -> reckon.v1.UncoveredData
-	0,  // 2: reckon.v1.UncoveredData.place:type_name -> reckon.v1.DataPlace
-	1,  // 3: reckon.v1.RemoveEncryptionRuleRequest.rule:type_name -> reckon.v1.EncryptionRule
-	1,  // 4: reckon.v1.ListEncryptionRulesResponse.rules:type_name -> reckon.v1.EncryptionRule
-	2,  // 5: reckon.v1.GetKeyResponse.key:type_name -> reckon.v1.EncryptionKey
-	2,  // 6: reckon.v1.ListKeysResponse.keys:type_name -> reckon.v1.EncryptionKey
-	18, // 7: reckon.v1.KeyStatusResponse.master_keys:type_name -> reckon.v1.MasterKeyStatus
-	19, // 8: reckon.v1.KeyStatusResponse.locations:type_name -> reckon.v1.KeyLocation
-	2,  // 9: reckon.v1.EraseResponse.key:type_name -> reckon.v1.EncryptionKey
-	5,  // 10: reckon.v1.EraseResponse.uncovered:type_name -> reckon.v1.UncoveredData
-	3,  // 11: reckon.v1.Keys.Encrypt:input_type -> reckon.v1.EncryptRequest
-	6,  // 12: reckon.v1.Keys.RemoveRule:input_type -> reckon.v1.RemoveEncryptionRuleRequest
-	8,  // 13: reckon.v1.Keys.ListRules:input_type -> reckon.v1.ListEncryptionRulesRequest
-	10, // 14: reckon.v1.Keys.Get:input_type -> reckon.v1.GetKeyRequest
-	12, // 15: reckon.v1.Keys.List:input_type -> reckon.v1.ListKeysRequest
-	14, // 16: reckon.v1.Keys.Renew:input_type -> reckon.v1.RenewKeyRequest
-	16, // 17: reckon.v1.Keys.Status:input_type -> reckon.v1.KeyStatusRequest
-	20, // 18: reckon.v1.Keys.ForgetLocation:input_type -> reckon.v1.ForgetLocationRequest
-	4,  // 19: reckon.v1.Keys.Encrypt:output_type -> reckon.v1.EncryptResponse
-	7,  // 20: reckon.v1.Keys.RemoveRule:output_type -> reckon.v1.RemoveEncryptionRuleResponse
-	9,  // 21: reckon.v1.Keys.ListRules:output_type -> reckon.v1.ListEncryptionRulesResponse
-	11, // 22: reckon.v1.Keys.Get:output_type -> reckon.v1.GetKeyResponse
-	13, // 23: reckon.v1.Keys.List:output_type -> reckon.v1.ListKeysResponse
-	15, // 24: reckon.v1.Keys.Renew:output_type -> reckon.v1.RenewKeyResponse
-	17, // 25: reckon.v1.Keys.Status:output_type -> reckon.v1.KeyStatusResponse
-	21, // 26: reckon.v1.Keys.ForgetLocation:output_type -> reckon.v1.ForgetLocationResponse
-	19, // [19:27] is the sub-list for method output_type
-	11, // [11:19] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	1,  // 1: reckon.v1.ExamineEncryptionRuleRequest.rule:type_name -> reckon.v1.EncryptionRule
+	7,  // 2: reckon.v1.ExamineEncryptionRuleResponse.uncovered:type_name -> reckon.v1.UncoveredData
+	0,  // 3: reckon.v1.UncoveredData.place:type_name -> reckon.v1.DataPlace
+	1,  // 4: reckon.v1.RemoveEncryptionRuleRequest.rule:type_name -> reckon.v1.EncryptionRule
+	1,  // 5: reckon.v1.ListEncryptionRulesResponse.rules:type_name -> reckon.v1.EncryptionRule
+	2,  // 6: reckon.v1.GetKeyResponse.key:type_name -> reckon.v1.EncryptionKey
+	2,  // 7: reckon.v1.ListKeysResponse.keys:type_name -> reckon.v1.EncryptionKey
+	20, // 8: reckon.v1.KeyStatusResponse.master_keys:type_name -> reckon.v1.MasterKeyStatus
+	21, // 9: reckon.v1.KeyStatusResponse.locations:type_name -> reckon.v1.KeyLocation
+	2,  // 10: reckon.v1.EraseResponse.key:type_name -> reckon.v1.EncryptionKey
+	7,  // 11: reckon.v1.EraseResponse.uncovered:type_name -> reckon.v1.UncoveredData
+	3,  // 12: reckon.v1.Keys.Encrypt:input_type -> reckon.v1.EncryptRequest
+	5,  // 13: reckon.v1.Keys.ExamineRule:input_type -> reckon.v1.ExamineEncryptionRuleRequest
+	8,  // 14: reckon.v1.Keys.RemoveRule:input_type -> reckon.v1.RemoveEncryptionRuleRequest
+	10, // 15: reckon.v1.Keys.ListRules:input_type -> reckon.v1.ListEncryptionRulesRequest
+	12, // 16: reckon.v1.Keys.Get:input_type -> reckon.v1.GetKeyRequest
+	14, // 17: reckon.v1.Keys.List:input_type -> reckon.v1.ListKeysRequest
+	16, // 18: reckon.v1.Keys.Renew:input_type -> reckon.v1.RenewKeyRequest
+	18, // 19: reckon.v1.Keys.Status:input_type -> reckon.v1.KeyStatusRequest
+	22, // 20: reckon.v1.Keys.ForgetLocation:input_type -> reckon.v1.ForgetLocationRequest
+	4,  // 21: reckon.v1.Keys.Encrypt:output_type -> reckon.v1.EncryptResponse
+	6,  // 22: reckon.v1.Keys.ExamineRule:output_type -> reckon.v1.ExamineEncryptionRuleResponse
+	9,  // 23: reckon.v1.Keys.RemoveRule:output_type -> reckon.v1.RemoveEncryptionRuleResponse
+	11, // 24: reckon.v1.Keys.ListRules:output_type -> reckon.v1.ListEncryptionRulesResponse
+	13, // 25: reckon.v1.Keys.Get:output_type -> reckon.v1.GetKeyResponse
+	15, // 26: reckon.v1.Keys.List:output_type -> reckon.v1.ListKeysResponse
+	17, // 27: reckon.v1.Keys.Renew:output_type -> reckon.v1.RenewKeyResponse
+	19, // 28: reckon.v1.Keys.Status:output_type -> reckon.v1.KeyStatusResponse
+	23, // 29: reckon.v1.Keys.ForgetLocation:output_type -> reckon.v1.ForgetLocationResponse
+	21, // [21:30] is the sub-list for method output_type
+	12, // [12:21] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_keys_proto_init() }
@@ -1700,22 +1799,22 @@ func file_reckon_v1_keys_proto_init() {
 		(*EncryptionRule_StreamId)(nil),
 		(*EncryptionRule_Prefix)(nil),
 	}
-	file_reckon_v1_keys_proto_msgTypes[9].OneofWrappers = []any{
+	file_reckon_v1_keys_proto_msgTypes[11].OneofWrappers = []any{
 		(*GetKeyRequest_Key)(nil),
 		(*GetKeyRequest_StreamId)(nil),
 	}
-	file_reckon_v1_keys_proto_msgTypes[21].OneofWrappers = []any{
+	file_reckon_v1_keys_proto_msgTypes[23].OneofWrappers = []any{
 		(*EraseRequest_Key)(nil),
 		(*EraseRequest_StreamId)(nil),
 	}
-	file_reckon_v1_keys_proto_msgTypes[22].OneofWrappers = []any{}
+	file_reckon_v1_keys_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_keys_proto_rawDesc), len(file_reckon_v1_keys_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,6 +19,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	Keys_Encrypt_FullMethodName        = "/reckon.v1.Keys/Encrypt"
+	Keys_ExamineRule_FullMethodName    = "/reckon.v1.Keys/ExamineRule"
 	Keys_RemoveRule_FullMethodName     = "/reckon.v1.Keys/RemoveRule"
 	Keys_ListRules_FullMethodName      = "/reckon.v1.Keys/ListRules"
 	Keys_Get_FullMethodName            = "/reckon.v1.Keys/Get"
@@ -41,6 +42,8 @@ type KeysClient interface {
 	// Adds a rule, or replaces the one for the same streams. Stored events do not change. The first rule is refused with
 	// KEY_UNAVAILABLE until all members have the same master key.
 	Encrypt(ctx context.Context, in *EncryptRequest, opts ...grpc.CallOption) (*EncryptResponse, error)
+	// Names the data that a rule does not cover, before or after `Encrypt`. Changes nothing. Needs version 0.2.3.
+	ExamineRule(ctx context.Context, in *ExamineEncryptionRuleRequest, opts ...grpc.CallOption) (*ExamineEncryptionRuleResponse, error)
 	// Removes a rule. Keys and stored events do not change.
 	RemoveRule(ctx context.Context, in *RemoveEncryptionRuleRequest, opts ...grpc.CallOption) (*RemoveEncryptionRuleResponse, error)
 	// Lists the rules, in pages.
@@ -69,6 +72,16 @@ func (c *keysClient) Encrypt(ctx context.Context, in *EncryptRequest, opts ...gr
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EncryptResponse)
 	err := c.cc.Invoke(ctx, Keys_Encrypt_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *keysClient) ExamineRule(ctx context.Context, in *ExamineEncryptionRuleRequest, opts ...grpc.CallOption) (*ExamineEncryptionRuleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExamineEncryptionRuleResponse)
+	err := c.cc.Invoke(ctx, Keys_ExamineRule_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -158,6 +171,8 @@ type KeysServer interface {
 	// Adds a rule, or replaces the one for the same streams. Stored events do not change. The first rule is refused with
 	// KEY_UNAVAILABLE until all members have the same master key.
 	Encrypt(context.Context, *EncryptRequest) (*EncryptResponse, error)
+	// Names the data that a rule does not cover, before or after `Encrypt`. Changes nothing. Needs version 0.2.3.
+	ExamineRule(context.Context, *ExamineEncryptionRuleRequest) (*ExamineEncryptionRuleResponse, error)
 	// Removes a rule. Keys and stored events do not change.
 	RemoveRule(context.Context, *RemoveEncryptionRuleRequest) (*RemoveEncryptionRuleResponse, error)
 	// Lists the rules, in pages.
@@ -184,6 +199,9 @@ type UnimplementedKeysServer struct{}
 
 func (UnimplementedKeysServer) Encrypt(context.Context, *EncryptRequest) (*EncryptResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Encrypt not implemented")
+}
+func (UnimplementedKeysServer) ExamineRule(context.Context, *ExamineEncryptionRuleRequest) (*ExamineEncryptionRuleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExamineRule not implemented")
 }
 func (UnimplementedKeysServer) RemoveRule(context.Context, *RemoveEncryptionRuleRequest) (*RemoveEncryptionRuleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveRule not implemented")
@@ -241,6 +259,24 @@ func _Keys_Encrypt_Handler(srv interface{}, ctx context.Context, dec func(interf
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(KeysServer).Encrypt(ctx, req.(*EncryptRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Keys_ExamineRule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExamineEncryptionRuleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(KeysServer).ExamineRule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Keys_ExamineRule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(KeysServer).ExamineRule(ctx, req.(*ExamineEncryptionRuleRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -381,6 +417,10 @@ var Keys_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Encrypt",
 			Handler:    _Keys_Encrypt_Handler,
+		},
+		{
+			MethodName: "ExamineRule",
+			Handler:    _Keys_ExamineRule_Handler,
 		},
 		{
 			MethodName: "RemoveRule",

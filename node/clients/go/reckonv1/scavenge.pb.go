@@ -663,10 +663,12 @@ type SetRetentionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether the request changed the rules.
 	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
-	// The patterns of rules that match no stream at the moment.
-	UnmatchedPatterns []string `protobuf:"bytes,2,rep,name=unmatched_patterns,json=unmatchedPatterns,proto3" json:"unmatched_patterns,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Bit n is set if the pattern of the rule with index n matches no stream at the moment.
+	UnmatchedRules uint64 `protobuf:"varint,3,opt,name=unmatched_rules,json=unmatchedRules,proto3" json:"unmatched_rules,omitempty"`
+	// The same for the rule with index 64 + n.
+	UnmatchedRulesFrom_64 uint64 `protobuf:"varint,4,opt,name=unmatched_rules_from_64,json=unmatchedRulesFrom64,proto3" json:"unmatched_rules_from_64,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *SetRetentionResponse) Reset() {
@@ -706,11 +708,18 @@ func (x *SetRetentionResponse) GetChanged() bool {
 	return false
 }
 
-func (x *SetRetentionResponse) GetUnmatchedPatterns() []string {
+func (x *SetRetentionResponse) GetUnmatchedRules() uint64 {
 	if x != nil {
-		return x.UnmatchedPatterns
+		return x.UnmatchedRules
 	}
-	return nil
+	return 0
+}
+
+func (x *SetRetentionResponse) GetUnmatchedRulesFrom_64() uint64 {
+	if x != nil {
+		return x.UnmatchedRulesFrom_64
+	}
+	return 0
 }
 
 type GetRetentionRequest struct {
@@ -1011,10 +1020,11 @@ const file_reckon_v1_scavenge_proto_rawDesc = "" +
 	"\aarchive\x18\x05 \x01(\bR\aarchiveB\x13\n" +
 	"\x11_require_snapshot\"I\n" +
 	"\x13SetRetentionRequest\x122\n" +
-	"\tretention\x18\x01 \x01(\v2\x14.reckon.v1.RetentionR\tretention\"_\n" +
+	"\tretention\x18\x01 \x01(\v2\x14.reckon.v1.RetentionR\tretention\"\x96\x01\n" +
 	"\x14SetRetentionResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\x12-\n" +
-	"\x12unmatched_patterns\x18\x02 \x03(\tR\x11unmatchedPatterns\"\x15\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\x12'\n" +
+	"\x0funmatched_rules\x18\x03 \x01(\x04R\x0eunmatchedRules\x125\n" +
+	"\x17unmatched_rules_from_64\x18\x04 \x01(\x04R\x14unmatchedRulesFrom64J\x04\b\x02\x10\x03\"\x15\n" +
 	"\x13GetRetentionRequest\"\x96\x01\n" +
 	"\x14GetRetentionResponse\x122\n" +
 	"\tretention\x18\x01 \x01(\v2\x14.reckon.v1.RetentionR\tretention\x122\n" +

@@ -2,6 +2,7 @@
 
 use prost::Message as _;
 use reckon_api::{Reason, v1};
+use reckon_base::limits;
 use reckon_engine::engine::{Command, FeatureLevel, Outcome};
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::leading::Leading;
@@ -23,10 +24,14 @@ impl ScavengeService {
         let checking = move || {
             let (definition, compiled) = wire::checked_retention(&retention)?;
             let unmatched = compiled.unmatched_rules(&reader).map_err(wire::read_failed)?;
-            let patterns = unmatched.iter().map(|rule| retention.rules[*rule].pattern.clone());
-            Ok::<_, Status>((definition, patterns.collect()))
+            let mut bits = [0; limits::RETENTION_RULES_MAX.div_ceil(64)];
+            for index in unmatched {
+                bits[index / 64] |= 1 << (index % 64);
+            }
+            Ok::<_, Status>((definition, bits))
         };
-        let (definition, unmatched_patterns) = leading.member.offload().run(checking).await?;
+        let (definition, [unmatched_rules, unmatched_rules_from_64]) =
+            leading.member.offload().run(checking).await?;
         let command = Command::SetRetention { definition }.encode();
         // Accepted while appends are refused: the rules free space.
         let proposing = leading.member.proposer().propose_removal(command);
@@ -34,7 +39,7 @@ impl ScavengeService {
         match outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)? {
             Outcome::RetentionSet { changed } => {
                 self.keeper.begin_now();
-                Ok(v1::SetRetentionResponse { changed, unmatched_patterns })
+                Ok(v1::SetRetentionResponse { changed, unmatched_rules, unmatched_rules_from_64 })
             }
             _ => Err(wire::outcome_mismatch()),
         }

@@ -4,7 +4,7 @@ mod show;
 
 use clap::Subcommand;
 use futures::TryStreamExt as _;
-use reckon_api::{Client, v1};
+use reckon_api::{Client, client, v1};
 use serde_json::json;
 
 use crate::arguments::names::literal_wildcard;
@@ -104,9 +104,8 @@ impl Key {
                     output.notice("the prefix is empty, so the rule is for all streams")?;
                 }
                 let rule = streams.into_rule(key);
-                let (notice, rule) = (wildcard_notice(&rule), Some(rule));
-                print_rule(&client.encrypt(v1::EncryptRequest { rule }).await?, output)?;
-                output.notices(notice)
+                encrypt(client, &rule, output).await?;
+                output.notices(wildcard_notice(&rule))
             }
             KeyCommand::Rules => {
                 let rules: Vec<_> = client.list_encryption_rules().try_collect().await?;
@@ -177,10 +176,30 @@ fn wildcard_notice(rule: &v1::EncryptionRule) -> Option<String> {
     literal_wildcard("the rule for", text)
 }
 
-fn print_rule(answer: &v1::EncryptResponse, output: &mut Output) -> Result<(), Failure> {
-    let v1::EncryptResponse { changed, plain_events, uncovered, replaced_key, examined } = answer;
-    let uncovered = &uncovered_places(uncovered, *examined);
-    output.notices(older_node_notice(*examined))?;
+async fn encrypt(
+    client: &Client,
+    rule: &v1::EncryptionRule,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let examine = || {
+        client
+            .examine_encryption_rule(v1::ExamineEncryptionRuleRequest { rule: Some(rule.clone()) })
+    };
+    let (replaced_key, is_supported) = match examine().await {
+        Ok(before) => (before.replaced_key, true),
+        // An older node does not have the call. `Encrypt` repeats any other refusal.
+        Err(client::Error::Refused { .. }) => (String::new(), false),
+        Err(error) => return Err(error.into()),
+    };
+    let v1::EncryptResponse { changed, plain_events, complete, .. } =
+        client.encrypt(v1::EncryptRequest { rule: Some(rule.clone()) }).await?;
+    // Plain data can have arrived since the first search. The rule is set, so a failure only leaves it unexamined.
+    let uncovered = &if complete && !plain_events {
+        Vec::new()
+    } else {
+        output.notices(older_node_notice(is_supported))?;
+        examine().await.map_or_else(|_| uncovered_places(&[], false), |after| after.uncovered)
+    };
     if !replaced_key.is_empty() {
         output.notice(&format!(
             "earlier data keeps the key `{replaced_key}`, whose erasure no longer examines these streams"
@@ -193,7 +212,7 @@ fn print_rule(answer: &v1::EncryptResponse, output: &mut Output) -> Result<(), F
         )?;
     } else {
         output.line("new events are encrypted")?;
-        if *plain_events {
+        if plain_events {
             output.line("there is earlier data that is not encrypted: no erasure covers it")?;
         }
     }

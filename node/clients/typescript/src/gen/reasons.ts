@@ -76,7 +76,7 @@ export const RETRY_HELPS = {
   INSUFFICIENT_PERMISSIONS: false,
   INVALID_RESOURCE: false,
   INVALID_ACTION: false,
+  INTERNAL: false,
   STORE_NOT_FOUND: false,
   STORE_UNREACHABLE: true,
-  INTERNAL: false,
 };

@@ -2,7 +2,7 @@
 
 use reckon_api::Reason;
 use reckon_api::v1::DataPlace::{self, Archives, Copies, Events, Snapshots};
-use reckon_api::v1::UncoveredData;
+use reckon_api::v1::{self, UncoveredData};
 use reckon_testkit::{reckon, reckon_fails};
 use tempfile::TempDir;
 
@@ -37,10 +37,14 @@ async fn plain_data_is_named_in_every_place() {
         (Copies, "again"),
         (Copies, "$link:all"),
     ];
+    let request = prefix_rule("old-", "shared");
+    let examining = v1::ExamineEncryptionRuleRequest { rule: request.rule.clone() };
     assert_eq!(
-        places(&client.encrypt(prefix_rule("old-", "shared")).await.unwrap().uncovered),
+        places(&client.examine_encryption_rule(examining).await.unwrap().uncovered),
         expected
     );
+    let answer = client.encrypt(request).await.unwrap();
+    assert!(answer.changed && answer.plain_events && answer.complete && !answer.replaces_key);
     reckon(&store.nodes[0], &["append", "old-1", "--type", "T"]);
     assert_eq!(places(&client.erase_key("shared").await.unwrap().uncovered), expected);
     let covered = client.erase_stream("user-1").await.unwrap();

@@ -54,18 +54,30 @@ class EncryptRequest(_message.Message):
     def __init__(self, rule: _Optional[_Union[EncryptionRule, _Mapping]] = ...) -> None: ...
 
 class EncryptResponse(_message.Message):
-    __slots__ = ("changed", "plain_events", "uncovered", "replaced_key", "examined")
+    __slots__ = ("changed", "plain_events", "complete", "replaces_key")
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     PLAIN_EVENTS_FIELD_NUMBER: _ClassVar[int]
-    UNCOVERED_FIELD_NUMBER: _ClassVar[int]
-    REPLACED_KEY_FIELD_NUMBER: _ClassVar[int]
-    EXAMINED_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
+    REPLACES_KEY_FIELD_NUMBER: _ClassVar[int]
     changed: bool
     plain_events: bool
+    complete: bool
+    replaces_key: bool
+    def __init__(self, changed: _Optional[bool] = ..., plain_events: _Optional[bool] = ..., complete: _Optional[bool] = ..., replaces_key: _Optional[bool] = ...) -> None: ...
+
+class ExamineEncryptionRuleRequest(_message.Message):
+    __slots__ = ("rule",)
+    RULE_FIELD_NUMBER: _ClassVar[int]
+    rule: EncryptionRule
+    def __init__(self, rule: _Optional[_Union[EncryptionRule, _Mapping]] = ...) -> None: ...
+
+class ExamineEncryptionRuleResponse(_message.Message):
+    __slots__ = ("uncovered", "replaced_key")
+    UNCOVERED_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_KEY_FIELD_NUMBER: _ClassVar[int]
     uncovered: _containers.RepeatedCompositeFieldContainer[UncoveredData]
     replaced_key: str
-    examined: bool
-    def __init__(self, changed: _Optional[bool] = ..., plain_events: _Optional[bool] = ..., uncovered: _Optional[_Iterable[_Union[UncoveredData, _Mapping]]] = ..., replaced_key: _Optional[str] = ..., examined: _Optional[bool] = ...) -> None: ...
+    def __init__(self, uncovered: _Optional[_Iterable[_Union[UncoveredData, _Mapping]]] = ..., replaced_key: _Optional[str] = ...) -> None: ...
 
 class UncoveredData(_message.Message):
     __slots__ = ("place", "stream_id", "unexamined")

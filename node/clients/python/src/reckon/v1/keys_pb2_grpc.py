@@ -44,6 +44,11 @@ class KeysStub:
                 request_serializer=reckon_dot_v1_dot_keys__pb2.EncryptRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_keys__pb2.EncryptResponse.FromString,
                 _registered_method=True)
+        self.ExamineRule = channel.unary_unary(
+                '/reckon.v1.Keys/ExamineRule',
+                request_serializer=reckon_dot_v1_dot_keys__pb2.ExamineEncryptionRuleRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_keys__pb2.ExamineEncryptionRuleResponse.FromString,
+                _registered_method=True)
         self.RemoveRule = channel.unary_unary(
                 '/reckon.v1.Keys/RemoveRule',
                 request_serializer=reckon_dot_v1_dot_keys__pb2.RemoveEncryptionRuleRequest.SerializeToString,
@@ -92,6 +97,13 @@ class KeysServicer:
     def Encrypt(self, request, context):
         """Adds a rule, or replaces the one for the same streams. Stored events do not change. The first rule is refused with
         KEY_UNAVAILABLE until all members have the same master key.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ExamineRule(self, request, context):
+        """Names the data that a rule does not cover, before or after `Encrypt`. Changes nothing. Needs version 0.2.3.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -153,6 +165,11 @@ def add_KeysServicer_to_server(servicer, server):
                     servicer.Encrypt,
                     request_deserializer=reckon_dot_v1_dot_keys__pb2.EncryptRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_keys__pb2.EncryptResponse.SerializeToString,
+            ),
+            'ExamineRule': grpc.unary_unary_rpc_method_handler(
+                    servicer.ExamineRule,
+                    request_deserializer=reckon_dot_v1_dot_keys__pb2.ExamineEncryptionRuleRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_keys__pb2.ExamineEncryptionRuleResponse.SerializeToString,
             ),
             'RemoveRule': grpc.unary_unary_rpc_method_handler(
                     servicer.RemoveRule,
@@ -222,6 +239,33 @@ class Keys:
             '/reckon.v1.Keys/Encrypt',
             reckon_dot_v1_dot_keys__pb2.EncryptRequest.SerializeToString,
             reckon_dot_v1_dot_keys__pb2.EncryptResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ExamineRule(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Keys/ExamineRule',
+            reckon_dot_v1_dot_keys__pb2.ExamineEncryptionRuleRequest.SerializeToString,
+            reckon_dot_v1_dot_keys__pb2.ExamineEncryptionRuleResponse.FromString,
             options,
             channel_credentials,
             insecure,

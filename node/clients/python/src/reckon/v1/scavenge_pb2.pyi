@@ -112,12 +112,14 @@ class SetRetentionRequest(_message.Message):
     def __init__(self, retention: _Optional[_Union[Retention, _Mapping]] = ...) -> None: ...
 
 class SetRetentionResponse(_message.Message):
-    __slots__ = ("changed", "unmatched_patterns")
+    __slots__ = ("changed", "unmatched_rules", "unmatched_rules_from_64")
     CHANGED_FIELD_NUMBER: _ClassVar[int]
-    UNMATCHED_PATTERNS_FIELD_NUMBER: _ClassVar[int]
+    UNMATCHED_RULES_FIELD_NUMBER: _ClassVar[int]
+    UNMATCHED_RULES_FROM_64_FIELD_NUMBER: _ClassVar[int]
     changed: bool
-    unmatched_patterns: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, changed: _Optional[bool] = ..., unmatched_patterns: _Optional[_Iterable[str]] = ...) -> None: ...
+    unmatched_rules: int
+    unmatched_rules_from_64: int
+    def __init__(self, changed: _Optional[bool] = ..., unmatched_rules: _Optional[int] = ..., unmatched_rules_from_64: _Optional[int] = ...) -> None: ...
 
 class GetRetentionRequest(_message.Message):
     __slots__ = ()

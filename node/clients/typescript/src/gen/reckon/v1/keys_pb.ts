@@ -11,7 +11,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/keys.proto.
  */
 export const file_reckon_v1_keys: GenFile = /*@__PURE__*/
-  fileDesc("ChRyZWNrb24vdjEva2V5cy5wcm90bxIJcmVja29uLnYxIk8KDkVuY3J5cHRpb25SdWxlEhMKCXN0cmVhbV9pZBgBIAEoCUgAEhAKBnByZWZpeBgCIAEoCUgAEgsKA2tleRgDIAEoCUIJCgdzdHJlYW1zInEKDUVuY3J5cHRpb25LZXkSDAoEbmFtZRgBIAEoCRIOCgZlcmFzZWQYAiABKAgSFQoNY3JlYXRlZF9hdF91cxgDIAEoBBIUCgxlcmFzZWRfYXRfdXMYBCABKAQSFQoNbWFzdGVyX2tleV9pZBgFIAEoCSI5Cg5FbmNyeXB0UmVxdWVzdBInCgRydWxlGAEgASgLMhkucmVja29uLnYxLkVuY3J5cHRpb25SdWxlIo0BCg9FbmNyeXB0UmVzcG9uc2USDwoHY2hhbmdlZBgBIAEoCBIUCgxwbGFpbl9ldmVudHMYAiABKAgSKwoJdW5jb3ZlcmVkGAMgAygLMhgucmVja29uLnYxLlVuY292ZXJlZERhdGESFAoMcmVwbGFjZWRfa2V5GAQgASgJEhAKCGV4YW1pbmVkGAUgASgIIlsKDVVuY292ZXJlZERhdGESIwoFcGxhY2UYASABKA4yFC5yZWNrb24udjEuRGF0YVBsYWNlEhEKCXN0cmVhbV9pZBgCIAEoCRISCgp1bmV4YW1pbmVkGAMgASgIIkYKG1JlbW92ZUVuY3J5cHRpb25SdWxlUmVxdWVzdBInCgRydWxlGAEgASgLMhkucmVja29uLnYxLkVuY3J5cHRpb25SdWxlIi8KHFJlbW92ZUVuY3J5cHRpb25SdWxlUmVzcG9uc2USDwoHY2hhbmdlZBgBIAEoCCIwChpMaXN0RW5jcnlwdGlvblJ1bGVzUmVxdWVzdBISCgpwYWdlX3Rva2VuGAEgASgJImAKG0xpc3RFbmNyeXB0aW9uUnVsZXNSZXNwb25zZRIoCgVydWxlcxgBIAMoCzIZLnJlY2tvbi52MS5FbmNyeXB0aW9uUnVsZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiPQoNR2V0S2V5UmVxdWVzdBINCgNrZXkYASABKAlIABITCglzdHJlYW1faWQYAiABKAlIAEIICgZ0YXJnZXQiNwoOR2V0S2V5UmVzcG9uc2USJQoDa2V5GAEgASgLMhgucmVja29uLnYxLkVuY3J5cHRpb25LZXkiNQoPTGlzdEtleXNSZXF1ZXN0Eg4KBnByZWZpeBgBIAEoCRISCgpwYWdlX3Rva2VuGAIgASgJIlMKEExpc3RLZXlzUmVzcG9uc2USJgoEa2V5cxgBIAMoCzIYLnJlY2tvbi52MS5FbmNyeXB0aW9uS2V5EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIeCg9SZW5ld0tleVJlcXVlc3QSCwoDa2V5GAEgASgJIiMKEFJlbmV3S2V5UmVzcG9uc2USDwoHY2hhbmdlZBgBIAEoCCISChBLZXlTdGF0dXNSZXF1ZXN0IsUBChFLZXlTdGF0dXNSZXNwb25zZRIMCgRrZXlzGAEgASgEEhMKC2VyYXNlZF9rZXlzGAIgASgEEh8KF2VyYXN1cmVzX3NpbmNlX3JvdGF0aW9uGAMgASgEEi8KC21hc3Rlcl9rZXlzGAQgAygLMhoucmVja29uLnYxLk1hc3RlcktleVN0YXR1cxIpCglsb2NhdGlvbnMYBSADKAsyFi5yZWNrb24udjEuS2V5TG9jYXRpb24SEAoIcHJvYmxlbXMYBiADKAkicQoPTWFzdGVyS2V5U3RhdHVzEgoKAmlkGAEgASgJEgwKBGZpbGUYAiABKAkSDwoHY3VycmVudBgDIAEoCBIMCgRrZXlzGAQgASgEEhIKCm1pc3Npbmdfb24YBSADKAkSEQoJbmVlZGVkX2J5GAYgAygJIisKC0tleUxvY2F0aW9uEgsKA3VybBgBIAEoCRIPCgdwcm9ibGVtGAIgASgJIiQKFUZvcmdldExvY2F0aW9uUmVxdWVzdBILCgN1cmwYASABKAkiKQoWRm9yZ2V0TG9jYXRpb25SZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIIjwKDEVyYXNlUmVxdWVzdBINCgNrZXkYASABKAlIABITCglzdHJlYW1faWQYAiABKAlIAEIICgZ0YXJnZXQi5AEKDUVyYXNlUmVzcG9uc2USJQoDa2V5GAEgASgLMhgucmVja29uLnYxLkVuY3J5cHRpb25LZXkSDwoHY2hhbmdlZBgCIAEoCBIcCg9yZWFkYWJsZV9ldmVudHMYAyABKAhIAIgBARIYChBiYWNrdXBfbG9jYXRpb25zGAQgASgNEhAKCHJlc3RvcmVkGAUgASgIEisKCXVuY292ZXJlZBgGIAMoCzIYLnJlY2tvbi52MS5VbmNvdmVyZWREYXRhEhAKCGV4YW1pbmVkGAcgASgIQhIKEF9yZWFkYWJsZV9ldmVudHMqqAEKCURhdGFQbGFjZRIaChZEQVRBX1BMQUNFX1VOU1BFQ0lGSUVEEAASFQoRREFUQV9QTEFDRV9FVkVOVFMQARIYChREQVRBX1BMQUNFX1NOQVBTSE9UUxACEhcKE0RBVEFfUExBQ0VfQVJDSElWRVMQAxIVChFEQVRBX1BMQUNFX0NPUElFUxAEEh4KGkRBVEFfUExBQ0VfRlVSVEhFUl9TVFJFQU1TEAUy4gUKBEtleXMSUwoHRW5jcnlwdBIZLnJlY2tvbi52MS5FbmNyeXB0UmVxdWVzdBoaLnJlY2tvbi52MS5FbmNyeXB0UmVzcG9uc2UiEbKFHAlrZXkvd3JpdGW4hRwBEnAKClJlbW92ZVJ1bGUSJi5yZWNrb24udjEuUmVtb3ZlRW5jcnlwdGlvblJ1bGVSZXF1ZXN0GicucmVja29uLnYxLlJlbW92ZUVuY3J5cHRpb25SdWxlUmVzcG9uc2UiEbKFHAlrZXkvd3JpdGW4hRwBEmgKCUxpc3RSdWxlcxIlLnJlY2tvbi52MS5MaXN0RW5jcnlwdGlvblJ1bGVzUmVxdWVzdBomLnJlY2tvbi52MS5MaXN0RW5jcnlwdGlvblJ1bGVzUmVzcG9uc2UiDLKFHAhrZXkvcmVhZBJICgNHZXQSGC5yZWNrb24udjEuR2V0S2V5UmVxdWVzdBoZLnJlY2tvbi52MS5HZXRLZXlSZXNwb25zZSIMsoUcCGtleS9yZWFkEk0KBExpc3QSGi5yZWNrb24udjEuTGlzdEtleXNSZXF1ZXN0GhsucmVja29uLnYxLkxpc3RLZXlzUmVzcG9uc2UiDLKFHAhrZXkvcmVhZBJTCgVSZW5ldxIaLnJlY2tvbi52MS5SZW5ld0tleVJlcXVlc3QaGy5yZWNrb24udjEuUmVuZXdLZXlSZXNwb25zZSIRsoUcCWtleS93cml0ZbiFHAESUQoGU3RhdHVzEhsucmVja29uLnYxLktleVN0YXR1c1JlcXVlc3QaHC5yZWNrb24udjEuS2V5U3RhdHVzUmVzcG9uc2UiDLKFHAhrZXkvcmVhZBJoCg5Gb3JnZXRMb2NhdGlvbhIgLnJlY2tvbi52MS5Gb3JnZXRMb2NhdGlvblJlcXVlc3QaIS5yZWNrb24udjEuRm9yZ2V0TG9jYXRpb25SZXNwb25zZSIRsoUcCWtleS9lcmFzZbiFHAFCOwoNZGV2LnJlY2tvbi52MUIJS2V5c1Byb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_rights]);
+  fileDesc("ChRyZWNrb24vdjEva2V5cy5wcm90bxIJcmVja29uLnYxIk8KDkVuY3J5cHRpb25SdWxlEhMKCXN0cmVhbV9pZBgBIAEoCUgAEhAKBnByZWZpeBgCIAEoCUgAEgsKA2tleRgDIAEoCUIJCgdzdHJlYW1zInEKDUVuY3J5cHRpb25LZXkSDAoEbmFtZRgBIAEoCRIOCgZlcmFzZWQYAiABKAgSFQoNY3JlYXRlZF9hdF91cxgDIAEoBBIUCgxlcmFzZWRfYXRfdXMYBCABKAQSFQoNbWFzdGVyX2tleV9pZBgFIAEoCSI5Cg5FbmNyeXB0UmVxdWVzdBInCgRydWxlGAEgASgLMhkucmVja29uLnYxLkVuY3J5cHRpb25SdWxlImYKD0VuY3J5cHRSZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEhQKDHBsYWluX2V2ZW50cxgCIAEoCBIQCghjb21wbGV0ZRgGIAEoCBIUCgxyZXBsYWNlc19rZXkYByABKAhKBAgDEAYiRwocRXhhbWluZUVuY3J5cHRpb25SdWxlUmVxdWVzdBInCgRydWxlGAEgASgLMhkucmVja29uLnYxLkVuY3J5cHRpb25SdWxlImIKHUV4YW1pbmVFbmNyeXB0aW9uUnVsZVJlc3BvbnNlEisKCXVuY292ZXJlZBgBIAMoCzIYLnJlY2tvbi52MS5VbmNvdmVyZWREYXRhEhQKDHJlcGxhY2VkX2tleRgCIAEoCSJbCg1VbmNvdmVyZWREYXRhEiMKBXBsYWNlGAEgASgOMhQucmVja29uLnYxLkRhdGFQbGFjZRIRCglzdHJlYW1faWQYAiABKAkSEgoKdW5leGFtaW5lZBgDIAEoCCJGChtSZW1vdmVFbmNyeXB0aW9uUnVsZVJlcXVlc3QSJwoEcnVsZRgBIAEoCzIZLnJlY2tvbi52MS5FbmNyeXB0aW9uUnVsZSIvChxSZW1vdmVFbmNyeXB0aW9uUnVsZVJlc3BvbnNlEg8KB2NoYW5nZWQYASABKAgiMAoaTGlzdEVuY3J5cHRpb25SdWxlc1JlcXVlc3QSEgoKcGFnZV90b2tlbhgBIAEoCSJgChtMaXN0RW5jcnlwdGlvblJ1bGVzUmVzcG9uc2USKAoFcnVsZXMYASADKAsyGS5yZWNrb24udjEuRW5jcnlwdGlvblJ1bGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIj0KDUdldEtleVJlcXVlc3QSDQoDa2V5GAEgASgJSAASEwoJc3RyZWFtX2lkGAIgASgJSABCCAoGdGFyZ2V0IjcKDkdldEtleVJlc3BvbnNlEiUKA2tleRgBIAEoCzIYLnJlY2tvbi52MS5FbmNyeXB0aW9uS2V5IjUKD0xpc3RLZXlzUmVxdWVzdBIOCgZwcmVmaXgYASABKAkSEgoKcGFnZV90b2tlbhgCIAEoCSJTChBMaXN0S2V5c1Jlc3BvbnNlEiYKBGtleXMYASADKAsyGC5yZWNrb24udjEuRW5jcnlwdGlvbktleRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiHgoPUmVuZXdLZXlSZXF1ZXN0EgsKA2tleRgBIAEoCSIjChBSZW5ld0tleVJlc3BvbnNlEg8KB2NoYW5nZWQYASABKAgiEgoQS2V5U3RhdHVzUmVxdWVzdCLFAQoRS2V5U3RhdHVzUmVzcG9uc2USDAoEa2V5cxgBIAEoBBITCgtlcmFzZWRfa2V5cxgCIAEoBBIfChdlcmFzdXJlc19zaW5jZV9yb3RhdGlvbhgDIAEoBBIvCgttYXN0ZXJfa2V5cxgEIAMoCzIaLnJlY2tvbi52MS5NYXN0ZXJLZXlTdGF0dXMSKQoJbG9jYXRpb25zGAUgAygLMhYucmVja29uLnYxLktleUxvY2F0aW9uEhAKCHByb2JsZW1zGAYgAygJInEKD01hc3RlcktleVN0YXR1cxIKCgJpZBgBIAEoCRIMCgRmaWxlGAIgASgJEg8KB2N1cnJlbnQYAyABKAgSDAoEa2V5cxgEIAEoBBISCgptaXNzaW5nX29uGAUgAygJEhEKCW5lZWRlZF9ieRgGIAMoCSIrCgtLZXlMb2NhdGlvbhILCgN1cmwYASABKAkSDwoHcHJvYmxlbRgCIAEoCSIkChVGb3JnZXRMb2NhdGlvblJlcXVlc3QSCwoDdXJsGAEgASgJIikKFkZvcmdldExvY2F0aW9uUmVzcG9uc2USDwoHY2hhbmdlZBgBIAEoCCI8CgxFcmFzZVJlcXVlc3QSDQoDa2V5GAEgASgJSAASEwoJc3RyZWFtX2lkGAIgASgJSABCCAoGdGFyZ2V0IuQBCg1FcmFzZVJlc3BvbnNlEiUKA2tleRgBIAEoCzIYLnJlY2tvbi52MS5FbmNyeXB0aW9uS2V5Eg8KB2NoYW5nZWQYAiABKAgSHAoPcmVhZGFibGVfZXZlbnRzGAMgASgISACIAQESGAoQYmFja3VwX2xvY2F0aW9ucxgEIAEoDRIQCghyZXN0b3JlZBgFIAEoCBIrCgl1bmNvdmVyZWQYBiADKAsyGC5yZWNrb24udjEuVW5jb3ZlcmVkRGF0YRIQCghleGFtaW5lZBgHIAEoCEISChBfcmVhZGFibGVfZXZlbnRzKqgBCglEYXRhUGxhY2USGgoWREFUQV9QTEFDRV9VTlNQRUNJRklFRBAAEhUKEURBVEFfUExBQ0VfRVZFTlRTEAESGAoUREFUQV9QTEFDRV9TTkFQU0hPVFMQAhIXChNEQVRBX1BMQUNFX0FSQ0hJVkVTEAMSFQoRREFUQV9QTEFDRV9DT1BJRVMQBBIeChpEQVRBX1BMQUNFX0ZVUlRIRVJfU1RSRUFNUxAFMtMGCgRLZXlzElMKB0VuY3J5cHQSGS5yZWNrb24udjEuRW5jcnlwdFJlcXVlc3QaGi5yZWNrb24udjEuRW5jcnlwdFJlc3BvbnNlIhGyhRwJa2V5L3dyaXRluIUcARJvCgtFeGFtaW5lUnVsZRInLnJlY2tvbi52MS5FeGFtaW5lRW5jcnlwdGlvblJ1bGVSZXF1ZXN0GigucmVja29uLnYxLkV4YW1pbmVFbmNyeXB0aW9uUnVsZVJlc3BvbnNlIg2yhRwJa2V5L3dyaXRlEnAKClJlbW92ZVJ1bGUSJi5yZWNrb24udjEuUmVtb3ZlRW5jcnlwdGlvblJ1bGVSZXF1ZXN0GicucmVja29uLnYxLlJlbW92ZUVuY3J5cHRpb25SdWxlUmVzcG9uc2UiEbKFHAlrZXkvd3JpdGW4hRwBEmgKCUxpc3RSdWxlcxIlLnJlY2tvbi52MS5MaXN0RW5jcnlwdGlvblJ1bGVzUmVxdWVzdBomLnJlY2tvbi52MS5MaXN0RW5jcnlwdGlvblJ1bGVzUmVzcG9uc2UiDLKFHAhrZXkvcmVhZBJICgNHZXQSGC5yZWNrb24udjEuR2V0S2V5UmVxdWVzdBoZLnJlY2tvbi52MS5HZXRLZXlSZXNwb25zZSIMsoUcCGtleS9yZWFkEk0KBExpc3QSGi5yZWNrb24udjEuTGlzdEtleXNSZXF1ZXN0GhsucmVja29uLnYxLkxpc3RLZXlzUmVzcG9uc2UiDLKFHAhrZXkvcmVhZBJTCgVSZW5ldxIaLnJlY2tvbi52MS5SZW5ld0tleVJlcXVlc3QaGy5yZWNrb24udjEuUmVuZXdLZXlSZXNwb25zZSIRsoUcCWtleS93cml0ZbiFHAESUQoGU3RhdHVzEhsucmVja29uLnYxLktleVN0YXR1c1JlcXVlc3QaHC5yZWNrb24udjEuS2V5U3RhdHVzUmVzcG9uc2UiDLKFHAhrZXkvcmVhZBJoCg5Gb3JnZXRMb2NhdGlvbhIgLnJlY2tvbi52MS5Gb3JnZXRMb2NhdGlvblJlcXVlc3QaIS5yZWNrb24udjEuRm9yZ2V0TG9jYXRpb25SZXNwb25zZSIRsoUcCWtleS9lcmFzZbiFHAFCOwoNZGV2LnJlY2tvbi52MUIJS2V5c1Byb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_rights]);
 
 /**
  * Says which key encrypts the new events of streams. The rule for a stream has precedence, then the longest prefix.
@@ -127,33 +127,25 @@ export type EncryptResponse = Message<"reckon.v1.EncryptResponse"> & {
   changed: boolean;
 
   /**
-   * A stream of the rule has data that is not encrypted. No erasure covers such data.
+   * A stream of the rule has data that is not encrypted. No erasure covers such data. `ExamineRule` names it.
    *
    * @generated from field: bool plain_events = 2;
    */
   plainEvents: boolean;
 
   /**
-   * Where that data is, and where more of it may be.
+   * All data of these streams was examined. Nodes before version 0.2.3 examine less, and never set it.
    *
-   * @generated from field: repeated reckon.v1.UncoveredData uncovered = 3;
+   * @generated from field: bool complete = 6;
    */
-  uncovered: UncoveredData[];
+  complete: boolean;
 
   /**
-   * The shared key of the rule that this one has replaced. Earlier data keeps it, but an erasure of this key no longer
-   * examines the streams of the rule. Empty: there is none.
+   * The rule has replaced one with another shared key: see `ExamineEncryptionRuleResponse`.
    *
-   * @generated from field: string replaced_key = 4;
+   * @generated from field: bool replaces_key = 7;
    */
-  replacedKey: string;
-
-  /**
-   * False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
-   *
-   * @generated from field: bool examined = 5;
-   */
-  examined: boolean;
+  replacesKey: boolean;
 };
 
 /**
@@ -162,6 +154,50 @@ export type EncryptResponse = Message<"reckon.v1.EncryptResponse"> & {
  */
 export const EncryptResponseSchema: GenMessage<EncryptResponse> = /*@__PURE__*/
   messageDesc(file_reckon_v1_keys, 3);
+
+/**
+ * @generated from message reckon.v1.ExamineEncryptionRuleRequest
+ */
+export type ExamineEncryptionRuleRequest = Message<"reckon.v1.ExamineEncryptionRuleRequest"> & {
+  /**
+   * @generated from field: reckon.v1.EncryptionRule rule = 1;
+   */
+  rule?: EncryptionRule | undefined;
+};
+
+/**
+ * Describes the message reckon.v1.ExamineEncryptionRuleRequest.
+ * Use `create(ExamineEncryptionRuleRequestSchema)` to create a new message.
+ */
+export const ExamineEncryptionRuleRequestSchema: GenMessage<ExamineEncryptionRuleRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_keys, 4);
+
+/**
+ * @generated from message reckon.v1.ExamineEncryptionRuleResponse
+ */
+export type ExamineEncryptionRuleResponse = Message<"reckon.v1.ExamineEncryptionRuleResponse"> & {
+  /**
+   * The data of the rule's streams that is not encrypted, and where more of it may be.
+   *
+   * @generated from field: repeated reckon.v1.UncoveredData uncovered = 1;
+   */
+  uncovered: UncoveredData[];
+
+  /**
+   * The shared key of the rule that this one would replace. Earlier data keeps it, but an erasure of this key then no
+   * longer examines the streams of the rule. Empty: there is none.
+   *
+   * @generated from field: string replaced_key = 2;
+   */
+  replacedKey: string;
+};
+
+/**
+ * Describes the message reckon.v1.ExamineEncryptionRuleResponse.
+ * Use `create(ExamineEncryptionRuleResponseSchema)` to create a new message.
+ */
+export const ExamineEncryptionRuleResponseSchema: GenMessage<ExamineEncryptionRuleResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_keys, 5);
 
 /**
  * Data of a stream that a rule does not encrypt, or that an erasure has left readable. An answer names at most 20 places,
@@ -195,7 +231,7 @@ export type UncoveredData = Message<"reckon.v1.UncoveredData"> & {
  * Use `create(UncoveredDataSchema)` to create a new message.
  */
 export const UncoveredDataSchema: GenMessage<UncoveredData> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 4);
+  messageDesc(file_reckon_v1_keys, 6);
 
 /**
  * @generated from message reckon.v1.RemoveEncryptionRuleRequest
@@ -214,7 +250,7 @@ export type RemoveEncryptionRuleRequest = Message<"reckon.v1.RemoveEncryptionRul
  * Use `create(RemoveEncryptionRuleRequestSchema)` to create a new message.
  */
 export const RemoveEncryptionRuleRequestSchema: GenMessage<RemoveEncryptionRuleRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 5);
+  messageDesc(file_reckon_v1_keys, 7);
 
 /**
  * @generated from message reckon.v1.RemoveEncryptionRuleResponse
@@ -233,7 +269,7 @@ export type RemoveEncryptionRuleResponse = Message<"reckon.v1.RemoveEncryptionRu
  * Use `create(RemoveEncryptionRuleResponseSchema)` to create a new message.
  */
 export const RemoveEncryptionRuleResponseSchema: GenMessage<RemoveEncryptionRuleResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 6);
+  messageDesc(file_reckon_v1_keys, 8);
 
 /**
  * @generated from message reckon.v1.ListEncryptionRulesRequest
@@ -252,7 +288,7 @@ export type ListEncryptionRulesRequest = Message<"reckon.v1.ListEncryptionRulesR
  * Use `create(ListEncryptionRulesRequestSchema)` to create a new message.
  */
 export const ListEncryptionRulesRequestSchema: GenMessage<ListEncryptionRulesRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 7);
+  messageDesc(file_reckon_v1_keys, 9);
 
 /**
  * @generated from message reckon.v1.ListEncryptionRulesResponse
@@ -276,7 +312,7 @@ export type ListEncryptionRulesResponse = Message<"reckon.v1.ListEncryptionRules
  * Use `create(ListEncryptionRulesResponseSchema)` to create a new message.
  */
 export const ListEncryptionRulesResponseSchema: GenMessage<ListEncryptionRulesResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 8);
+  messageDesc(file_reckon_v1_keys, 10);
 
 /**
  * @generated from message reckon.v1.GetKeyRequest
@@ -309,7 +345,7 @@ export type GetKeyRequest = Message<"reckon.v1.GetKeyRequest"> & {
  * Use `create(GetKeyRequestSchema)` to create a new message.
  */
 export const GetKeyRequestSchema: GenMessage<GetKeyRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 9);
+  messageDesc(file_reckon_v1_keys, 11);
 
 /**
  * @generated from message reckon.v1.GetKeyResponse
@@ -326,7 +362,7 @@ export type GetKeyResponse = Message<"reckon.v1.GetKeyResponse"> & {
  * Use `create(GetKeyResponseSchema)` to create a new message.
  */
 export const GetKeyResponseSchema: GenMessage<GetKeyResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 10);
+  messageDesc(file_reckon_v1_keys, 12);
 
 /**
  * @generated from message reckon.v1.ListKeysRequest
@@ -352,7 +388,7 @@ export type ListKeysRequest = Message<"reckon.v1.ListKeysRequest"> & {
  * Use `create(ListKeysRequestSchema)` to create a new message.
  */
 export const ListKeysRequestSchema: GenMessage<ListKeysRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 11);
+  messageDesc(file_reckon_v1_keys, 13);
 
 /**
  * @generated from message reckon.v1.ListKeysResponse
@@ -376,7 +412,7 @@ export type ListKeysResponse = Message<"reckon.v1.ListKeysResponse"> & {
  * Use `create(ListKeysResponseSchema)` to create a new message.
  */
 export const ListKeysResponseSchema: GenMessage<ListKeysResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 12);
+  messageDesc(file_reckon_v1_keys, 14);
 
 /**
  * @generated from message reckon.v1.RenewKeyRequest
@@ -393,7 +429,7 @@ export type RenewKeyRequest = Message<"reckon.v1.RenewKeyRequest"> & {
  * Use `create(RenewKeyRequestSchema)` to create a new message.
  */
 export const RenewKeyRequestSchema: GenMessage<RenewKeyRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 13);
+  messageDesc(file_reckon_v1_keys, 15);
 
 /**
  * @generated from message reckon.v1.RenewKeyResponse
@@ -412,7 +448,7 @@ export type RenewKeyResponse = Message<"reckon.v1.RenewKeyResponse"> & {
  * Use `create(RenewKeyResponseSchema)` to create a new message.
  */
 export const RenewKeyResponseSchema: GenMessage<RenewKeyResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 14);
+  messageDesc(file_reckon_v1_keys, 16);
 
 /**
  * @generated from message reckon.v1.KeyStatusRequest
@@ -425,7 +461,7 @@ export type KeyStatusRequest = Message<"reckon.v1.KeyStatusRequest"> & {
  * Use `create(KeyStatusRequestSchema)` to create a new message.
  */
 export const KeyStatusRequestSchema: GenMessage<KeyStatusRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 15);
+  messageDesc(file_reckon_v1_keys, 17);
 
 /**
  * @generated from message reckon.v1.KeyStatusResponse
@@ -474,7 +510,7 @@ export type KeyStatusResponse = Message<"reckon.v1.KeyStatusResponse"> & {
  * Use `create(KeyStatusResponseSchema)` to create a new message.
  */
 export const KeyStatusResponseSchema: GenMessage<KeyStatusResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 16);
+  messageDesc(file_reckon_v1_keys, 18);
 
 /**
  * @generated from message reckon.v1.MasterKeyStatus
@@ -528,7 +564,7 @@ export type MasterKeyStatus = Message<"reckon.v1.MasterKeyStatus"> & {
  * Use `create(MasterKeyStatusSchema)` to create a new message.
  */
 export const MasterKeyStatusSchema: GenMessage<MasterKeyStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 17);
+  messageDesc(file_reckon_v1_keys, 19);
 
 /**
  * A backup location with a copy of the key table.
@@ -554,7 +590,7 @@ export type KeyLocation = Message<"reckon.v1.KeyLocation"> & {
  * Use `create(KeyLocationSchema)` to create a new message.
  */
 export const KeyLocationSchema: GenMessage<KeyLocation> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 18);
+  messageDesc(file_reckon_v1_keys, 20);
 
 /**
  * @generated from message reckon.v1.ForgetLocationRequest
@@ -573,7 +609,7 @@ export type ForgetLocationRequest = Message<"reckon.v1.ForgetLocationRequest"> &
  * Use `create(ForgetLocationRequestSchema)` to create a new message.
  */
 export const ForgetLocationRequestSchema: GenMessage<ForgetLocationRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 19);
+  messageDesc(file_reckon_v1_keys, 21);
 
 /**
  * @generated from message reckon.v1.ForgetLocationResponse
@@ -592,7 +628,7 @@ export type ForgetLocationResponse = Message<"reckon.v1.ForgetLocationResponse">
  * Use `create(ForgetLocationResponseSchema)` to create a new message.
  */
 export const ForgetLocationResponseSchema: GenMessage<ForgetLocationResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 20);
+  messageDesc(file_reckon_v1_keys, 22);
 
 /**
  * @generated from message reckon.v1.EraseRequest
@@ -626,7 +662,7 @@ export type EraseRequest = Message<"reckon.v1.EraseRequest"> & {
  * Use `create(EraseRequestSchema)` to create a new message.
  */
 export const EraseRequestSchema: GenMessage<EraseRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 21);
+  messageDesc(file_reckon_v1_keys, 23);
 
 /**
  * @generated from message reckon.v1.EraseResponse
@@ -674,7 +710,7 @@ export type EraseResponse = Message<"reckon.v1.EraseResponse"> & {
   uncovered: UncoveredData[];
 
   /**
-   * As in `EncryptResponse`.
+   * False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
    *
    * @generated from field: bool examined = 7;
    */
@@ -686,7 +722,7 @@ export type EraseResponse = Message<"reckon.v1.EraseResponse"> & {
  * Use `create(EraseResponseSchema)` to create a new message.
  */
 export const EraseResponseSchema: GenMessage<EraseResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_keys, 22);
+  messageDesc(file_reckon_v1_keys, 24);
 
 /**
  * @generated from enum reckon.v1.DataPlace
@@ -753,6 +789,16 @@ export const Keys: GenService<{
     methodKind: "unary";
     input: typeof EncryptRequestSchema;
     output: typeof EncryptResponseSchema;
+  },
+  /**
+   * Names the data that a rule does not cover, before or after `Encrypt`. Changes nothing. Needs version 0.2.3.
+   *
+   * @generated from rpc reckon.v1.Keys.ExamineRule
+   */
+  examineRule: {
+    methodKind: "unary";
+    input: typeof ExamineEncryptionRuleRequestSchema;
+    output: typeof ExamineEncryptionRuleResponseSchema;
   },
   /**
    * Removes a rule. Keys and stored events do not change.
