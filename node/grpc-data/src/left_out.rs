@@ -7,6 +7,7 @@ use reckon_engine::engine::links::LinkState;
 use reckon_engine::engine::{ReadError, Select as _, StateReader};
 use reckon_engine::filter::selector::Selector;
 
+use crate::overtaking::Overtaking;
 use crate::streams::stream_part::removed_below;
 
 /// `None`: every selected event from the start on is delivered. May read files.
@@ -54,6 +55,16 @@ pub(crate) fn left_out_by_follower(
     if let (Some(stream_id), Start::Version(version)) = (selector.stream(), start) {
         let last = reader.stream(stream_id)?.summary().and_then(|it| it.last_version);
         found.future_versions = version.saturating_sub(last.map_or(0, |last| last + 1));
+    }
+    if let (None, Start::Position(position @ 1..), None) = (selector.stream(), start, found.removed)
+    {
+        // A follower with a saved position can have earlier events of a stream that is deleted now. The search above
+        // has reached the position, so there are few notices.
+        let is_selected = |stream_id: &str| !selector.rules_out_stream(stream_id);
+        let mut overtaking = Overtaking::resume(reader, position)?;
+        let lacks =
+            overtaking.check_store(reader, position, &is_selected, selector.candidates())?;
+        found.removed = lacks.then(v1::RemovedEvents::default);
     }
     Ok(unless_empty(found))
 }

@@ -44,7 +44,7 @@ impl Overtaking {
         reader.removals().is_ok_and(|removals| removals == self.removals)
     }
 
-    /// For a call that continues one stream at a time. It begins after the removed versions, so these show no gap.
+    /// For a resumed call of one stream whose start is a time. It begins after the removed versions, which hides them.
     pub fn check_time(
         &mut self,
         reader: &StateReader,

@@ -2,13 +2,14 @@
 //!
 //! If the call breaks, the client reopens it on any node that answers, and continues with the first event that it has
 //! not received. So no event is lost or received twice. The client continues by version if it follows one stream, and
-//! by position otherwise.
+//! by position otherwise. It fails if the store then has another history.
 
 use tonic::{Response, Status, Streaming};
 
 use super::call::read_request;
 use super::channel::NodeChannel;
 use super::error::Error;
+use super::history::ReceivedEvent;
 use super::reopen::{Reopen, Reopened};
 use super::unreported::Unreported;
 use super::{Client, subscriptions};
@@ -26,8 +27,18 @@ impl Client {
             *kind = selector::Kind::All(true);
         }
         let unreported = Unreported::default();
-        let follow =
-            Follow { request, has_begun: false, caught_up: false, unreported: unreported.clone() };
+        let since_us = match request.from.and_then(|from| from.kind) {
+            Some(read_from::Kind::TimeUs(time_us)) => time_us,
+            _ => 0,
+        };
+        let follow = Follow {
+            request,
+            since_us,
+            last: None,
+            has_begun: false,
+            caught_up: false,
+            unreported: unreported.clone(),
+        };
         let mut following = Reopened::new(self.clone(), follow);
         following.unreported = unreported;
         following
@@ -73,6 +84,9 @@ impl Following {
 #[derive(Debug, Clone)]
 struct Follow {
     request: v1::FollowRequest,
+    /// The time of the start, or 0. A call that continues at a position can return earlier events.
+    since_us: u64,
+    last: Option<ReceivedEvent>,
     /// A header has arrived.
     has_begun: bool,
     /// `CaughtUp` was sent, and no event has arrived since.
@@ -115,6 +129,11 @@ impl Reopen for Follow {
             .map(Response::into_inner)
     }
 
+    async fn check_opened(&self, client: &Client) -> Result<(), Error> {
+        let Some(last) = &self.last else { return Ok(()) };
+        last.check_history(client, &self.request).await
+    }
+
     fn handle_message(&mut self, message: Self::Message) -> Option<Followed> {
         match message.message? {
             Message::Header(header) => {
@@ -134,7 +153,7 @@ impl Reopen for Follow {
                 }
                 None
             }
-            Message::Events(v1::EventBatch { events, filter_failures, overtaken, .. }) => {
+            Message::Events(v1::EventBatch { mut events, filter_failures, overtaken, .. }) => {
                 self.unreported.lock().overtaken |= overtaken;
                 // The caller asks for the report after an item, so the next `CaughtUp` must be one.
                 self.caught_up &= !overtaken;
@@ -142,8 +161,10 @@ impl Reopen for Follow {
                 let last = events.last()?;
                 let next = if self.stream().is_some() { last.version } else { last.position } + 1;
                 self.resume_at(next);
-                self.caught_up = false;
-                Some(Followed::Events(events))
+                self.last = Some(ReceivedEvent::of(last));
+                events.retain(|event| event.epoch_us >= self.since_us);
+                self.caught_up &= events.is_empty();
+                (!events.is_empty()).then_some(Followed::Events(events))
             }
             Message::CaughtUp(v1::CaughtUp { next_position, filter_failures }) => {
                 self.unreported.add_failures(filter_failures);

@@ -27,6 +27,7 @@ mod endpoints;
 mod error;
 mod follow;
 mod health;
+mod history;
 mod keys;
 mod links;
 mod log_level;

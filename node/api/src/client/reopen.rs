@@ -6,14 +6,15 @@ use std::task::{Context, Poll};
 
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
+use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
-use super::Client;
 use super::call::within;
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
 use super::unreported::Unreported;
+use super::{Client, Shared};
 
 /// The request of a streaming call without an end.
 pub(super) trait Reopen: Clone + Send + Sync + 'static {
@@ -31,6 +32,11 @@ pub(super) trait Reopen: Clone + Send + Sync + 'static {
         request: Self,
     ) -> impl Future<Output = Result<Streaming<Self::Message>, Status>> + Send;
 
+    /// Checks that a call may continue the earlier ones. The call is open, so a later change of the store breaks it.
+    fn check_opened(&self, _client: &Client) -> impl Future<Output = Result<(), Error>> + Send {
+        std::future::ready(Ok(()))
+    }
+
     /// Records in the request where the next call continues after a message. Returns the item for the caller, if any.
     fn handle_message(&mut self, message: Self::Message) -> Option<Self::Item>;
 }
@@ -45,7 +51,7 @@ pub struct Reopened<T> {
 impl<T: Send + 'static> Reopened<T> {
     /// Opens the first call when the stream is polled.
     pub(super) fn new<R: Reopen<Item = T>>(client: Client, request: R) -> Self {
-        let state = State { client, request, source: None, over: false };
+        let state = State { client, request, source: None, was_open: false, over: false };
         let items = futures::stream::unfold(state, |mut state| async move {
             if state.over {
                 return None;
@@ -78,6 +84,8 @@ struct State<R: Reopen> {
     request: R,
     /// `None`: the call has broken and must be reopened.
     source: Option<(Target, Streaming<R::Message>)>,
+    /// A call has opened, so the token was valid once.
+    was_open: bool,
     /// A permanent error was returned.
     over: bool,
 }
@@ -87,7 +95,8 @@ impl<R: Reopen> State<R> {
         loop {
             if self.source.is_none() {
                 self.request = self.request.clone().prepare(self.client.clone()).await?;
-                self.source = Some(self.open().await?);
+                self.source = Some(self.open_with_valid_token().await?);
+                self.was_open = true;
             }
             let (target, messages) = self.source.as_mut().expect("it was just opened");
             let error = match messages.message().await {
@@ -104,9 +113,27 @@ impl<R: Reopen> State<R> {
         }
     }
 
+    /// A file or function can supply the next token late. That counts as an outage, not as a permanent error.
+    async fn open_with_valid_token(&self) -> Result<(Target, Streaming<R::Message>), Error> {
+        let Shared { options, endpoints, .. } = &*self.client.shared;
+        let (started, deadline, mut attempts) = (Instant::now(), options.deadline, 0);
+        loop {
+            attempts += 1;
+            let error = match self.open().await {
+                Err(error) if self.was_open && endpoints.discard_expired_token(&error) => error,
+                opened => return opened,
+            };
+            if started.elapsed() >= deadline {
+                return Err(Error::GaveUp { deadline, attempts, last: Box::new(error) });
+            }
+            tokio::time::sleep(self.client.delay_after_expiry()).await;
+        }
+    }
+
     /// Opens the call. Retries within the client's deadline.
     async fn open(&self) -> Result<(Target, Streaming<R::Message>), Error> {
-        self.client
+        let opened = self
+            .client
             .until_answered(|target, timeout| {
                 let opening = R::send(target.channel.clone(), self.request.clone());
                 async move {
@@ -114,6 +141,8 @@ impl<R: Reopen> State<R> {
                     Ok((target, messages))
                 }
             })
-            .await
+            .await?;
+        self.request.check_opened(&self.client).await?;
+        Ok(opened)
     }
 }

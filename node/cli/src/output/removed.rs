@@ -25,7 +25,7 @@ pub fn report_removed(
 pub fn describe_removed(removed: v1::RemovedEvents, stream: Option<&str>) -> String {
     let Some(stream) = stream else {
         return "the beginning of streams may have been removed, so this answer may lack events; `reckon streams` \
-                shows the first version of each"
+                shows the first version of each, and the stream `$streams` also deletions"
             .to_owned();
     };
     let v1::RemovedEvents { first_version, deleted, archived } = removed;

@@ -33,7 +33,7 @@ func (c *Client) Follow(ctx context.Context, options *FollowOptions) iter.Seq2[E
 		initial.Stream = ""
 	}
 	return func(yield func(Event, error) bool) {
-		f := following{FollowOptions: initial, client: c, yield: yield}
+		f := following{FollowOptions: initial, client: c, yield: yield, sinceUs: initial.From.message.GetTimeUs()}
 		err := c.reopen(ctx, func() (bool, error) {
 			call, err := open(ctx, markResumed(ctx, f.hasBegun), c, f.start)
 			if err != nil {
@@ -56,6 +56,8 @@ type following struct {
 	client   *Client
 	yield    loopBody
 	hasBegun bool
+	// sinceUs is the time of the start, or 0. A call that continues at a position can return earlier events.
+	sinceUs uint64
 	// last identifies the last delivered event. It is a copy, because the caller may change the event.
 	last eventIdentity
 	// failingSince is the time of the first failure since a message other than a header.
@@ -174,6 +176,9 @@ func (f *following) deliver(ctx context.Context, batch *reckonv1.EventBatch) (bo
 			f.From = At(event.Position + 1)
 		} else {
 			f.From = At(event.Version + 1)
+		}
+		if event.EpochUs < f.sinceUs {
+			continue
 		}
 		if err := ctx.Err(); err != nil || !f.yield(Event{event}, nil) {
 			return false, err

@@ -66,6 +66,12 @@ func TestFollowerContinuesAtTheStartInItsHeader(t *testing.T) {
 	}
 }
 
+func TestFutureStartHoldsAfterAReconnection(t *testing.T) {
+	const events = "events {events {epoch_us: 8} events {version: 1 epoch_us: 9}}"
+	client := scripted(t, follow(t, nil, "header {}"), follow(t, nil, "header {}", events, "caught_up {}"))
+	equal(t, describe(client.Follow(t.Context(), &FollowOptions{From: AtTime(time.UnixMicro(9)), UntilCaughtUp: true})), "1")
+}
+
 func TestReusedStreamIsANewStream(t *testing.T) {
 	const reported = "the events are incomplete: the events below version 2 were removed 2"
 	for _, test := range []struct {

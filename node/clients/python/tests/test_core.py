@@ -217,9 +217,17 @@ def test_follower_outlasts_an_outage(stream, starts, cause, start):
     assert script.time_s > 30
 
 
+def test_future_start_holds_after_a_reconnection():
+    first, end = FollowResponse(header={}), FollowResponse(caught_up={})
+    events = [batch(version, kind=FollowResponse, epoch_us=999_999 + version) for version in (0, 1)]
+    start = datetime.fromisoformat("1970-01-01T00:00:01+00:00")
+    following = Script(first, BROKEN, first, *events, end).store.follow(start=start, until_caught_up=True)
+    assert [event.version for event in following] == [1]
+
+
 def test_follower_beyond_its_stream_is_incomplete():
     script = Script(FollowResponse(header={"left_out": {"future_versions": 2}}))
-    with pytest.raises(reckon.IncompleteError, match="2 versions after the end of the stream"):
+    with pytest.raises(reckon.IncompleteError, match="after the end of the stream; skipped versions: 2"):
         next(script.store.follow("s", start=5))
 
 

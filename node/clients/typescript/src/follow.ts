@@ -47,6 +47,8 @@ export async function* follow<E extends EventBody>(
   const byVersion = stream !== "$all";
   const selector = byVersion ? ({ kind: { case: "stream", value: stream } } as const) : undefined;
   const startFrom = { kind: encodeFrom(from) };
+  // A call that continues at a position can return events before a start in the future.
+  const sinceUs = startFrom.kind.case === "timeUs" ? startFrom.kind.value : 0n;
   const advance = (value: bigint) => {
     if (startFrom.kind.case !== "at" || startFrom.kind.value < value) startFrom.kind = { case: "at", value };
   };
@@ -65,7 +67,7 @@ export async function* follow<E extends EventBody>(
       for (const event of message.value.events) {
         if (connection.isStopped(signal)) return;
         advance((byVersion ? event.version : event.position) + 1n);
-        yield decodeEvent(event);
+        if (event.epochUs >= sinceUs) yield decodeEvent(event);
       }
     } else if (message.case === "caughtUp") {
       report(message.value);

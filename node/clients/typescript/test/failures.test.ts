@@ -235,6 +235,13 @@ test("reopened follower checks its last event", async (t) => {
   }
 });
 
+test("future start holds after a reconnection", async (t) => {
+  const header = message("header", {});
+  const events = message("events", { events: [{ epochUs: 999n }, { version: 1n, epochUs: 1000n }] });
+  const { store } = await scripted(t, follow, [{ answers: [header] }, { answers: [header, events] }]);
+  assert.equal((await store.follow({ from: new Date(1) }).next()).value?.version, 1n);
+});
+
 test("failing follower warns once", async (t) => {
   const header = message("header", {});
   const failing = { answers: [header], error: refusal(status.UNAVAILABLE, "KEY_UNAVAILABLE") };

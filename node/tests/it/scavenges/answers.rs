@@ -43,6 +43,10 @@ async fn answers_report_a_removed_beginning() {
             ("follow --stream gone --until-caught-up", ""),
             ("follow --stream gone --from 0 --until-caught-up", "deleted with the stream"),
             ("follow --stream gone --from 1 --until-caught-up", ""),
+            ("follow --prefix gone --from 5 --until-caught-up", any),
+            ("follow --prefix gone --from 5 --type Other --until-caught-up", ""),
+            ("follow --prefix gone --from 6 --until-caught-up", ""),
+            ("follow --prefix gone --from 0 --until-caught-up", ""),
             ("follow --from 7 --until-caught-up", ""),
             ("follow --until-caught-up", any),
             ("follow --prefix whole --until-caught-up", ""),
@@ -199,4 +203,21 @@ async fn deletion_during_a_broken_connection_is_reported() {
     }
     let empty = reckon_fails(&store.nodes[0], &["aggregate", "--prefix", "a", "--initial", ""]);
     assert!(empty.contains("--initial is empty"), "{empty}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rules_without_a_stream_are_named() {
+    let (store, client) = one_node(&[]).await;
+    append(&client, &["s1", "s64"]).await;
+    let mut patterns: Vec<_> = (0..100).map(|index| format!("s{index}")).collect();
+    let rules: Vec<_> =
+        patterns.iter().map(|it| serde_json::json!({"pattern": it, "max_events": 9})).collect();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, serde_json::json!({"rules": rules}).to_string()).unwrap();
+    let path = file.path().to_str().unwrap();
+    let printed =
+        reckon(&store.nodes[0], &["retention", "set", "--file", path, "--output", "json"]);
+    patterns.retain(|it| it != "s1" && it != "s64");
+    let answer: serde_json::Value = serde_json::from_str(&printed).unwrap();
+    assert_eq!(answer["unmatched_patterns"], serde_json::json!(patterns));
 }

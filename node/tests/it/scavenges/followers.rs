@@ -94,3 +94,17 @@ async fn idle_follower_advances_past_other_events() {
         append(&client, "other", vec![event("Other", r#"{"n":1}"#)]).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn future_start_holds_after_a_reconnection() {
+    let (mut store, client) = one_node(&[]).await;
+    let from = Some(v1::ReadFrom { kind: Some(v1::read_from::Kind::TimeUs(1 << 52)) });
+    let mut following = client.follow(v1::FollowRequest { from, ..Default::default() });
+    catch_up(&mut following).await;
+    store.nodes[0].kill();
+    store.nodes[0].start();
+    append(&client, "a", vec![event("Early", "{}"), event("Early", "{}")]).await;
+    // The removal causes another `CaughtUp`, which ends the test.
+    reckon(&store.nodes[0], &["stream", "truncate", "a", "--before", "1"]);
+    assert!(matches!(following.next().await, Some(Ok(Followed::CaughtUp { .. }))));
+}

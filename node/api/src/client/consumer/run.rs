@@ -114,10 +114,11 @@ where
 
     pub async fn run(mut self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
         let mut shutdown = pin!(shutdown.fuse());
-        let mut wait = Duration::ZERO;
+        let (mut wait, mut has_begun) = (Duration::ZERO, false);
         while !self.is_finished() {
             let Some(opened) = self.open(wait, shutdown.as_mut()).await else { break };
             let was_open = opened.is_ok();
+            has_begun |= was_open;
             let error = match opened {
                 Ok(mut call) => {
                     self.handle_opened(call.opened());
@@ -132,11 +133,14 @@ where
                 Err(error) => error,
             };
             self.discard_call_state();
-            if was_open && self.client.shared.endpoints.discard_expired_token(&error) {
+            // A file or function can supply the next token late.
+            let awaits_token =
+                has_begun && self.client.shared.endpoints.discard_expired_token(&error);
+            if was_open && awaits_token {
                 wait = self.client.delay_after_expiry();
                 continue;
             }
-            if !error.retryable() {
+            if !error.retryable() && !awaits_token {
                 self.drain(None).await;
                 return Err(error);
             }

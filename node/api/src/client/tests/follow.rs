@@ -55,7 +55,7 @@ async fn follower_of_one_stream_resumes_by_version() {
     let request = v1::FollowRequest { selector: Some(stream("b")), ..v1::FollowRequest::default() };
     let mut following = client.follow(request);
     assert_eq!(until_caught_up(&mut following).await, ((4..8).collect(), 8));
-    assert_eq!(second.calls().last().unwrap(), "follow from Some(At(2))");
+    assert_eq!(second.calls(), ["follow from Some(At(2))", "follow from Some(At(1))"]);
 }
 
 #[tokio::test]
@@ -138,4 +138,19 @@ async fn refused_follower_ends_with_its_reason() {
     let error = following.next().await.unwrap().unwrap_err();
     assert_eq!(error.reason(), Some(Reason::InvalidSelector));
     assert!(following.next().await.is_none());
+}
+
+#[tokio::test]
+async fn follower_fails_on_another_history() {
+    for events_after_restore in [1, 3] {
+        let (original, restored) = (one([]).await, one([]).await);
+        fill(&client(&[&original]), &["a"], 2).await;
+        fill(&client(&[&restored]), &["a"], events_after_restore).await;
+        let mut following = client(&[&original, &restored]).follow(v1::FollowRequest::default());
+        assert_eq!(until_caught_up(&mut following).await.0, [0, 1]);
+        original.break_off();
+        let error = following.next().await.unwrap().unwrap_err().to_string();
+        assert!(error.contains("lacks the received event a@1"), "{error}");
+        assert!(following.next().await.is_none());
+    }
 }

@@ -198,3 +198,13 @@ async fn streams_continue_with_a_new_token() {
     assert_eq!(seen, read);
     assert_eq!(server.tokens(), ["Bearer t0", "Bearer t1", "Bearer t2", "Bearer t3"]);
 }
+
+#[tokio::test]
+async fn follower_waits_for_a_late_token() {
+    for (token, is_renewed) in [(numbered(), true), (Token::fixed("t").unwrap(), false)] {
+        let server = one([Act::ExpireAfter(0)]).await;
+        server.script(vec![refuse(Reason::Expired); 4]);
+        let mut following = with_token(&server, token).await.follow(v1::FollowRequest::default());
+        assert_eq!(following.next().await.unwrap().is_ok(), is_renewed);
+    }
+}

@@ -211,6 +211,8 @@ class Following(Events):
         self._stop = stop
         self._on_caught_up = on_caught_up
         self._is_stream = request.HasField("selector")
+        # A call that continues at a position can return events before a start in the future.
+        self._since_us = request.start_from.time_us
         self._has_begun = False
         self._has_warned = False
         self._last: Event | None = None
@@ -261,7 +263,8 @@ class Following(Events):
         self._report_message(message.events)
         for event in message.events.events:
             self._last = Event(event)
-            self._ready.append(self._last)
+            if event.epoch_us >= self._since_us:
+                self._ready.append(self._last)
             start.at = (event.version if self._is_stream else event.position) + 1
         if message.HasField("caught_up"):
             self._report_message(message.caught_up)

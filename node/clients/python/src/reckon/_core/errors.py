@@ -135,9 +135,9 @@ class IncompleteError(ReckonError):
         if failures := self.filter_failures:
             return f"the filter failed for {failures.events} events, first at position {failures.first_position}"
         if self.future_positions:
-            return f"the start is {self.future_positions} positions after the end of the store; these are skipped"
+            return f"the start is after the end of the store; skipped positions: {self.future_positions}"
         if self.future_versions:
-            return f"the start is {self.future_versions} versions after the end of the stream; these are skipped"
+            return f"the start is after the end of the stream; skipped versions: {self.future_versions}"
         if self.overtaken:
             return "events were removed during the call"
         return f"the data of the event at position {self.erased_position} is erased"
