@@ -305,6 +305,8 @@ impl Channels {
         let endpoint = Endpoint::from(endpoint_uri(address)?)
             .http2_keep_alive_interval(self.keepalive_interval)
             .keep_alive_timeout(self.keepalive_interval)
+            // The maximum of HTTP/2, so that unread calls block no other. Each call has its own window of 2 MiB.
+            .initial_connection_window_size(i32::MAX.cast_unsigned())
             .keep_alive_while_idle(true);
         let timeout = self.connect_timeout;
         let connector = Connector::new(self.resolver.clone(), timeout);

@@ -46,7 +46,8 @@ impl ReceivedEvent {
             consistency: Some(v1::Consistency { kind: Some(kind) }),
             ..Default::default()
         };
-        let fits = client.call(request, |channel, request| async move {
+        // The first page can be large.
+        let fits = client.call_long(request, |channel, request| async move {
             let call =
                 subscriptions(channel).follow(read_request(request.into_inner(), true)).await?;
             self.fits_answer(call.into_inner()).await.map(Response::new)

@@ -4,8 +4,9 @@ mod show;
 
 use clap::Subcommand;
 use futures::TryStreamExt as _;
-use reckon_api::{Client, client, v1};
+use reckon_api::{Client, Reason, client, v1};
 use serde_json::json;
+use tonic::Code;
 
 use crate::arguments::names::literal_wildcard;
 use crate::failure::Failure;
@@ -187,8 +188,11 @@ async fn encrypt(
     };
     let (replaced_key, is_supported) = match examine().await {
         Ok(before) => (before.replaced_key, true),
-        // An older node does not have the call. `Encrypt` repeats any other refusal.
-        Err(client::Error::Refused { .. }) => (String::new(), false),
+        // An older node does not have the call.
+        Err(
+            client::Error::Refused { code: Code::Unimplemented, .. }
+            | client::Error::Refused { reason: Some(Reason::FeatureLevel), .. },
+        ) => (String::new(), false),
         Err(error) => return Err(error.into()),
     };
     let v1::EncryptResponse { changed, plain_events, complete, .. } =
