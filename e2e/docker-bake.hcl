@@ -12,7 +12,7 @@ variable "REGISTRY" {
 }
 
 variable "VERSION" {
-  default = "0.2.3"
+  default = "0.2.4"
 }
 
 group "default" {

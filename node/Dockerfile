@@ -1,8 +1,8 @@
 # syntax=docker/dockerfile:1
 # The image of a node: the static programs `reckon-node` and `reckon`, and the certificate authorities that they trust.
 #
-#   docker buildx build --platform linux/amd64,linux/arm64 --file node/Dockerfile --tag reckon.dev/node:0.2.3 .
-#   docker run --publish 127.0.0.1:7430:7430 reckon.dev/node:0.2.3 dev
+#   docker buildx build --platform linux/amd64,linux/arm64 --file node/Dockerfile --tag reckon.dev/node:0.2.4 .
+#   docker run --publish 127.0.0.1:7430:7430 reckon.dev/node:0.2.4 dev
 #
 # `e2e/docker-bake.hcl` builds this image and that of the operator with one command, and `cargo images` without Docker.
 # The compiler runs on the platform of the build machine and cross-compiles, which is many times faster than emulation.
