@@ -12,6 +12,14 @@ use crate::scenario::Scenario;
 /// The default number of seeds. They are new in each run, since fixed bugs have their own tests.
 const SEEDS: u64 = 100;
 
+/// A part that only some seeds have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Only {
+    /// Links, schemas, archives, erasure and imports.
+    Data,
+    Liveness,
+}
+
 /// How to run seeds.
 #[derive(Debug, Clone)]
 pub struct Arguments {
@@ -21,8 +29,8 @@ pub struct Arguments {
     pub seed: Option<u64>,
     /// The first seed. By default it depends on the time.
     pub from: Option<u64>,
-    /// Whether to skip the seeds without links, schemas, archives, erasure and imports.
-    pub only_data: bool,
+    /// Skips the seeds without this part.
+    pub only: Option<Only>,
     /// Simulated seconds with faults. By default the seed decides.
     pub seconds: Option<u64>,
     /// The number of parallel processes.
@@ -44,7 +52,7 @@ impl Arguments {
             seeds: SEEDS,
             seed: None,
             from: None,
-            only_data: false,
+            only: None,
             seconds: None,
             jobs: 2,
             bug: None,
@@ -69,7 +77,8 @@ impl Arguments {
                 "--seconds" => own.seconds = Some(next()?.parse()?),
                 "--jobs" => own.jobs = next()?.parse()?,
                 "--bug" => own.bug = Some(next()?.parse()?),
-                "--only-data" => own.only_data = true,
+                "--only-data" => own.only = Some(Only::Data),
+                "--only-liveness" => own.only = Some(Only::Liveness),
                 "--trace" => own.trace = true,
                 "--here" => own.here = true,
                 _ => others.push(word),
@@ -78,8 +87,8 @@ impl Arguments {
         if own.jobs == 0 || own.seeds == 0 {
             bail!("--jobs is {}, --seeds is {}: both must be at least 1", own.jobs, own.seeds);
         }
-        if own.only_data && own.bug.is_some() {
-            bail!("--only-data cannot be combined with --bug: such runs do not use these features");
+        if own.only.is_some() && own.bug.is_some() {
+            bail!("--bug selects its own seeds: omit --only-data and --only-liveness");
         }
         Ok((own, libtest_mimic::Arguments::from_iter(others)))
     }
@@ -128,7 +137,11 @@ impl Arguments {
         let first = self.from.unwrap_or_else(|| {
             first_seed(std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
         });
-        let is_wanted = |seed: &u64| !self.only_data || self.scenario(*seed).data.is_some();
+        let is_wanted = |seed: &u64| match self.only {
+            None => true,
+            Some(Only::Data) => self.scenario(*seed).data.is_some(),
+            Some(Only::Liveness) => self.scenario(*seed).liveness.is_some(),
+        };
         (first..).filter(is_wanted).take(self.seeds as usize).collect()
     }
 }

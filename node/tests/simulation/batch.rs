@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use libtest_mimic::Failed;
 use parking_lot::Mutex;
 
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, Only};
 use crate::data::Effect;
 use crate::delivery::Counts;
 use crate::one::{REPORT, print_line};
@@ -49,13 +49,13 @@ pub fn run(arguments: &Arguments) -> Result<(), Failed> {
     }
     totals.print();
     if totals.failed.is_empty() {
-        if seeds.len() >= EFFECT_SEEDS_MIN && totals.expired == 0 {
+        let needs_effects =
+            seeds.len() >= EFFECT_SEEDS_MIN && arguments.only != Some(Only::Liveness);
+        if needs_effects && totals.expired == 0 {
             return Err("retention rules removed no event in any seed".into());
         }
         let missing = Effect::ALL.into_iter().find(|(effect, _)| totals.count_of(*effect) == 0);
-        if seeds.len() >= EFFECT_SEEDS_MIN
-            && let Some((_, name)) = missing
-        {
+        if needs_effects && let Some((_, name)) = missing {
             return Err(format!("no seed had {name}").into());
         }
         return Ok(());

@@ -17,6 +17,9 @@
 //! | `refresh-lost` | a subscription change is not passed to delivery when its caller has disconnected | `all-is-delivered` |
 //! | `page-cache-trusted` | a restarted log counts what a failed sync had lost | `nodes-live`, `all-is-delivered` |
 //! | `seal-refused` | followers at their memory limit also refuse the log entry that seals and frees memory | `serves-again` |
+//! | `leader-without-quorum-sends` | a leader without a quorum keeps sending heartbeats, which prevent an election | `appends-advance` |
+//! | `hanging-disk-ignored` | a node whose disk hangs keeps its leadership and its streams | `appends-advance`, `followers-advance` |
+//! | `streams-stay-open` | a node that cannot advance does not end its streams | `followers-advance`, `consumers-advance` |
 //! | `node-id-reused` | a node with an emptied volume keeps its old node id | `serves-again`, `linearizable`, `real-time-order`; in a debug build also `no-panic`, `nodes-live` |
 
 use std::str::FromStr;
@@ -24,6 +27,8 @@ use std::str::FromStr;
 use anyhow::bail;
 
 use crate::faults::Fault;
+use crate::liveness::outage::PermanentFault;
+use crate::losses::Loss;
 
 /// A known bug that can be planted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,10 +46,13 @@ pub enum Bug {
     RefreshLost,
     PageCacheTrusted,
     SealRefused,
+    LeaderWithoutQuorumSends,
+    HangingDiskIgnored,
+    StreamsStayOpen,
 }
 
 impl Bug {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 16] = [
         Self::AckBeforeFsync,
         Self::VoteBehindLog,
         Self::PurgeMarkLost,
@@ -58,6 +66,9 @@ impl Bug {
         Self::RefreshLost,
         Self::PageCacheTrusted,
         Self::SealRefused,
+        Self::LeaderWithoutQuorumSends,
+        Self::HangingDiskIgnored,
+        Self::StreamsStayOpen,
     ];
 
     /// The name on the command line.
@@ -76,6 +87,9 @@ impl Bug {
             Self::RefreshLost => "refresh-lost",
             Self::PageCacheTrusted => "page-cache-trusted",
             Self::SealRefused => "seal-refused",
+            Self::LeaderWithoutQuorumSends => "leader-without-quorum-sends",
+            Self::HangingDiskIgnored => "hanging-disk-ignored",
+            Self::StreamsStayOpen => "streams-stay-open",
         }
     }
 
@@ -94,7 +108,20 @@ impl Bug {
             | Self::WakeForgotten
             | Self::RetryOvertaken
             | Self::RefreshLost
-            | Self::SealRefused => None,
+            | Self::SealRefused
+            | Self::LeaderWithoutQuorumSends
+            | Self::HangingDiskIgnored
+            | Self::StreamsStayOpen => None,
+        }
+    }
+
+    /// The permanent fault that reveals the bug. `None`: runs with the bug have no liveness phase.
+    pub const fn revealing_outage(self) -> Option<PermanentFault> {
+        match self {
+            Self::LeaderWithoutQuorumSends => Some(PermanentFault::Outgoing(Loss::Answers)),
+            Self::HangingDiskIgnored => Some(PermanentFault::HangingDisk),
+            Self::StreamsStayOpen => Some(PermanentFault::Partition),
+            _ => None,
         }
     }
 
@@ -117,6 +144,9 @@ impl Bug {
                 Self::RefreshLost => Planted::RefreshLost,
                 Self::PageCacheTrusted => Planted::PageCacheTrusted,
                 Self::SealRefused => Planted::SealRefused,
+                Self::LeaderWithoutQuorumSends => Planted::LeaderWithoutQuorumSends,
+                Self::HangingDiskIgnored => Planted::HangingDiskIgnored,
+                Self::StreamsStayOpen => Planted::StreamsStayOpen,
             };
             planted::plant(planted);
             true

@@ -39,7 +39,8 @@ pub struct Client {
 }
 
 /// The result of one attempt.
-enum Answer {
+#[derive(Debug)]
+pub enum Answer {
     Certain(Outcome),
     /// The request must be retried. `true`: this attempt may have taken effect.
     Retry(bool),
@@ -101,7 +102,8 @@ impl Client {
     }
 }
 
-async fn send(channel: Channel, action: &Action) -> Answer {
+/// Makes one attempt.
+pub async fn send(channel: Channel, action: &Action) -> Answer {
     if let Action::Scavenge { stream, before } = action {
         let scavenged = scavenge(channel, stream, *before).await;
         return scavenged.map_or_else(|status| refused(&status), Answer::Certain);
@@ -197,6 +199,7 @@ fn with_timeout<T>(message: T) -> Request<T> {
 
 /// Decides whether a refusal is the certain outcome or the request must be retried.
 fn refused(status: &Status) -> Answer {
+    tracing::debug!(status = status.message(), "an attempt failed");
     let Some(reason) = Reason::of(status) else { return Answer::Retry(true) };
     match reason {
         Reason::WrongExpectedVersion

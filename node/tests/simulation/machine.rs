@@ -40,6 +40,7 @@ use uuid::Uuid;
 
 use crate::bugs::Bug;
 use crate::log_disk::VolumeDisk;
+use crate::losses::Losses;
 use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedDial, listen};
 use crate::scenario::Scenario;
 use crate::trace::{self, Kind};
@@ -96,12 +97,17 @@ pub struct DiskDelays {
     rng: StdRng,
     pub least_us: u64,
     pub most_us: u64,
+    /// The simulated time before which no operation of the log ends.
+    pub log_hangs_until: Duration,
+    /// The same for all other files.
+    pub files_hang_until: Duration,
 }
 
 impl DiskDelays {
-    /// A random delay between `least_us` and `most_us`.
-    fn random_delay(&mut self) -> Duration {
-        Duration::from_micros(self.rng.random_range(self.least_us..=self.most_us))
+    /// A random delay between `least_us` and `most_us`, after the end of a hang.
+    fn random_delay(&mut self, hangs_until: fn(&Self) -> Duration) -> Duration {
+        let hang = hangs_until(self).saturating_sub(turmoil::sim_elapsed().unwrap_or_default());
+        hang + Duration::from_micros(self.rng.random_range(self.least_us..=self.most_us))
     }
 }
 
@@ -124,6 +130,7 @@ pub struct Machine {
     starts: u64,
     clock_offset_us: i64,
     pub disk_delays: Arc<Mutex<DiskDelays>>,
+    pub losses: Losses,
     /// The running node, or the last one that ran.
     pub node: Option<Node>,
     pub stop: CancellationToken,
@@ -192,7 +199,13 @@ impl Machines {
     /// Adds a machine with an empty volume.
     pub fn add(&self, name: &str, seed: u64, clock_offset_us: i64) {
         let (least_us, most_us) = self.disk_us;
-        let disk_delays = DiskDelays { rng: StdRng::seed_from_u64(seed), least_us, most_us };
+        let disk_delays = DiskDelays {
+            rng: StdRng::seed_from_u64(seed),
+            least_us,
+            most_us,
+            log_hangs_until: Duration::ZERO,
+            files_hang_until: Duration::ZERO,
+        };
         let machine = Machine {
             name: name.to_owned(),
             volume: FaultyVolume::default(),
@@ -200,6 +213,7 @@ impl Machines {
             starts: 0,
             clock_offset_us,
             disk_delays: Arc::new(Mutex::new(disk_delays)),
+            losses: Losses::default(),
             node: None,
             stop: CancellationToken::new(),
             seed,
@@ -418,6 +432,21 @@ impl Machine {
         self.node.as_ref().and_then(Node::member).is_some_and(|member| member.leads())
     }
 
+    /// The term of the node's durable vote; 0: none.
+    pub fn term(&self) -> u64 {
+        self.node.as_ref().and_then(Node::member).map_or(0, |member| member.log().vote_term())
+    }
+
+    /// The index of the next log entry that the node applies.
+    pub fn next_index(&self) -> u64 {
+        self.node.as_ref().and_then(Node::member).map_or(0, |it| it.applied().borrow().next_index)
+    }
+
+    /// Whether the node is ready.
+    pub fn is_ready(&self) -> bool {
+        self.node.as_ref().is_some_and(|node| node.ready().is_ok())
+    }
+
     fn options(&self, expect: usize, founders: usize) -> anyhow::Result<node::Options> {
         let seed = self.seed.wrapping_add(self.starts.wrapping_mul(0x9e37_79b9));
         let environment = self.environment(seed);
@@ -441,7 +470,7 @@ impl Machine {
                     file_bytes: LOG_FILE_BYTES,
                     // Small, so that replication and apply also read files.
                     cache_bytes: 4 << 10,
-                    offload: environment.offload.clone(),
+                    offload: self.offload(|disk| disk.log_hangs_until),
                     ..log::Options::default()
                 },
                 // The log below a checkpoint is purged, so that members that were offline need a snapshot installation.
@@ -494,6 +523,11 @@ impl Machine {
         })
     }
 
+    fn offload(&self, hangs_until: fn(&DiskDelays) -> Duration) -> Offload {
+        let disk_delays = Arc::clone(&self.disk_delays);
+        Offload::paced(Arc::new(move || disk_delays.lock().random_delay(hangs_until)))
+    }
+
     fn environment(&self, seed: u64) -> Environment {
         let offset = self.clock_offset_us;
         let clock = move || {
@@ -503,7 +537,6 @@ impl Machine {
         };
         let ids = Mutex::new(StdRng::seed_from_u64(seed ^ 0x1d5));
         let secrets = Mutex::new(StdRng::seed_from_u64(seed ^ 0x5ec));
-        let disk_delays = Arc::clone(&self.disk_delays);
         Environment {
             clock: Arc::new(clock),
             new_id: Arc::new(move || {
@@ -511,8 +544,8 @@ impl Machine {
                 let random: [u8; 10] = ids.lock().random();
                 uuid::Builder::from_unix_timestamp_millis(millis, &random).into_uuid()
             }),
-            dial: Arc::new(SimulatedDial::new(self.name.clone())),
-            offload: Offload::paced(Arc::new(move || disk_delays.lock().random_delay())),
+            dial: Arc::new(SimulatedDial::with_losses(&self.name, Arc::clone(&self.losses))),
+            offload: self.offload(|disk| disk.files_hang_until),
             memory: Arc::new(ConstantMemory),
             keyring: self.keyring.clone(),
             random: Arc::new(move |bytes: &mut [u8]| bytes.fill_with(|| secrets.lock().random())),

@@ -10,11 +10,13 @@
 //! - `scenario` draws the parameters of the run from the seed.
 //! - `world` replaces the clock and the randomness of the process.
 //! - `run` steps the simulation.
-//! - `machine` is a node with its volume, and `network` connects the machines.
+//! - `machine` is a node with its volume, and `network` connects the machines, with the `losses` of calls.
 //! - `operator`, `client`, `workload`, `snapshots` and `retention` send requests. `delivery` receives events.
 //! - `data` uses and checks links, schemas, archives, erasure and imports, in a third of the seeds. `-- --only-data`
 //!   runs only those.
 //! - `nemesis` injects the faults of `faults`.
+//! - `liveness` then makes the faults of a minority permanent and requires progress, in a sixth of the seeds.
+//!   `-- --only-liveness` runs only those.
 //! - `history` records the requests and their outcomes, and `checks` verifies them.
 
 mod arguments;
@@ -26,7 +28,9 @@ mod data;
 mod delivery;
 mod faults;
 mod history;
+mod liveness;
 mod log_disk;
+mod losses;
 mod machine;
 mod nemesis;
 mod network;

@@ -235,6 +235,12 @@ impl Nemesis {
                 self.operator.add_task(Task::AddVoter(spare));
             }
             Fault::VolumeLoss => return self.lose_volume(sim, now, victim),
+            // These faults may take effect as late as the liveness phase, whose majority must be healthy.
+            Fault::Damage | Fault::DiskError | Fault::FailedSync
+                if self.scenario.liveness.is_some() =>
+            {
+                return false;
+            }
             Fault::Damage => return self.damage_sealed_file(),
             Fault::DiskError => self.break_disk(now, victim),
             Fault::FailedSync => self.fail_sync(now, victim),

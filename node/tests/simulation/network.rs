@@ -4,17 +4,18 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures::Stream;
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use reckon_node::environment::Dial;
+use reckon_node::limits;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint};
 use turmoil::net::{TcpListener, TcpStream};
 
+use crate::losses::{LossFilter, Losses};
 use crate::trace::{self, Kind};
 
 /// The port of a node's client service.
@@ -26,47 +27,57 @@ pub const PEER_PORT: u16 = 7002;
 #[derive(Debug, Clone)]
 pub struct SimulatedDial {
     host: String,
+    losses: Option<Losses>,
 }
 
 impl SimulatedDial {
     /// Connections from this host.
     pub fn new(host: impl Into<String>) -> Self {
-        Self { host: host.into() }
+        Self { host: host.into(), losses: None }
+    }
+
+    /// Connections from a node, whose calls may have losses.
+    pub fn with_losses(host: &str, losses: Losses) -> Self {
+        Self { host: host.to_owned(), losses: Some(losses) }
     }
 
     /// A channel to the client port of a node.
     pub fn client_port(&self, node: &str) -> Channel {
-        let uri = format!("http://{node}:{CLIENT_PORT}");
-        self.dial(Endpoint::from_shared(uri).expect("a host's name is a valid authority"))
+        let own = self.clone();
+        let connect = tower::service_fn(move |uri| own.clone().connect(uri));
+        client_endpoint(node).connect_with_connector_lazy(connect)
     }
 
-    /// A channel for calls that stay open. Keep-alive messages detect a lost connection while the client waits.
+    /// A channel for calls that stay open. It detects a lost connection as fast as the client in `reckon-api`.
     pub fn keep_alive_channel(&self, node: &str) -> Channel {
-        let uri = format!("http://{node}:{CLIENT_PORT}");
-        let endpoint = Endpoint::from_shared(uri).expect("a host's name is a valid authority");
-        let endpoint = endpoint
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE)
-            .keep_alive_while_idle(true);
-        self.dial(endpoint)
+        self.dial(client_endpoint(node))
+    }
+
+    async fn connect(self, uri: http::Uri) -> io::Result<TokioIo<Socket>> {
+        let Self { host, losses } = self;
+        let to = uri.host().zip(uri.port_u16()).ok_or(io::ErrorKind::InvalidInput)?;
+        let socket = match TcpStream::connect(to).await {
+            // turmoil refuses a connection across a partition, which would tell the caller that its peer is down.
+            Err(_) if losses.as_ref().is_some_and(|it| it.lock().contains_key(to.0)) => {
+                tokio::time::sleep(limits::PEER_CONNECT_TIMEOUT).await;
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            connected => connected?,
+        };
+        let filter = losses.map(|losses| LossFilter::new(losses, to.0));
+        Ok(TokioIo::new(Socket { socket, host, filter }))
     }
 }
 
-/// The default of the client in `reckon-api`.
-const KEEP_ALIVE: Duration = Duration::from_millis(500);
+fn client_endpoint(node: &str) -> Endpoint {
+    Endpoint::from_shared(format!("http://{node}:{CLIENT_PORT}"))
+        .expect("a host's name is a valid authority")
+}
 
 impl Dial for SimulatedDial {
     fn dial(&self, endpoint: Endpoint) -> Channel {
-        let own = self.host.clone();
-        let connect = tower::service_fn(move |uri: http::Uri| {
-            let host = own.clone();
-            async move {
-                let to = uri.host().zip(uri.port_u16()).ok_or(io::ErrorKind::InvalidInput)?;
-                let socket = TcpStream::connect(to).await?;
-                Ok::<_, io::Error>(TokioIo::new(Socket { socket, host }))
-            }
-        });
-        endpoint.connect_with_connector_lazy(connect)
+        let own = self.clone();
+        limits::PEER_KEEP_ALIVE.channel(&endpoint, move |uri| own.clone().connect(uri))
     }
 
     fn reach(&self, address: &str) -> BoxFuture<'static, io::Result<()>> {
@@ -83,7 +94,7 @@ pub async fn listen(
     let listener = TcpListener::bind((IpAddr::V4(Ipv4Addr::UNSPECIFIED), port)).await?;
     Ok(futures::stream::unfold((listener, host.to_owned()), |(listener, host)| async move {
         let accepted = listener.accept().await.map(|(socket, _)| socket);
-        let socket = accepted.map(|socket| Socket { socket, host: host.clone() });
+        let socket = accepted.map(|socket| Socket { socket, host: host.clone(), filter: None });
         Some((socket, (listener, host)))
     }))
 }
@@ -93,6 +104,7 @@ pub async fn listen(
 pub struct Socket {
     socket: TcpStream,
     host: String,
+    filter: Option<LossFilter>,
 }
 
 impl Connected for Socket {
@@ -107,7 +119,11 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_read(context, buffer)
+        let Self { socket, filter, .. } = &mut *self;
+        match filter {
+            Some(filter) => filter.poll_read(socket, context, buffer),
+            None => Pin::new(socket).poll_read(context, buffer),
+        }
     }
 }
 
@@ -117,6 +133,11 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        if let Some(filter) = &mut self.filter
+            && filter.loses_write()?
+        {
+            return Poll::Ready(Ok(bytes.len()));
+        }
         let written = Pin::new(&mut self.socket).poll_write(context, bytes);
         if let Poll::Ready(Ok(count)) = &written {
             let at = turmoil::sim_elapsed().unwrap_or_default();

@@ -31,6 +31,8 @@ pub enum Task {
     AddVoter(String),
     /// Remove the member that has the name of this node but another volume.
     Remove(String),
+    /// Remove the member that runs on this node.
+    RemoveRunning(String),
     /// Transfer the leadership to another member.
     Transfer,
     /// Request a checkpoint.
@@ -103,7 +105,11 @@ impl Operator {
                 Ok(status.activated && count >= *voters)
             }
             Task::AddVoter(node) => self.add_voter(dial, node).await,
-            Task::Remove(node) => self.remove(dial, node).await,
+            Task::Remove(node) => {
+                let volume_id = status(dial, node).await?.volume_id;
+                self.remove(dial, |it| it.name == *node && it.volume_id != volume_id).await
+            }
+            Task::RemoveRunning(node) => self.remove(dial, |it| it.name == *node).await,
             Task::Transfer => {
                 let request = v1::TransferLeaderRequest { to_node_id: 0 };
                 self.call_any_node(dial, |mut client| {
@@ -198,18 +204,18 @@ impl Operator {
         }
     }
 
-    async fn remove(&self, dial: &SimulatedDial, node: &str) -> Result<bool, Status> {
-        let volume_id = status(dial, node).await?.volume_id;
+    async fn remove(
+        &self,
+        dial: &SimulatedDial,
+        is_gone: impl Fn(&&v1::Member) -> bool,
+    ) -> Result<bool, Status> {
         let members = self.members(dial).await?;
         let membership = members.membership.unwrap_or_default();
         let seen = Some(v1::MembershipToken {
             log_term: membership.log_term,
             log_index: membership.log_index,
         });
-        let gone = membership
-            .members
-            .iter()
-            .find(|member| member.name == node && member.volume_id != volume_id);
+        let gone = membership.members.iter().find(is_gone);
         let Some(gone) = gone else { return Ok(true) };
         if gone.node_id == members.leader_id {
             let request = v1::TransferLeaderRequest { to_node_id: 0 };

@@ -35,7 +35,7 @@ const TICK: Duration = Duration::from_millis(2);
 /// Simulated time within which a store must be activated after the start of its nodes.
 const FOUNDING_MAX: Duration = Duration::from_mins(1);
 /// Simulated time within which a store must serve and finish all operator tasks after the last fault.
-const RECOVERY_MAX: Duration = Duration::from_mins(1);
+pub const RECOVERY_MAX: Duration = Duration::from_mins(1);
 /// How often the volumes are searched for plaintext during the faults: the files of the log do not last until the end.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -66,12 +66,12 @@ pub struct Report {
 }
 
 /// The parts of a run.
-struct Run<'s> {
-    sim: Sim<'s>,
-    scenario: Scenario,
-    machines: Machines,
-    operator: Operator,
-    history: History,
+pub struct Run<'s> {
+    pub sim: Sim<'s>,
+    pub scenario: Scenario,
+    pub machines: Machines,
+    pub operator: Operator,
+    pub history: History,
     deliveries: Deliveries,
     snapshots: Snapshots,
     retention: Retention,
@@ -167,7 +167,9 @@ impl Run<'_> {
         self.step_until(FOUNDING_MAX, "the store is activated", |run| run.operator.is_idle())?;
         self.data.start(&mut self.sim, &self.operator.nodes.borrow());
         self.step_until(FOUNDING_MAX, "the encryption rule is set", |run| run.data.is_prepared())?;
-        self.start_clients();
+        if self.scenario.liveness.as_ref().is_none_or(|plan| plan.idle.is_none()) {
+            self.start_clients();
+        }
         let start = self.sim.elapsed();
         let spares = spare_names(&self.scenario).collect();
         let mut nemesis = Nemesis::new(
@@ -188,13 +190,30 @@ impl Run<'_> {
             self.step()?;
         }
         nemesis.undo_all(&mut self.sim);
-        let healed = self.sim.elapsed();
         report.faults =
             nemesis.counts.iter().map(|(kind, count)| (kind.name().to_owned(), *count)).collect();
+        if let Some(plan) = self.scenario.liveness.clone() {
+            self.recover_until(&mut nemesis, Self::is_healthy)?;
+            self.run_liveness(&plan, report)?;
+        }
+        let healed = self.sim.elapsed();
         self.ending.set(true);
         let found = self.start_audit();
-        let end = healed + RECOVERY_MAX;
-        while found.borrow().is_none() {
+        self.recover_until(&mut nemesis, |_| found.borrow().is_some())?;
+        report.recovery_ms = self.sim.elapsed().saturating_sub(healed).as_millis() as u64;
+        let found = found.borrow_mut().take().expect("the audit has ended");
+        self.check(&found, report);
+        Ok(())
+    }
+
+    /// Runs without new faults until the condition holds, and restarts nodes that exit.
+    fn recover_until(
+        &mut self,
+        nemesis: &mut Nemesis,
+        done: impl Fn(&Self) -> bool,
+    ) -> Result<(), Violation> {
+        let end = self.sim.elapsed() + RECOVERY_MAX;
+        while !done(self) {
             let now = self.sim.elapsed();
             if now > end {
                 return Err(self.recovery_violation());
@@ -203,10 +222,22 @@ impl Run<'_> {
             nemesis.run_due_actions(&mut self.sim, now);
             self.step()?;
         }
-        report.recovery_ms = self.sim.elapsed().saturating_sub(healed).as_millis() as u64;
-        let found = found.borrow_mut().take().expect("the audit has ended");
-        self.check(&found, report);
         Ok(())
+    }
+
+    /// Whether the store has one leader and all its members, and they are ready.
+    fn is_healthy(&self) -> bool {
+        let is_ready = |name: &String| self.machines.with(name, |machine| machine.is_ready());
+        self.operator.is_idle()
+            && self.operator.nodes.borrow().iter().all(is_ready)
+            && self.leaders().len() == 1
+    }
+
+    /// The nodes that consider themselves the leader.
+    pub fn leaders(&self) -> Vec<String> {
+        let mut names = self.machines.names();
+        names.retain(|name| self.machines.with(name, |machine| machine.leads()));
+        names
     }
 
     /// The violation of a run that has not recovered in time.
@@ -270,7 +301,8 @@ impl Run<'_> {
         }
     }
 
-    fn step_until(
+    /// Runs until the condition holds. `what` names it in the violation.
+    pub fn step_until(
         &mut self,
         limit: Duration,
         what: &str,

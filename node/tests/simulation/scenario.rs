@@ -8,6 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::bugs::Bug;
 use crate::data::DataPlan;
 use crate::delivery::plan::Plan;
+use crate::liveness::LivenessPlan;
 use crate::workload::Mix;
 
 /// The parameters of a run. A seed always draws the same ones.
@@ -43,6 +44,8 @@ pub struct Scenario {
     pub retained_events_min: Option<u64>,
     /// Links, schemas, archives, erasure and imports. `None`: the run does not use them.
     pub data: Option<DataPlan>,
+    /// Permanent faults after the temporary ones. `None`: the run has no such phase.
+    pub liveness: Option<LivenessPlan>,
     /// The planted bug.
     pub bug: Option<Bug>,
 }
@@ -81,10 +84,34 @@ impl Scenario {
             versions: rng.random(),
             retained_events_min: rng.random_ratio(1, 3).then(|| rng.random_range(1..=6)),
             data: (bug.is_none() && rng.random_ratio(1, 3)).then(|| DataPlan::draw(&mut rng)),
+            liveness: None,
         };
         // The further clients replace one of the workload, to limit the duration of the run.
         scenario.clients -= usize::from(scenario.data.is_some());
+        let has_liveness = match bug {
+            Some(bug) => bug.revealing_outage().is_some(),
+            None => scenario.data.is_none() && rng.random_ratio(1, 4),
+        };
+        if has_liveness {
+            scenario.add_liveness(&mut rng, duration);
+        }
         scenario
+    }
+
+    /// The phase is long, so the run has fewer temporary faults and clients.
+    fn add_liveness(&mut self, rng: &mut StdRng, duration: Option<Duration>) {
+        self.founders = if rng.random() { 3 } else { 5 };
+        self.spares = 0;
+        self.versions = false;
+        self.duration = duration.unwrap_or(Duration::from_secs(rng.random_range(0..=3)));
+        self.clients = 2;
+        self.mix.pause_ms_max *= 3;
+        self.deliveries.subscriptions.truncate(1);
+        self.deliveries.followers.truncate(1);
+        // The bounds assume that a sync is much shorter than an election timeout.
+        self.disk_us = self.disk_us.min((2_000, 40_000));
+        let revealing = self.bug.and_then(Bug::revealing_outage);
+        self.liveness = Some(LivenessPlan::draw(rng, self.founders, revealing));
     }
 
     /// A separate random generator for a part of the run, so that parts do not influence each other.
