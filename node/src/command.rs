@@ -24,6 +24,12 @@ pub enum Command {
     Run(RunArgs),
     /// Runs a store of one node, for development and embedding.
     Dev(DevArgs),
+    /// Replaces the damaged log of a stopped node by its usable entries, and fences the member.
+    Repair {
+        /// The data folder of the node.
+        #[arg(long, value_name = "FOLDER")]
+        data_dir: PathBuf,
+    },
 }
 
 /// Runs a node with the given configuration.
@@ -71,7 +77,7 @@ impl Command {
     /// The options of the web console. The HTTP port of `run` never carries events.
     pub const fn console(&self) -> Option<reckon_console::Options> {
         match self {
-            Self::Run(_) => None,
+            Self::Run(_) | Self::Repair { .. } => None,
             Self::Dev(args) => Some(reckon_console::Options { write: args.console_write }),
         }
     }

@@ -8,6 +8,7 @@ pub mod config;
 mod console;
 pub mod logging;
 pub mod monitoring;
+pub mod repair;
 pub mod serve;
 pub mod server;
 

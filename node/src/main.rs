@@ -2,13 +2,14 @@
 
 mod allocator;
 
+use std::io::Write as _;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Parser as _;
 use reckon_node::command::{Cli, Command, check_local};
 use reckon_node::config::Config;
-use reckon_node::{keys, logging, monitoring, serve};
+use reckon_node::{keys, logging, monitoring, repair, serve};
 use reckon_security::secrets;
 use tikv_jemallocator::Jemalloc;
 
@@ -20,7 +21,7 @@ fn main() -> ExitCode {
     let code = match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let error = secrets::hide(&format!("{error:#}"));
+            let error = hide_secrets(&format!("{error:#}"));
             tracing::error!(error, "the node ends with an error");
             #[allow(clippy::print_stderr, reason = "errors may occur before logging is set up")]
             {
@@ -33,11 +34,17 @@ fn main() -> ExitCode {
     code
 }
 
+/// Hides the secrets in a text that may quote the arguments and variables of the process.
+fn hide_secrets(text: &str) -> String {
+    let given = std::env::args_os().chain(std::env::vars_os().map(|(_, value)| value));
+    secrets::hide_given(text, given.map(|it| it.to_string_lossy().into_owned()))
+}
+
 #[allow(clippy::print_stdout, reason = "two flags request output")]
 fn run() -> anyhow::Result<()> {
     let command = match Cli::try_parse() {
         Ok(cli) => cli.command,
-        Err(error) if secrets::hide(&error.to_string()) == error.to_string() => error.exit(),
+        Err(error) if hide_secrets(&error.to_string()) == error.to_string() => error.exit(),
         Err(error) => {
             anyhow::bail!("{}", error.to_string().trim_start_matches("error: ").trim_end())
         }
@@ -48,6 +55,10 @@ fn run() -> anyhow::Result<()> {
     let args = match command {
         Command::Run(args) => args.config,
         Command::Dev(args) => args.into_config_args(),
+        Command::Repair { data_dir } => {
+            writeln!(std::io::stdout(), "{}", repair::repair_log(&data_dir)?)?;
+            return Ok(());
+        }
     };
     if args.print_config_schema {
         println!("{}", Config::json_schema());
@@ -71,5 +82,7 @@ fn run() -> anyhow::Result<()> {
         .with_context(|| format!("{} cannot be written", config.node.data_dir.display()))?;
     }
     allocator::start_background_threads();
+    let (folder, name) = (config.node.data_dir.clone(), config.node.name.clone());
     serve::with_console(config, console, allocator::release)
+        .map_err(|error| repair::with_remedy(error, &folder, &name))
 }

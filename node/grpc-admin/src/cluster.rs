@@ -12,6 +12,7 @@ use reckon_base::limits;
 use reckon_engine::engine::{Command, Outcome};
 use reckon_engine::storage::{Fence, LogPosition, SetAside};
 use reckon_health::memory::MemoryMonitor;
+use reckon_member::fitness::Fitness;
 use reckon_member::formation;
 use reckon_member::node::Node;
 use reckon_member::recovery::holdings;
@@ -63,6 +64,10 @@ macro_rules! decide {
 impl ClusterService {
     pub const fn new(node: Node, forwarder: Forwarder, memory: MemoryMonitor) -> Self {
         Self { node, forwarder, memory }
+    }
+
+    const fn fitness<'a>(&'a self, leader: &'a Member) -> Fitness<'a> {
+        Fitness { node: &self.node, leader }
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
@@ -151,7 +156,15 @@ impl ClusterService {
         &self,
         _request: Request<v1::StatusRequest>,
     ) -> Result<v1::StatusResponse, Status> {
-        Ok(self.node.status())
+        Ok(self.node.status().await)
+    }
+
+    async fn report_majority(
+        &self,
+        request: Request<v1::ReportMajorityRequest>,
+    ) -> Result<v1::ReportMajorityResponse, Status> {
+        self.node.require_member().or_status()?.advance().record_majority(request.get_ref().serves);
+        Ok(v1::ReportMajorityResponse {})
     }
 
     async fn memory_stats(
@@ -230,6 +243,9 @@ impl ClusterService {
                 read_replica: message.read_replica,
             };
             let seen = membership_log_id(message.seen).map(wire::log_id_from_wire);
+            let checked =
+                self.fitness(&member).check_addition(message.node_id, &node, seen.is_some());
+            Box::pin(checked).await.map_err(membership_refused)?;
             membership_response(member.add_learner(message.node_id, node, seen).await)
         })
     }
@@ -240,6 +256,8 @@ impl ClusterService {
     ) -> Result<v1::MembershipResponse, Status> {
         decide!(self, request, promote, |member, message| async {
             let seen = membership_log_id(message.seen).map(wire::log_id_from_wire);
+            let checked = self.fitness(&member).check_promotion(message.node_id);
+            Box::pin(checked).await.map_err(membership_refused)?;
             membership_response(member.promote(message.node_id, seen).await)
         })
     }
@@ -259,8 +277,10 @@ impl ClusterService {
         request: Request<v1::TransferLeaderRequest>,
     ) -> Result<v1::TransferLeaderResponse, Status> {
         decide!(self, request, transfer_leader, |member, message| async {
+            let chosen = self.fitness(&member).choose_leader(message.to_node_id);
+            let chosen = Box::pin(chosen).await.map_err(membership_refused)?;
             let (leader_id, term) =
-                member.transfer_leader(message.to_node_id).await.map_err(membership_refused)?;
+                member.transfer_leader(chosen).await.map_err(membership_refused)?;
             Ok(v1::TransferLeaderResponse { leader_id, term })
         })
     }
@@ -393,7 +413,7 @@ fn membership_refused(error: MembershipError) -> Status {
     let message = error.to_string();
     match error {
         MembershipError::NotLeader => not_decided(&ProposeError::NotLeader),
-        MembershipError::Busy => Reason::NotReady.plain(message),
+        MembershipError::Busy | MembershipError::Silent(_) => Reason::NotReady.plain(message),
         MembershipError::Changed => Reason::MembershipChanged.plain(message),
         MembershipError::UnknownMember(node_id) => {
             Reason::UnknownMember.status(message, [("node_id", node_id.to_string())])

@@ -205,6 +205,10 @@ pub fn write_frame(
     bytes[start..body_start].copy_from_slice(&header);
 }
 
+/// The sequence of the mark behind the last frame of a file whose successor is durable. Replay never reaches this
+/// sequence, so releases without the mark ignore it.
+pub const CONTINUED: u64 = u64::MAX;
+
 /// The size of a frame whose body has `body_bytes` bytes.
 pub const fn frame_bytes(body_bytes: u64) -> u64 {
     FRAME_HEADER_BYTES as u64 + body_bytes.next_multiple_of(ALIGNMENT as u64)
@@ -290,6 +294,11 @@ impl FileHeader {
         let crc = crc32c::crc32c(&bytes);
         bytes.put_u32_le(crc);
         bytes
+    }
+
+    /// The nonce of a header that may be damaged. The checksum of each frame confirms it.
+    pub fn unchecked_nonce(bytes: &[u8]) -> u64 {
+        (&bytes[16..]).get_u64_le()
     }
 
     /// Decodes a header of [`FILE_HEADER_BYTES`] bytes.

@@ -11,6 +11,7 @@
 //! - `state`, `index` and `cache`: the log's state in memory, the location of each entry, and the newest entries.
 //! - `reader`: reads for replication and apply, from the cache or, for older entries, from the files.
 //! - `recovery`: restores the state from the files, after a clean end or a crash.
+//! - [`salvage`]: copies the usable entries of a log that recovery refuses.
 //!
 //! # Assumptions about the disk
 //!
@@ -27,6 +28,7 @@
 pub mod entry;
 pub mod files;
 pub mod runtime;
+pub mod salvage;
 pub mod types;
 
 mod cache;
@@ -119,10 +121,7 @@ pub enum OpenError {
         source: io::Error,
     },
     /// The log does not exist, but `must_exist` is set.
-    #[error(
-        "there is no log, although this volume belongs to a member; a member without its log must not vote: \
-             remove it from the store and let an empty volume join"
-    )]
+    #[error("there is no log, although this volume belongs to a member")]
     Missing,
     /// Durable data does not match its checksum or contradicts itself. The node must not continue with this log.
     #[error("the log is damaged: {file} at byte {offset}: {what}")]
@@ -159,6 +158,11 @@ pub enum OpenError {
 }
 
 impl OpenError {
+    /// Whether durable data is lost.
+    pub const fn is_damage(&self) -> bool {
+        matches!(self, Self::Missing | Self::Damaged { .. })
+    }
+
     pub(crate) fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         let what = what.into();
         move |source| Self::Io { what, source }

@@ -10,15 +10,15 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::files::Disk;
+use crate::files::{Disk, FileNumber};
 use crate::frame::{
-    ALIGNMENT, FILE_HEADER_BYTES, FORMAT_VERSION, FRAME_HEADER_BYTES, FileHeader, FrameHeader,
-    HeaderError, Kind, read_vote,
+    ALIGNMENT, CONTINUED, FILE_HEADER_BYTES, FORMAT_VERSION, FRAME_HEADER_BYTES, FileHeader,
+    FrameHeader, HeaderError, Kind, read_vote,
 };
 use crate::index::Location;
 use crate::state::{OpenFile, State};
-use crate::writer::{Tail, create_file};
-use crate::{OpenError, entry};
+use crate::writer::{MARK_BYTES, Tail, create_file};
+use crate::{FILE_BYTES_MIN, OpenError, entry};
 
 /// The most bytes of a file that are read at once.
 const WINDOW_BYTES: u64 = 1 << 20;
@@ -38,19 +38,30 @@ pub fn recover(
         }
         return create_log(disk, file_bytes, state);
     };
-    let mut replay = Replay { state, tail: None, durable_bytes: 0 };
+    let mut replay = Replay { state, tail: None, previous: None, durable_bytes: 0 };
     for (file, header) in files.drain(..) {
         replay.recover_file(file, &header)?;
     }
-    let durable_bytes = replay.durable_bytes;
+    let (durable_bytes, previous) = (replay.durable_bytes, replay.previous.take());
     let tail = replay.finish()?;
     if oldest.number > 1 && tail.purged.is_none() {
         return Err(damaged(&oldest.name, 0, "the files before this one are missing"));
+    }
+    if header_behind(&tail)?.is_some_and(|mark| mark.sequence == CONTINUED) {
+        return Err(damaged(&disk.name(tail.file.number + 1), 0, "the file is missing or empty"));
     }
     cut_torn_end(&tail)?;
     rewrite_unproven(&tail, durable_bytes)?;
     tail.file.file.sync_data().map_err(OpenError::io(format!("syncing {}", tail.file.name)))?;
     disk.sync().map_err(OpenError::io("syncing the folder of the log"))?;
+    // A crash or an earlier release may have left out the mark.
+    if let Some(previous) = previous
+        && header_behind(&previous)?.is_none()
+    {
+        previous
+            .mark_continued()
+            .map_err(OpenError::io(format!("marking {}", previous.file.name)))?;
+    }
     Ok(tail)
 }
 
@@ -79,11 +90,7 @@ fn open_files(disk: &dyn Disk, must_exist: bool) -> Result<Vec<(OpenFile, FileHe
         if position > 0 && numbers[position - 1] + 1 != number {
             return Err(damaged(&disk.name(number - 1), 0, "the file is missing"));
         }
-        let name: Arc<str> = disk.name(number).into();
-        let failed = || OpenError::io(format!("opening {name}"));
-        let handle = disk.open(number).map_err(failed())?;
-        let bytes = handle.bytes().map_err(failed())?;
-        let mut file = OpenFile { number, nonce: 0, bytes, name, file: handle };
+        let mut file = open_file(disk, number)?;
         match read_file_header(&file)? {
             Ok(header) if header.number == number => {
                 file.nonce = header.nonce;
@@ -117,6 +124,15 @@ fn open_files(disk: &dyn Disk, must_exist: bool) -> Result<Vec<(OpenFile, FileHe
     Ok(files)
 }
 
+/// Opens a file, without its nonce.
+pub fn open_file(disk: &dyn Disk, number: FileNumber) -> Result<OpenFile, OpenError> {
+    let name: Arc<str> = disk.name(number).into();
+    let failed = || OpenError::io(format!("opening {name}"));
+    let file = disk.open(number).map_err(failed())?;
+    let bytes = file.bytes().map_err(failed())?;
+    Ok(OpenFile { number, nonce: 0, bytes, name, file })
+}
+
 fn read_file_header(file: &OpenFile) -> Result<Result<FileHeader, HeaderError>, OpenError> {
     if file.bytes < FILE_HEADER_BYTES {
         return Ok(Err(HeaderError::Damaged));
@@ -129,6 +145,8 @@ struct Replay<'a> {
     state: &'a mut State,
     /// The end of the frames replayed so far.
     tail: Option<Tail>,
+    /// The end of the file before that of `tail`.
+    previous: Option<Tail>,
     /// The offset up to which the newest file is known to be durable.
     durable_bytes: u64,
 }
@@ -164,6 +182,7 @@ impl Replay<'_> {
 
         self.durable_bytes = 0;
         let mut window = Window::new(&file);
+        let mut ends_with_mark = false;
         while let Some((frame, kind, body)) = next_frame(&mut window, &tail)? {
             if frame.durable + 1 == frame.sequence {
                 // Everything before this frame is durable, including the file's header.
@@ -172,9 +191,11 @@ impl Replay<'_> {
             self.recover_frame(&mut tail, &frame, kind, body)?;
             tail.offset += frame.frame_bytes();
             tail.next_sequence += 1;
+            ends_with_mark = kind == Kind::Mark;
         }
+        check_size(&tail, ends_with_mark)?;
         self.state.files.insert(file.number, file);
-        self.tail = Some(tail);
+        self.previous = self.tail.replace(tail);
         Ok(())
     }
 
@@ -276,6 +297,26 @@ fn next_frame<'w>(window: &'w mut Window<'_>, tail: &Tail) -> Result<Option<Fram
     Ok(body.filter(|body| frame.matches(body)).map(|body| (frame, kind, body)))
 }
 
+/// The intact header behind the last replayed frame, if there is one.
+fn header_behind(tail: &Tail) -> Result<Option<FrameHeader>, OpenError> {
+    let length = (FRAME_HEADER_BYTES as u64).min(tail.file.bytes - tail.offset);
+    Ok(FrameHeader::read(&read(&tail.file, tail.offset, length)?, tail.file.nonce))
+}
+
+/// Refuses a file that ends within its frames. No crash causes that: the size of a file is durable before its first
+/// frame, and each frame except a mark leaves space for a mark.
+fn check_size(tail: &Tail, ends_with_mark: bool) -> Result<(), OpenError> {
+    let bytes = tail.file.bytes;
+    let needed = tail.offset + header_behind(tail)?.map_or(MARK_BYTES, |it| it.frame_bytes());
+    let needed = needed.max(FILE_BYTES_MIN);
+    let may_be_full = ends_with_mark && bytes >= FILE_BYTES_MIN;
+    if bytes >= needed || (may_be_full && last_written(&tail.file, tail.offset)?.is_none()) {
+        return Ok(());
+    }
+    let what = format!("the file is cut short: it has {bytes} bytes, must have at least {needed}");
+    Err(damaged(&tail.file.name, tail.offset, what))
+}
+
 /// Checks the bytes behind the last intact frame: durable data there is damage, and other data is overwritten with
 /// zeroes.
 fn cut_torn_end(tail: &Tail) -> Result<(), OpenError> {
@@ -335,7 +376,7 @@ fn rewrite_unproven(tail: &Tail, durable_bytes: u64) -> Result<(), OpenError> {
 }
 
 /// Returns the end of the last bytes that are not zero, searching from `offset` on, rounded up; `None`: all are zero.
-fn last_written(file: &OpenFile, mut offset: u64) -> Result<Option<u64>, OpenError> {
+pub fn last_written(file: &OpenFile, mut offset: u64) -> Result<Option<u64>, OpenError> {
     let zeroes = vec![0; WINDOW_BYTES as usize];
     let mut end = None;
     while offset < file.bytes {
@@ -351,19 +392,19 @@ fn last_written(file: &OpenFile, mut offset: u64) -> Result<Option<u64>, OpenErr
 }
 
 /// A part of a file that is read into memory.
-struct Window<'a> {
+pub struct Window<'a> {
     file: &'a OpenFile,
     start: u64,
     bytes: Vec<u8>,
 }
 
 impl<'a> Window<'a> {
-    const fn new(file: &'a OpenFile) -> Self {
+    pub const fn new(file: &'a OpenFile) -> Self {
         Self { file, start: 0, bytes: Vec::new() }
     }
 
     /// Returns `length` bytes at `offset`; `None`: the file ends before.
-    fn get(&mut self, offset: u64, length: u64) -> Result<Option<&[u8]>, OpenError> {
+    pub fn get(&mut self, offset: u64, length: u64) -> Result<Option<&[u8]>, OpenError> {
         if offset + length > self.file.bytes {
             return Ok(None);
         }
@@ -384,7 +425,7 @@ fn read(file: &OpenFile, offset: u64, length: u64) -> Result<Vec<u8>, OpenError>
     Ok(bytes)
 }
 
-fn unknown(file: &str, offset: u64, what: String) -> OpenError {
+pub fn unknown(file: &str, offset: u64, what: String) -> OpenError {
     OpenError::Unknown { file: file.to_owned(), offset, what }
 }
 

@@ -12,8 +12,8 @@ use openraft::storage::IOFlushed;
 use crate::entry::{encode_into, encoded_bytes};
 use crate::files::{Disk, FileNumber};
 use crate::frame::{
-    FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FileHeader, Kind, Stamp, VOTE_BYTES, frame_bytes,
-    write_frame, write_vote,
+    CONTINUED, FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FileHeader, Kind, Stamp, VOTE_BYTES,
+    frame_bytes, write_frame, write_vote,
 };
 use crate::index::Location;
 use crate::queue::Op;
@@ -24,7 +24,7 @@ use crate::{FILE_BYTES_MIN, FsyncObserver};
 /// A larger group is written in parts, with one sync at the end, so that the buffer stays small.
 const WRITE_BYTES_MAX: usize = 4 << 20;
 /// Every file reserves space for the mark of a clean end, which must not need a new file.
-const MARK_BYTES: u64 = FRAME_HEADER_BYTES as u64;
+pub const MARK_BYTES: u64 = FRAME_HEADER_BYTES as u64;
 
 /// The end of the log, as recovery has found it.
 #[derive(Debug)]
@@ -38,6 +38,26 @@ pub struct Tail {
     pub last: Option<LogId>,
     pub purged: Option<LogId>,
     pub vote: Option<Vote>,
+}
+
+impl Tail {
+    /// Records that the next file is durable, so that recovery detects its loss. Needs no sync: a log without the mark
+    /// is valid.
+    pub fn mark_continued(&self) -> io::Result<()> {
+        if self.offset + MARK_BYTES > self.file.bytes {
+            return Ok(());
+        }
+        let stamp = Stamp {
+            sequence: CONTINUED,
+            durable: CONTINUED,
+            kind: Kind::Mark,
+            log_id: None,
+            committed: None,
+        };
+        let mut mark = Vec::new();
+        write_frame(&mut mark, self.file.nonce, &stamp, |_| ());
+        self.file.file.write_at(self.offset, &mark)
+    }
 }
 
 /// Writes operations to the log's files.
@@ -262,7 +282,9 @@ impl Writer {
             committed: self.committed,
         };
         let bytes = self.file_bytes.max(FILE_HEADER_BYTES + needed + MARK_BYTES);
-        self.tail.file = create_file(&*self.disk, bytes, &header)?;
+        let next = create_file(&*self.disk, bytes, &header)?;
+        self.tail.mark_continued()?;
+        self.tail.file = next;
         self.tail.offset = FILE_HEADER_BYTES;
         self.shared.lock().files.insert(header.number, self.tail.file.clone());
         Ok(())

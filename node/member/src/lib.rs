@@ -2,6 +2,7 @@
 //!
 //! This crate does not depend on delivery or on gRPC services.
 
+pub mod fitness;
 pub mod formation;
 pub mod incarnation;
 pub mod keys;

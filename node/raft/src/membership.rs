@@ -40,6 +40,9 @@ pub enum MembershipError {
     Level(#[from] LevelError),
     #[error("{0}")]
     Unsafe(String),
+    /// A joining node does not answer yet.
+    #[error("{0}")]
+    Silent(String),
     #[error("{0}")]
     TransferFailed(String),
     #[error("the answer was lost: read the membership to see whether the change took effect")]
@@ -66,7 +69,7 @@ impl Member {
         })
     }
 
-    /// Adds a node that has joined as a learner.
+    /// Adds a node that has joined as a learner. A read replica may return at another address.
     pub async fn add_learner(
         &self,
         node_id: u64,
@@ -82,6 +85,10 @@ impl Member {
             nodes.retain(|_, known| !known.read_replica || known.peer_address != node.peer_address);
             self.check_read_replica(node_id, &nodes)?;
         }
+        let former = current.get_node(&node_id);
+        if let Some(former) = former {
+            self.check_move(node_id, former, &node)?;
+        }
         if let Some(other) = nodes
             .iter()
             .filter(|(known_id, _)| **known_id != node_id)
@@ -95,6 +102,11 @@ impl Member {
         }
         let _level_lock = self.levels().deciding.lock().await;
         self.levels().check_joining(node_id, &node).await?;
+        if former.is_some() {
+            // Raft keeps the connections to a member until it is removed. The next request adds it.
+            self.remove(node_id, *current.log_id()).await?;
+            return Err(MembershipError::Busy);
+        }
         nodes.insert(node_id, node);
         self.append_membership(configs, nodes, &current).await
     }
@@ -164,8 +176,7 @@ impl Member {
         if to == own {
             return Ok((own, metrics.current_term));
         }
-        let members = self.membership().members;
-        let chosen = choose_next_leader(&members, own, to, self.answer_age_max())?;
+        let chosen = self.next_leader(to, &[])?;
         self.raft()
             .trigger()
             .transfer_leader(chosen)
@@ -183,6 +194,35 @@ impl Member {
                 limits::TRANSFER_TIMEOUT.as_secs()
             ))),
         }
+    }
+
+    /// The voter that [`Self::transfer_leader`] would choose without the `excluded` ones.
+    pub fn next_leader(&self, to: u64, excluded: &[u64]) -> Result<u64, MembershipError> {
+        let mut members = self.membership().members;
+        members.retain(|member| !excluded.contains(&member.node_id));
+        choose_next_leader(&members, self.identity().node_id, to, self.answer_age_max())
+    }
+
+    /// Refuses to change the entry of a member, except for a read replica that has left its address.
+    fn check_move(
+        &self,
+        node_id: u64,
+        former: &PeerNode,
+        node: &PeerNode,
+    ) -> Result<(), MembershipError> {
+        let age = self.progress_of(node_id).last_ack_age_ms.map(Duration::from_millis);
+        let why =
+            if !(former.read_replica && node.read_replica && former.volume_id == node.volume_id) {
+                "its name, role, volume and addresses cannot change"
+            } else if age.is_some_and(|age| age <= self.answer_age_max()) {
+                "it still answers there"
+            } else {
+                return Ok(());
+            };
+        Err(MembershipError::Unsafe(format!(
+            "member {node_id} ({}) has the peer address {} and the client address {}: {why}",
+            former.name, former.peer_address, former.client_address
+        )))
     }
 
     /// Checks that a node can become a read replica beside these members.

@@ -104,7 +104,11 @@ impl Repairer {
         while self.has_damaged_files() {
             if sources.is_empty() || Instant::now() >= give_up {
                 let files = self.damaged_files();
-                tracing::error!(?files, "the member starts with damaged files: reads of them fail");
+                tracing::error!(
+                    ?files,
+                    "the member starts with damaged files: reads of them fail. If no other member has them, put \
+                     intact copies back, or run `reckon restore` on an empty node"
+                );
                 break;
             }
             for source in &sources {

@@ -71,14 +71,14 @@ async fn member_is_not_ready_before_leader_answers() {
     assert!(!status.ready, "{status:?}");
 }
 
-/// A node of release 0.1.0, which does not report feature levels. It answers only `Status`.
+/// A node of release 0.1.0, which does not report feature levels. It answers only `Status` and `Probe`.
 #[derive(Debug)]
 struct OldNode;
 
 const OLD_VOLUME: &str = "old-volume";
 
 fn unanswered<T>() -> Result<Response<T>, Status> {
-    Err(Status::unavailable("this node answers only `Status`"))
+    Err(Status::unavailable("this node answers only `Status` and `Probe`"))
 }
 
 #[tonic::async_trait]
@@ -179,7 +179,8 @@ impl Peer for OldNode {
         &self,
         _request: Request<v1::ProbeRequest>,
     ) -> Result<Response<v1::ProbeResponse>, Status> {
-        unanswered()
+        let volume_id = OLD_VOLUME.to_owned();
+        Ok(Response::new(v1::ProbeResponse { volume_id, ..v1::ProbeResponse::default() }))
     }
 }
 
@@ -191,8 +192,7 @@ async fn add_old_learner(leader: &NodeProcess) -> Result<(), Status> {
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
     let request = v1::AddLearnerRequest {
         node_id: 2,
-        peer_address: address.clone(),
-        client_address: address,
+        peer_address: address,
         name: "old".to_owned(),
         volume_id: OLD_VOLUME.to_owned(),
         ..v1::AddLearnerRequest::default()

@@ -1,7 +1,9 @@
 //! Read replicas without an operator.
 
 use reckon_api::{Reason, v1};
-use reckon_testkit::{NodeProcess, Store, append, eventually, read_all, reckon, reckon_fails};
+use reckon_testkit::{
+    NodeProcess, Ports, Store, append, eventually, read_all, reckon, reckon_fails,
+};
 use uuid::Uuid;
 
 /// Starts one voter, and read replicas that may lag by two seconds.
@@ -129,4 +131,17 @@ async fn replica_of_an_old_epoch_fences_itself() {
     store.nodes[1].start();
     let fence = eventually("a fence", || async { store.nodes[1].status().await.ok()?.fence }).await;
     assert!(fence.reason.contains("continued in epoch 2"), "{fence:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn moved_replica_joins_again_with_its_id() {
+    let ports = Ports::reserve();
+    let mut store = start(1).await;
+    let replica = &mut store.nodes[1];
+    replica.kill();
+    [replica.client, replica.peer, replica.http] = ports.numbers;
+    replica.start();
+    append_to(&store.nodes[0]).await;
+    wait_for_events(&store.nodes[1], 1).await;
+    assert_eq!(replica_ids(&store.nodes[0]).await, [2]);
 }

@@ -10,7 +10,7 @@ use std::io;
 use super::volume::Volume;
 
 /// The parent of the folders with set-aside data.
-pub(super) const FOLDER: &str = "aside";
+pub const FOLDER: &str = "aside";
 /// The marker. It contains the name of the folder to move the files to.
 const MARKER: &str = "set-aside";
 /// The name of the marker while it is written.

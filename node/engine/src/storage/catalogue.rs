@@ -33,7 +33,7 @@ use super::recovery::Recovery;
 use super::volume::Volume;
 
 /// The name of the catalogue's file.
-pub(super) const FILE_NAME: &str = "store.redb";
+pub const FILE_NAME: &str = "store.redb";
 /// The name of the file while it is created. It is renamed once it contains a volume id, so `store.redb` is
 /// never empty.
 const NEW_FILE_NAME: &str = "store.redb.new";
@@ -95,6 +95,18 @@ pub enum CatalogueError {
 }
 
 impl CatalogueError {
+    /// Whether the contents of the file are lost.
+    pub fn is_damage(&self) -> bool {
+        use io::ErrorKind::{InvalidData, UnexpectedEof};
+        let Self::Storage { source, .. } = self else {
+            return matches!(self, Self::Damaged { .. });
+        };
+        match &**source {
+            redb::Error::Io(error) => matches!(error.kind(), InvalidData | UnexpectedEof),
+            other => matches!(other, redb::Error::Corrupted(_)),
+        }
+    }
+
     /// Whether the same operation may succeed later: only if the disk was full, or no file descriptor was
     /// free.
     pub fn retryable(&self) -> bool {
@@ -338,14 +350,14 @@ impl Catalogue {
     }
 }
 
-/// Refuses a volume with sealed files but without a catalogue. A new catalogue would make these files
-/// obsolete.
+/// Refuses a volume with sealed files or a log, but without a catalogue. A new catalogue would make the
+/// sealed files obsolete, and give the log to another member.
 fn refuse_missing_catalogue(volume: &dyn Volume, path: &str) -> Result<(), CatalogueError> {
-    for folder in [names::RECORDS_FOLDER, names::RUNS_FOLDER] {
+    for folder in [names::RECORDS_FOLDER, names::RUNS_FOLDER, names::LOG_FOLDER] {
         match volume.list(folder) {
             Ok(files) if files.is_empty() => {}
             Ok(_) => {
-                let what = format!("the file is missing, but `{folder}` contains sealed files");
+                let what = format!("the file is missing, but `{folder}` contains files");
                 return Err(damaged(path, what));
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}

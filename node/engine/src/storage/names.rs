@@ -4,6 +4,8 @@
 use std::fmt::Write as _;
 use std::ops::{Range, RangeInclusive};
 
+/// The folder of the Raft log in a data folder.
+pub const LOG_FOLDER: &str = "log";
 pub(super) const RECORDS_FOLDER: &str = "records";
 pub(super) const RUNS_FOLDER: &str = "runs";
 /// Files that were received from a peer and are not part of the state yet.

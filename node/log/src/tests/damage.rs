@@ -3,7 +3,10 @@
 
 use super::disk::Survival;
 use super::*;
-use crate::frame::{FILE_HEADER_BYTES, FRAME_HEADER_BYTES, VOTE_BYTES, frame_bytes};
+use crate::frame::{
+    FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FileHeader, FrameHeader, VOTE_BYTES, frame_bytes,
+};
+use crate::salvage::Salvage;
 
 /// A log of several files with all kinds of frames, closed cleanly.
 fn closed_log() -> (ForgetfulDisk, Vec<Entry>) {
@@ -20,7 +23,7 @@ fn closed_log() -> (ForgetfulDisk, Vec<Entry>) {
     let entries = entries(&store);
     store.shutdown();
     driver.run();
-    (disk.crash(Survival::Nothing), entries)
+    (disk.crash(Survival::Everything), entries)
 }
 
 /// The end of the last byte that is not zero.
@@ -28,18 +31,86 @@ fn written(bytes: &[u8]) -> usize {
     bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
+/// The offset of the last frame of a file.
+fn last_frame(bytes: &[u8]) -> usize {
+    let nonce = FileHeader::unchecked_nonce(bytes);
+    (0..bytes.len()).rfind(|at| FrameHeader::read(&bytes[*at..], nonce).is_some()).unwrap()
+}
+
+#[test]
+fn short_file_is_reported_or_loses_nothing() {
+    let disk = ForgetfulDisk::default();
+    // The files are larger than `open` makes them, and have marks between their entries.
+    for first in (1..100).step_by(20) {
+        let options = Options { file_bytes: 2 * FILE_BYTES_MIN, ..options() };
+        let (store, mut driver) = LogStore::open_driven(Arc::new(disk.clone()), options).unwrap();
+        append_durably(
+            &store,
+            &mut driver,
+            (first..first + 20).map(|it| group(1, it, 50)).collect(),
+        );
+        store.shutdown();
+        driver.run();
+    }
+    for (number, size) in disk.files() {
+        // Odd sizes: a file that ends exactly behind a mark equals a full one.
+        for bytes in (1..size).step_by(14).chain([0]) {
+            let short = disk.crash(Survival::Everything);
+            short.cut(number, bytes);
+            match open(&short) {
+                Ok((store, _)) => assert_eq!(entries(&store).len(), 100, "{number}: {bytes}"),
+                Err(error) => assert!(error.is_damage(), "{error}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn file_that_marks_have_filled_opens() {
+    let disk = ForgetfulDisk::default();
+    for _ in 0..FILE_BYTES_MIN / frame_bytes(0) {
+        let (store, driver) = open(&disk).unwrap();
+        store.shutdown();
+        driver.run();
+    }
+    let (store, mut driver) = open(&disk).unwrap();
+    append_durably(&store, &mut driver, vec![group(1, 1, 50)]);
+    assert_eq!(log_ids(&open(&disk).unwrap().0), [log_id(1, 1)]);
+}
+
+#[test]
+fn recovery_adds_the_proof_of_the_newest_file() {
+    let disk = ForgetfulDisk::default();
+    let (store, mut driver) = open(&disk).unwrap();
+    append_durably(&store, &mut driver, vec![group(1, 1, 3000), group(1, 2, 3000)]);
+    let disk = disk.crash(Survival::Nothing);
+    open(&disk).unwrap();
+    crate::files::Disk::remove(&disk, 2).unwrap();
+    assert!(open(&disk).unwrap_err().to_string().contains("log/2 at byte 0: the file is missing"));
+}
+
+#[test]
+fn salvage_keeps_entries_from_checkpoint_to_gap() {
+    let (disk, expected) = closed_log();
+    disk.damage(1, 0, 1);
+    disk.damage(1, FILE_HEADER_BYTES as usize + 1000, 1);
+    let salvage = |index| Salvage::read(&disk, Some(log_id(1, index))).unwrap();
+    assert_eq!(salvage(3).last_log_id(), Some(log_id(1, 7)));
+
+    let (copy, mut driver) = open(&ForgetfulDisk::default()).unwrap();
+    drive(&mut driver, salvage(20).write(copy.clone(), 1)).unwrap();
+    assert_eq!(entries(&copy), expected[17..]);
+}
+
 #[test]
 fn flipped_bit_in_durable_data_is_reported() {
     let (disk, expected) = closed_log();
     let files = disk.files();
     assert!(files.len() >= 2, "{files:?}");
-    let last_number = files.last().unwrap().0;
     let mut errors = 0;
     for (number, size) in files {
-        let end = written(&disk.bytes(number)).next_multiple_of(8);
-        // The last frame is the mark of the clean end. Nothing proves that it was durable, and it contains no other
-        // data.
-        let mark = if number == last_number { end - FRAME_HEADER_BYTES } else { end };
+        // The last frame is a mark. Nothing proves that it was durable, and it contains no other data.
+        let mark = last_frame(&disk.bytes(number));
         for offset in 0..size {
             let damaged = disk.crash(Survival::Nothing);
             damaged.damage(number, offset, 1 << (offset % 8));
@@ -72,7 +143,7 @@ fn flipped_bit_in_durable_data_is_reported() {
 fn missing_file_is_reported() {
     let (disk, _) = closed_log();
     let numbers: Vec<_> = disk.files().into_iter().map(|(number, _)| number).collect();
-    for &number in &numbers[..numbers.len() - 1] {
+    for number in numbers {
         let damaged = disk.crash(Survival::Nothing);
         crate::files::Disk::remove(&damaged, number).unwrap();
         assert!(matches!(open(&damaged), Err(OpenError::Damaged { .. })), "file {number}");

@@ -157,6 +157,11 @@ impl ForgetfulDisk {
         self.shared.state.lock().live[&number].lock().damage(offset, bytes);
     }
 
+    /// Shortens a file.
+    pub fn cut(&self, number: FileNumber, bytes: usize) {
+        self.shared.state.lock().live[&number].lock().resize(bytes);
+    }
+
     /// The bytes of a file.
     pub fn bytes(&self, number: FileNumber) -> Vec<u8> {
         self.shared.state.lock().live[&number].lock().live().to_vec()

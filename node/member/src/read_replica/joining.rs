@@ -11,12 +11,13 @@ use reckon_raft::network::Connections;
 use reckon_raft::{Member, read_index};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::fitness::former_entry;
 use crate::formation;
 use crate::node::Node;
 use crate::recovery::sole_voter;
 
-/// Joins the store that discovery finds, which must be `cluster_id` if that is set, and joins it again after a removal.
-/// Never returns.
+/// Joins the store that discovery finds, which must be `cluster_id` if that is set, and joins it again after a removal
+/// or at a new address. Never returns.
 pub async fn follow(node: Node, cluster_id: Option<String>) {
     let connections = Connections::new(Arc::clone(&node.environment().dial));
     let (mut awaited, mut logged) = (None, None);
@@ -25,7 +26,10 @@ pub async fn follow(node: Node, cluster_id: Option<String>) {
             Some(member) => catch_up(&node, &member, &connections, &mut awaited).await,
             None => false,
         };
-        if is_current {
+        // In an idle store, a replica that the leader cannot reach is current too.
+        let former = node.member().and_then(|member| former_entry(&node, &member));
+        let has_moved = former.is_some_and(|it| it.peer_address != node.options().peer_address);
+        if is_current && !has_moved {
             logged = None;
         } else if let Err(why) = join(&node, &connections, cluster_id.as_deref()).await
             && logged.as_ref() != Some(&why)

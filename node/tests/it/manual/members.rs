@@ -112,3 +112,22 @@ async fn changes_that_cost_the_quorum_are_refused() {
     reckon(leader, &["members", "remove", "store-2"]);
     assert_eq!(voters(leader).await, ["store-1"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wrong_addresses_are_refused_before_any_step() {
+    let mut store = prepare(2, 1);
+    store.at_newest_level().await;
+    let [leader, node] = &mut store.nodes[..] else { panic!("two nodes") };
+    for (setting, port, expected) in [
+        ("advertise.client", node.peer, "does not answer the leader at its client address"),
+        ("advertise.peer", leader.peer, "where another node answers"),
+    ] {
+        node.set(&format!("{setting}=127.0.0.1:{port}"));
+        node.start();
+        let refused = reckon_fails(leader, &["members", "add", &node.endpoint()]);
+        assert_contains(&refused, &[expected, setting, &port.to_string()]);
+        assert_eq!(voters(leader).await, ["store-1"]);
+        node.kill();
+        node.settings.pop();
+    }
+}

@@ -83,10 +83,8 @@ impl<'a> Change<'a> {
         let (mut last, mut has_new_leader) = (Step::Done, false);
         loop {
             let step = goal.next_step(self.members(), index)?;
-            if let Some(leaving) =
-                goal.leaving.filter(|_| !matches!(step, Step::Add(_) | Step::Wait(_)))
-            {
-                MasterKeys::ask(self.client).await.check_removal(self.members(), leaving)?;
+            if goal.leaving.is_some() && !matches!(step, Step::Add(_) | Step::Wait(_)) {
+                MasterKeys::ask(self.client).await.check_removal(self.members(), goal)?;
             }
             let obstacle = match self.take(step, goal).await {
                 Ok(()) => match step {
@@ -123,12 +121,15 @@ impl<'a> Change<'a> {
             Step::Done | Step::Wait(_) => return Ok(()),
             Step::Add(_) => {
                 let node = goal.joining.clone().unwrap_or_default();
+                // With `seen`, the leader also requires the master keys, which a learner may lack.
+                let seen = goal.voter.and(seen);
                 self.client.add_learner(v1::AddLearnerRequest { seen, ..node }).await?
             }
             Step::Promote(node_id) => {
                 self.client.promote_member(v1::PromoteRequest { node_id, seen }).await?
             }
             Step::Remove(node_id) => {
+                self.check_successor(goal, seen).await?;
                 self.client.remove_member(v1::RemoveRequest { node_id, seen }).await?
             }
             Step::TransferLeader => {
@@ -139,6 +140,18 @@ impl<'a> Change<'a> {
         };
         self.seen.membership = changed.membership;
         Ok(())
+    }
+
+    /// Lets the leader check a learner whose promotion follows a removal. Adding a member again changes nothing.
+    async fn check_successor(
+        &self,
+        goal: &Goal,
+        seen: Option<v1::MembershipToken>,
+    ) -> Result<(), Error> {
+        let learner = self.members().iter().find(|it| Some(it.node_id) == goal.voter && !it.voter);
+        let Some((learner, node)) = learner.zip(goal.joining.clone()) else { return Ok(()) };
+        let request = v1::AddLearnerRequest { seen, name: learner.name.clone(), ..node };
+        self.client.add_learner(request).await.map(drop)
     }
 
     fn still_lagging(&self, learner: u64) -> Failure {

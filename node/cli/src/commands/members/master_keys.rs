@@ -3,7 +3,7 @@
 use reckon_api::client::Error;
 use reckon_api::{Client, Reason, v1};
 
-use super::plan::answers;
+use super::plan::{Goal, answers};
 use crate::failure::Failure;
 
 /// The master keys that encrypt keys of the store, or why they are unknown.
@@ -19,16 +19,19 @@ impl MasterKeys {
         })
     }
 
-    /// Refuses to remove the only answering member that has a master key.
-    pub fn check_removal(&self, members: &[v1::Member], leaving: u64) -> Result<(), Failure> {
+    /// Refuses to remove a member with a master key that none of the remaining, answering voters has.
+    pub fn check_removal(&self, members: &[v1::Member], goal: &Goal) -> Result<(), Failure> {
+        let Some(leaving) = goal.leaving else { return Ok(()) };
+        let counts =
+            |it: &&v1::Member| it.voter || [goal.voter, goal.leaving].contains(&Some(it.node_id));
         let is_last = |key: &&v1::MasterKeyStatus| {
             let holders =
                 members.iter().filter(|it| answers(it) && !key.missing_on.contains(&it.name));
-            holders.map(|it| it.node_id).eq([leaving])
+            holders.filter(counts).map(|it| it.node_id).eq([leaving])
         };
         let Some(key) = self.0.iter().flatten().find(is_last) else { return Ok(()) };
         let message = format!(
-            "only member {leaving} has the master key {} ({}): copy it to the other members first",
+            "member {leaving} has the master key {} ({}), which the remaining voters lack: copy it to them first",
             key.id, key.file
         );
         Err(Failure::refused(Reason::UnsafeMembershipChange, message))

@@ -44,6 +44,12 @@ impl Goal {
         let voter =
             self.voter.map(|id| with_id(id).ok_or_else(|| unknown(members, &id.to_string())));
         let voter = voter.transpose()?;
+        if let Some(replica) = voter.filter(|member| member.read_replica) {
+            return Err(refused(format!(
+                "member {} is a read replica, which never becomes a voter: use a node with an empty data folder",
+                replica.node_id
+            )));
+        }
         let successor = leaving.and(joining).and_then(with_id);
         if let Some(learner) = voter.or(successor).filter(|member| !member.voter) {
             if !answers(learner) || learner.matched_index.is_none_or(|has| has < index) {
@@ -151,7 +157,10 @@ pub fn replacement(
 /// Refuses a node that has the id of a member at another address.
 fn check_no_copy(members: &[v1::Member], node: &v1::AddLearnerRequest) -> Result<(), Failure> {
     let original = members.iter().find(|member| member.node_id == node.node_id);
-    original.filter(|it| it.peer_address != node.peer_address).map_or(Ok(()), |original| {
+    let is_elsewhere = |it: &&v1::Member| {
+        it.peer_address != node.peer_address || it.client_address != node.client_address
+    };
+    original.filter(is_elsewhere).map_or(Ok(()), |original| {
         Err(refused(format!(
             "the node at {} has the data of member {} at {}: start it with an empty data folder",
             node.client_address, original.node_id, original.client_address
@@ -231,6 +240,14 @@ mod tests {
             let goal = Goal { joining: Some(node(new)), voter: Some(new), leaving: Some(old) };
             assert_eq!(goal.next_step(&members(words), 10).unwrap(), expected, "{words}");
         }
+    }
+
+    #[test]
+    fn silent_voter_is_not_removed_for_a_replica() {
+        let mut members = members("Leader voter voter! learner");
+        members[3].read_replica = true;
+        let goal = replacement(&members, &members[2], node(4)).unwrap();
+        assert!(goal.next_step(&members, 10).unwrap_err().to_string().contains("read replica"));
     }
 
     #[test]

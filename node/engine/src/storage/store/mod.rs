@@ -89,6 +89,9 @@ struct Shared {
     /// take a second, so readers and pins must not wait for it. It is locked before `changes`.
     committing: Mutex<()>,
     changes: Mutex<Changes>,
+    /// Damaged files of the state. They change only under the lock of `changes`. That lock is also held while files are
+    /// removed, and a status must not wait for the disk.
+    fenced: Mutex<BTreeMap<String, FileMeta>>,
     /// Allows one seal at a time.
     sealing: Mutex<()>,
     /// Merges of different seals share it. Reclaims and other replacements of files run alone.
@@ -110,14 +113,12 @@ struct Changes {
     staged: BTreeSet<String>,
     /// Files in the staging folder from an earlier process. They can be readable and yet not be on the disk.
     inherited: BTreeSet<String>,
-    /// Damaged files of the state.
-    fenced: BTreeMap<String, FileMeta>,
 }
 
 impl Store {
     /// Opens the store on a volume that this process has locked. A volume without an id gets the one that
     /// `new_volume_id` returns. Files from an interrupted change are removed. A damaged catalogue is an
-    /// error; damage to other files is reported when they are read.
+    /// error. Missing and short files are fenced; other damage is reported when it is read.
     pub fn open(
         volume: Arc<dyn Volume>,
         options: &Options,
@@ -154,8 +155,13 @@ impl Store {
         for folder in [RECORDS_FOLDER, RUNS_FOLDER] {
             for name in volume.list(folder).map_err(io(folder))? {
                 let path = format!("{folder}/{name}");
-                if missing.remove(&path).is_none() {
+                let Some(listed) = missing.get(&path) else {
                     volume.remove(&path).map_err(io(&path))?;
+                    continue;
+                };
+                let bytes = volume.open(&path).and_then(|file| file.bytes());
+                if !bytes.is_ok_and(|bytes| bytes < listed.bytes) {
+                    missing.remove(&path);
                 }
             }
         }
@@ -176,7 +182,8 @@ impl Store {
             catalogue,
             view: RwLock::new(view),
             committing: Mutex::default(),
-            changes: Mutex::new(Changes { fenced: missing, inherited, ..Changes::default() }),
+            changes: Mutex::new(Changes { inherited, ..Changes::default() }),
+            fenced: Mutex::new(missing),
             sealing: Mutex::default(),
             rewriting: RwLock::default(),
             interruptions: Arc::default(),

@@ -60,7 +60,9 @@ async fn new_member_reads_only_with_master_key() {
     store.ready().await;
     let successor = store.nodes[1].endpoint();
     let refused = reckon_fails(&store.nodes[0], &["members", "replace", "1", "--with", &successor]);
-    assert!(refused.contains("only member 1 has the master key"), "{refused}");
+    assert!(refused.contains("which the remaining voters lack"), "{refused}");
+    let refused = reckon_fails(&store.nodes[0], &["members", "promote", "2"]);
+    assert!(refused.contains("node 2 (node-1) lacks the master key"), "{refused}");
     let joined = &store.nodes[1];
     assert_eq!(refusal(read_all(joined).await), Some(Reason::KeyUnavailable));
     add_master_key(joined, 1);

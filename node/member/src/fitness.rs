@@ -1,0 +1,206 @@
+//! The leader checks a node before it becomes a learner, a voter or the leader: its addresses, its role and its master
+//! keys. [`reckon_raft::membership`] checks the quorum, the lag and the feature level.
+
+use reckon_api::v1::cluster_client::ClusterClient;
+use reckon_api::{Reason, v1};
+use reckon_base::limits;
+use reckon_engine::engine::FeatureLevel;
+use reckon_raft::membership::MembershipError;
+use reckon_raft::network::client;
+use reckon_raft::{Member, PeerNode, wire};
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+use crate::node::Node;
+
+/// The checks of a leader.
+#[derive(Debug, Clone, Copy)]
+pub struct Fitness<'a> {
+    pub node: &'a Node,
+    pub leader: &'a Member,
+}
+
+/// Why a node could not lead. Each message follows the name of the node.
+#[derive(Debug, thiserror::Error)]
+enum Obstacle {
+    #[error(
+        "does not answer the leader at its peer address {0} ({1}): check that it runs, and its advertise.peer"
+    )]
+    PeerSilent(String, String),
+    #[error(
+        "does not answer the leader at its client address {0} ({1}): check its advertise.client"
+    )]
+    ClientSilent(String, String),
+    #[error("has the {0} address {1}, where another node answers: check its advertise.{0}")]
+    OtherNode(&'static str, String),
+    #[error("is a read replica, which never becomes a voter")]
+    ReadReplica,
+    #[error("does not report its master keys ({0})")]
+    KeysUnknown(String),
+    #[error("lacks the master key {0}: copy it to its encryption.master_keys_dir first")]
+    KeyMissing(String),
+}
+
+impl Fitness<'_> {
+    /// Refuses a learner that could not become a voter. A read replica never leads, so it is not checked. Master keys
+    /// are required only if the addition `is_planned`, as a step towards a promotion.
+    pub async fn check_addition(
+        self,
+        id: u64,
+        peer: &PeerNode,
+        is_planned: bool,
+    ) -> Result<(), MembershipError> {
+        if peer.read_replica || id == self.leader.identity().node_id {
+            return Ok(());
+        }
+        match self.check(id, peer).await {
+            Err(Obstacle::KeyMissing(_) | Obstacle::KeysUnknown(_)) if !is_planned => Ok(()),
+            // The name of a new pod may not resolve yet. The promotion repeats the checks.
+            Err(Obstacle::PeerSilent(..))
+                if self.leader.levels().current() == FeatureLevel::FIRST =>
+            {
+                Ok(())
+            }
+            Err(it @ Obstacle::PeerSilent(..)) => {
+                Err(MembershipError::Silent(it.describe(id, peer)))
+            }
+            checked => checked.map_err(|it| MembershipError::Unsafe(it.describe(id, peer))),
+        }
+    }
+
+    /// Refuses a voter that could not lead, or could not call this leader.
+    pub async fn check_promotion(self, id: u64) -> Result<(), MembershipError> {
+        let membership = self.leader.metrics().membership_config;
+        let is_learner = membership.voter_ids().all(|voter| voter != id);
+        let Some(peer) = membership.get_node(&id).filter(|_| is_learner) else { return Ok(()) };
+        // The listed addresses may be other names of this node.
+        if let Some(own) = former_entry(self.node, self.leader) {
+            let checked = self.check_addresses(&own).await;
+            let own_id = self.leader.identity().node_id;
+            checked.map_err(|it| MembershipError::Unsafe(it.describe(own_id, &own)))?;
+        }
+        self.check(id, peer).await.map_err(|it| MembershipError::Unsafe(it.describe(id, peer)))
+    }
+
+    /// Returns the voter `to` if it can lead; with 0, the most up-to-date other voter that can.
+    pub async fn choose_leader(self, to: u64) -> Result<u64, MembershipError> {
+        if to == self.leader.identity().node_id {
+            return Ok(to);
+        }
+        let membership = self.leader.metrics().membership_config;
+        let (mut unfit, mut refusal) = (Vec::new(), None);
+        loop {
+            let id = self.leader.next_leader(to, &unfit).map_err(|it| refusal.unwrap_or(it))?;
+            let peer = membership.get_node(&id).ok_or(MembershipError::Changed)?;
+            let Err(obstacle) = self.check(id, peer).await else { return Ok(id) };
+            refusal = Some(MembershipError::TransferFailed(obstacle.describe(id, peer)));
+            unfit.push(id);
+        }
+    }
+
+    /// The calls run at the same time, because the refusal must arrive within the attempt of a client.
+    async fn check(self, id: u64, peer: &PeerNode) -> Result<(), Obstacle> {
+        let (addresses, keys) =
+            futures::join!(self.check_addresses(peer), self.check_keys(id, peer));
+        addresses.and(keys)
+    }
+
+    async fn check_addresses(self, peer: &PeerNode) -> Result<(), Obstacle> {
+        let (for_peers, for_clients) =
+            futures::join!(self.check_peer_port(peer), self.check_client_port(peer));
+        for_peers.and(for_clients)
+    }
+
+    async fn check_peer_port(self, peer: &PeerNode) -> Result<(), Obstacle> {
+        let address = peer.peer_address.clone();
+        let probe = |it| async { client(it).probe(v1::ProbeRequest { store: false }).await };
+        match self.call(&address, probe).await {
+            Ok(it) if it.volume_id != peer.volume_id => Err(Obstacle::OtherNode("peer", address)),
+            Ok(it) if it.read_replica => Err(Obstacle::ReadReplica),
+            Ok(_) => Ok(()),
+            Err(status) => Err(Obstacle::PeerSilent(address, status.message().to_owned())),
+        }
+    }
+
+    /// Members forward requests to the client port of their leader.
+    async fn check_client_port(self, peer: &PeerNode) -> Result<(), Obstacle> {
+        let address = peer.client_address.clone();
+        // `AddLearner` does not require this address.
+        if address.is_empty() {
+            return Ok(());
+        }
+        let status = |it| async { ClusterClient::new(it).status(v1::StatusRequest {}).await };
+        match self.call(&address, status).await {
+            Ok(it) if it.volume_id != peer.volume_id => Err(Obstacle::OtherNode("client", address)),
+            Err(status) if Reason::of(&status).is_none() => {
+                Err(Obstacle::ClientSilent(address, status.message().to_owned()))
+            }
+            // A refusal, as at the limit of connections, also comes from a client port.
+            _ => Ok(()),
+        }
+    }
+
+    /// Requires only the keys that the leader has: a store that has lost one can still change its members.
+    async fn check_keys(self, id: u64, peer: &PeerNode) -> Result<(), Obstacle> {
+        let keys = self.node.keys().current(self.leader);
+        let own = self.node.environment().keyring.master_keys().ids();
+        let needed = keys.masters().keys().filter(|it| own.contains(it));
+        let needed: Vec<_> = needed.map(ToString::to_string).collect();
+        if needed.is_empty() {
+            return Ok(());
+        }
+        let envelope = Some(wire::envelope(self.leader.identity(), id));
+        let request = v1::ReportKeysRequest { envelope, examine_again: false };
+        let report =
+            self.call(&peer.peer_address, |it| async { client(it).report_keys(request).await });
+        let report = report.await.map_err(|it| Obstacle::KeysUnknown(it.message().to_owned()))?;
+        let missing = needed.into_iter().find(|it| !report.master_keys.contains_key(it));
+        missing.map_or(Ok(()), |key| Err(Obstacle::KeyMissing(key)))
+    }
+
+    async fn call<T, F>(self, address: &str, send: impl FnOnce(Channel) -> F) -> Result<T, Status>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let (connections, limit) = (self.leader.connections(), limits::PEER_CALL_TIMEOUT);
+        let channel = connections.shared(address).map_err(|it| Status::from_error(it.into()))?;
+        // After a timeout the connection stays, because it may still be opening.
+        let answer = tokio::time::timeout(limit, send(channel)).await.map_err(|_elapsed| {
+            Status::from_error(format!("no answer within {} ms", limit.as_millis()).into())
+        })?;
+        answer.map(Response::into_inner).inspect_err(|_| connections.drop_control(address))
+    }
+}
+
+impl Obstacle {
+    fn describe(&self, id: u64, peer: &PeerNode) -> String {
+        format!("node {id} ({}) {self}", peer.name)
+    }
+}
+
+/// Logs the addresses that the store has for this node, if the node advertises others.
+pub fn warn_if_moved(node: &Node) {
+    let Some(member) = node.member() else { return };
+    let Some(listed) = former_entry(node, &member) else { return };
+    let remedy = if listed.read_replica {
+        "a read replica joins again if its peer address has changed, or after `reckon members remove`"
+    } else if member.is_sole_voter() {
+        "before other nodes join, record the new ones with `reckon fence` and `reckon recover`"
+    } else {
+        "start it at these, or with an empty data folder for `reckon members replace NAME --with ADDRESS`"
+    };
+    tracing::warn!(
+        peer = listed.peer_address,
+        client = listed.client_address,
+        "the store has other addresses for this member than it advertises: {remedy}"
+    );
+}
+
+/// The entry of this node in the membership, if the node advertises other addresses now.
+pub(crate) fn former_entry(node: &Node, member: &Member) -> Option<PeerNode> {
+    let (metrics, own) = (member.metrics(), node.options());
+    let listed = metrics.membership_config.get_node(&metrics.id)?;
+    let is_same =
+        listed.peer_address == own.peer_address && listed.client_address == own.client_address;
+    (!is_same).then(|| listed.clone())
+}

@@ -1,0 +1,98 @@
+//! A damaged data folder: the remedy that the refusal names, and `reckon-node repair`.
+
+use std::fs::File;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail, ensure};
+use futures::executor::block_on;
+use reckon_base::environment::Environment;
+use reckon_base::limits;
+use reckon_engine::storage::{self, ASIDE_FOLDER, Fence, LOG_FOLDER, Store};
+use reckon_log::files::Directory;
+use reckon_log::salvage::Salvage;
+use reckon_log::{LogStore, Options};
+use reckon_member::node;
+use reckon_raft::member::StartError;
+use reckon_raft::snapshot;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+
+const RESTORE: &str = "run `reckon restore` on an empty node";
+
+/// Adds the remedy to an error that reports a damaged data folder of the member `name`.
+pub fn with_remedy(error: anyhow::Error, folder: &Path, name: &str) -> anyhow::Error {
+    let (damage, without_others) = match (error.downcast_ref(), error.downcast_ref()) {
+        (Some(node::OpenError::Member(StartError::Log(log))), _) if log.is_damage() => (
+            log.to_string(),
+            format!(
+                "run `reckon-node repair --data-dir {}`, which gives up the events behind the damage",
+                folder.display()
+            ),
+        ),
+        (Some(it @ node::OpenError::Gap(_)), _) => (it.to_string(), RESTORE.to_owned()),
+        (_, Some(storage::OpenError::Catalogue(it))) if it.is_damage() => {
+            (it.to_string(), RESTORE.to_owned())
+        }
+        _ => return error,
+    };
+    anyhow::anyhow!(
+        "{damage}. If the data folder is an incomplete copy, copy it again. If the other voters have a quorum, start \
+         this node with an empty data folder and run `reckon members replace {name}`; on Kubernetes, delete its claim \
+         and its pod instead. Otherwise {without_others}"
+    )
+}
+
+/// Replaces a damaged log by its usable entries, and fences the member. Returns the report for the user.
+pub fn repair_log(folder: &Path) -> anyhow::Result<String> {
+    // Opening would turn any folder into a data folder.
+    ensure!(
+        folder.join(storage::CATALOGUE_FILE).exists(),
+        "--data-dir is {}, must be a folder with {}",
+        folder.display(),
+        storage::CATALOGUE_FILE
+    );
+    let store = Store::open_folder(folder, &storage::Options::default(), uuid::Uuid::new_v4)
+        .map_err(|error| with_remedy(error.into(), folder, "NAME"))?;
+    let identity = store.identity().context("the data folder belongs to no member")?;
+    let log_folder = folder.join(LOG_FOLDER);
+    let disk = Arc::new(Directory::open(&log_folder)?);
+    let options = Options { file_bytes: limits::LOG_FILE_BYTES_MIN, ..Options::default() };
+    let existing = Options { must_exist: true, ..options.clone() };
+    let damage = match LogStore::open_driven(disk.clone(), existing) {
+        Ok(_) => return Ok("The log is intact, and needs no repair.".to_owned()),
+        Err(error) if error.is_damage() => error,
+        Err(error) => return Err(error.into()),
+    };
+    let checkpoint = store.checkpoint().map(|it| snapshot::log_id(it.applied));
+    let salvage = Salvage::read(&*disk, checkpoint)?;
+    let Some(last) = salvage.last_log_id() else {
+        bail!("the data folder has neither a checkpoint nor the start of its log: {RESTORE}");
+    };
+
+    let at_us = (Environment::system().clock)();
+    let nonce = format!("damaged-log-{at_us}");
+    let aside = folder.join(ASIDE_FOLDER).join(&nonce);
+    let log = LogStore::open(Arc::new(Directory::open(&aside)?), options)?;
+    block_on(salvage.write(log, identity.node_id)).context("the new log cannot be written")?;
+    // The fence comes first, so that Raft never runs with the shorter log, also after a crash.
+    let older_copy = store.member_fence().is_some_and(|known| known.older_copy);
+    let reason = format!("its log was repaired, and may lack entries ({damage})");
+    store.fence_member(Fence { nonce, reason, at_us, older_copy })?;
+    renameat_with(CWD, &aside, CWD, &log_folder, RenameFlags::EXCHANGE).with_context(|| {
+        format!("{} and {} cannot be exchanged", aside.display(), log_folder.display())
+    })?;
+    for changed in [&folder.join(ASIDE_FOLDER), folder] {
+        File::open(changed)?.sync_all()?;
+    }
+    Ok(format!(
+        "The log now ends at index {}. The damaged log is in {}.\n\
+         The member is fenced. Start the node. If the other voters have a quorum, replace the member:\n  \
+         reckon aside set -e ADDRESS    # then start the node again\n  \
+         reckon members replace id={}\n\
+         Otherwise see which events it has, and continue the store with it:\n  \
+         reckon recover -e ADDRESS",
+        last.index,
+        aside.display(),
+        identity.node_id
+    ))
+}
