@@ -1,8 +1,18 @@
 //! Decides from the variables `OTEL_*` and from explicit settings where spans and logs go. Pure. The library reads the
 //! other variables itself.
 
-use http::Uri;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue, Uri};
+use percent_encoding::percent_decode_str;
 use serde::Deserialize;
+
+use crate::variables;
+
+const TIMEOUT_MS_DEFAULT: u32 = 10_000;
 
 /// Settings that take precedence over the variables.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -35,11 +45,14 @@ pub(crate) enum Signal {
 /// Where one signal goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Destination {
-    /// Has the scheme `http` or `https`, and a host.
+    /// Has the scheme `http` or `https`, a host, and no password.
     pub url: Uri,
     pub protocol: Protocol,
     /// A file with the authorities to trust instead of the system's.
     pub authorities: Option<String>,
+    pub headers: HeaderMap,
+    /// The timeout of one request.
+    pub timeout: Duration,
 }
 
 impl Destination {
@@ -58,13 +71,18 @@ impl Destination {
         let own = |what: &str| named(format!("OTEL_EXPORTER_OTLP_{name}_{what}"));
         let shared = |what: &str| named(format!("OTEL_EXPORTER_OTLP_{what}"));
         let authorities = own("CERTIFICATE").or(shared("CERTIFICATE")).map(|(_, file)| file);
+        let list = own("HEADERS").or(shared("HEADERS")).unwrap_or_default().1;
+        let mut timeouts = own("TIMEOUT").into_iter().chain(shared("TIMEOUT"));
+        let timeout_ms = timeouts.find_map(|(_, value)| variables::timeout_ms(&value));
+        let timeout = Duration::from_millis(timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT).into());
         let at = |(field, url): (String, String), protocol, is_base: bool| {
             let path = if is_base && protocol == Protocol::Http { path } else { "" };
-            let url = if is_base { format!("{}{path}", url.trim_end_matches('/')) } else { url };
-            let is_web = |url: &Uri| matches!(url.scheme_str(), Some("http" | "https"));
-            let url = url.parse().ok().filter(is_web);
+            let (base, query) = url.split_at(url.find('?').unwrap_or(url.len()));
+            let base = if is_base { base.trim_end_matches('/') } else { base };
+            let mut headers = variables::headers(&list).flatten().collect();
+            let url = parse_url(&format!("{base}{path}{query}"), &mut headers);
             let url = url.ok_or(format!("{field} must be a URL such as http://collector:4318"))?;
-            Ok(Some(Self { url, protocol, authorities: authorities.clone() }))
+            Ok(Some(Self { url, protocol, authorities: authorities.clone(), headers, timeout }))
         };
         if let Some(Otlp { endpoint, protocol, logs }) = explicit {
             if signal == Signal::Logs && *logs == Some(false) {
@@ -99,6 +117,25 @@ impl Destination {
     }
 }
 
+/// Moves user and password to the header `authorization`, unless that is set. `None`: the URL is invalid.
+fn parse_url(text: &str, headers: &mut HeaderMap) -> Option<Uri> {
+    let url: Uri = text.parse().ok()?;
+    let scheme = url.scheme_str().filter(|it| matches!(*it, "http" | "https"))?;
+    let mut address = url.authority()?.as_str();
+    if let Some((user, rest)) = address.rsplit_once('@') {
+        let separator = (!user.contains(':')).then_some(b':');
+        let decoded: Vec<u8> = percent_decode_str(user).chain(separator).collect();
+        let mut value =
+            HeaderValue::try_from(format!("Basic {}", STANDARD.encode(decoded))).ok()?;
+        value.set_sensitive(true);
+        headers.entry(AUTHORIZATION).or_insert(value);
+        address = rest;
+    }
+    let url: Uri = format!("{scheme}://{address}{}", url.path_and_query()?).parse().ok()?;
+    // `Uri` accepts any text as a port, such as the beginning of a password with a slash.
+    (url.port().is_some() || url.host() == Some(address)).then_some(url)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -111,7 +148,11 @@ mod tests {
             pairs.find(|(known, _)| format!("OTEL_{known}") == name).map(|it| it.1.to_owned())
         };
         match Destination::of(signal, explicit, variable) {
-            Ok(Some(found)) => format!("{:?} {}", found.protocol, found.url),
+            Ok(Some(found)) => {
+                let mut words = vec![format!("{:?} {}", found.protocol, found.url)];
+                words.extend(found.headers.values().map(|it| it.to_str().unwrap().to_owned()));
+                words.join(" ")
+            }
             Ok(None) => "none".to_owned(),
             Err(why) => why,
         }
@@ -125,6 +166,17 @@ mod tests {
             ("OTLP_ENDPOINT=https://c/otlp", "Http https://c/otlp/v1/traces"),
             ("OTLP_ENDPOINT=http://c OTLP_TRACES_ENDPOINT=http://t/x", "Http http://t/x"),
             ("OTLP_ENDPOINT=http://c:4317 OTLP_PROTOCOL=grpc", "Grpc http://c:4317/"),
+            ("OTLP_ENDPOINT=http://c/?k=1", "Http http://c/v1/traces?k=1"),
+            ("OTLP_ENDPOINT=http://ann:a%40b@c", "Http http://c/v1/traces Basic YW5uOmFAYg=="),
+            ("OTLP_ENDPOINT=http://c OTLP_HEADERS=k=a%2Cb", "Http http://c/v1/traces a,b"),
+            (
+                "OTLP_ENDPOINT=http://a:b@c OTLP_HEADERS=k=1 OTLP_TRACES_HEADERS=Authorization=2",
+                "Http http://c/v1/traces 2",
+            ),
+            (
+                "OTLP_ENDPOINT=http://ann:a/b@c",
+                "OTEL_EXPORTER_OTLP_ENDPOINT must be a URL such as http://collector:4318",
+            ),
             ("OTLP_LOGS_ENDPOINT=http://c", "none"),
             ("TRACES_EXPORTER=otlp OTLP_TRACES_PROTOCOL=grpc", "Grpc http://localhost:4317/"),
             ("OTLP_ENDPOINT=http://c TRACES_EXPORTER=none", "none"),

@@ -13,15 +13,17 @@ use opentelemetry_otlp::{
 };
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::logs::{SdkLogger, SdkLoggerProvider};
-use opentelemetry_sdk::resource::{EnvResourceDetector, TelemetryResourceDetector};
+use opentelemetry_sdk::resource::TelemetryResourceDetector;
 use opentelemetry_sdk::trace::{SdkTracer, SdkTracerProvider};
 use parking_lot::RwLock;
+use tonic::metadata::MetadataMap;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::LookupSpan;
 
 use crate::destination::{Destination, Otlp, Protocol, Signal};
+use crate::variables;
 
 /// How long each exporter may take for its last batch.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,13 +59,17 @@ struct Logs {
 macro_rules! exporter {
     ($kind:ty, $to:expr) => {
         match $to.protocol {
-            Protocol::Grpc => {
-                let builder = <$kind>::builder().with_tonic().with_channel($to.channel()?);
-                builder.with_protocol(opentelemetry_otlp::Protocol::Grpc).build()?
-            }
+            Protocol::Grpc => <$kind>::builder()
+                .with_tonic()
+                .with_channel($to.channel()?)
+                .with_metadata(MetadataMap::from_headers($to.headers))
+                .with_timeout($to.timeout)
+                .with_protocol(opentelemetry_otlp::Protocol::Grpc)
+                .build()?,
             Protocol::Http => <$kind>::builder()
                 .with_http()
                 .with_http_client($to.http_client()?)
+                .with_timeout($to.timeout)
                 .with_endpoint($to.url.to_string())
                 .with_protocol(opentelemetry_otlp::Protocol::HttpBinary)
                 .build()?,
@@ -74,6 +80,13 @@ macro_rules! exporter {
 /// Replaces the exporters by those that `explicit` and the variables ask for. Invalid settings are logged, and change
 /// nothing. Blocks while the old exporters send their last batch.
 pub fn configure(identity: &Identity, explicit: Option<&Otlp>) {
+    for (name, value) in std::env::vars_os() {
+        if let Some(why) =
+            variables::describe_ignored(&name.to_string_lossy(), &value.to_string_lossy())
+        {
+            tracing::warn!(why, "a setting of OTLP is ignored");
+        }
+    }
     match build(identity, explicit) {
         Ok((traces, logs)) => {
             let exports = (traces.is_some(), logs.is_some());
@@ -123,7 +136,8 @@ fn build(
     let traces = spans.map(|exporter| {
         let builder = SdkTracerProvider::builder().with_resource(resource(identity));
         let provider = builder.with_batch_exporter(exporter).build();
-        let samples_roots = variable("OTEL_TRACES_SAMPLER").is_some();
+        let samples_roots =
+            std::env::var("OTEL_TRACES_SAMPLER").is_ok_and(|it| variables::is_sampler(&it));
         Traces { tracer: provider.tracer("reckon"), provider, samples_roots }
     });
     let logs = logs.map(|exporter| {
@@ -143,10 +157,13 @@ fn resource(identity: &Identity) -> Resource {
         ("reckon.store", &identity.store),
     ];
     let own = own.into_iter().filter(|(_, value)| !value.is_empty());
+    let given = variable("OTEL_RESOURCE_ATTRIBUTES").unwrap_or_default();
     Resource::builder_empty()
         .with_attributes(own.map(|(key, value)| KeyValue::new(key, value.to_owned())))
         .with_detector(Box::new(TelemetryResourceDetector))
-        .with_detector(Box::new(EnvResourceDetector::new()))
+        .with_attributes(
+            variables::pairs(&given).flatten().map(|(key, value)| KeyValue::new(key, value)),
+        )
         .with_attributes(variable("OTEL_SERVICE_NAME").map(|it| KeyValue::new("service.name", it)))
         .build()
 }

@@ -8,6 +8,7 @@ mod export;
 pub mod log_level;
 mod span;
 mod transport;
+mod variables;
 
 pub use destination::{Otlp, Protocol};
 pub use export::{Identity, LogExport, configure, finish};

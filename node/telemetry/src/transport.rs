@@ -3,7 +3,6 @@
 
 use std::error::Error;
 use std::sync::OnceLock;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -14,9 +13,6 @@ use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::destination::Destination;
-
-/// The timeout of one request to a collector.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn runtime() -> Result<&'static Runtime, Box<dyn Error>> {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
@@ -51,7 +47,8 @@ impl Destination {
     pub fn http_client(&self) -> Result<Http, Box<dyn Error>> {
         // Fails only if a provider is installed already.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let mut builder = reqwest::Client::builder().timeout(REQUEST_TIMEOUT);
+        let mut builder =
+            reqwest::Client::builder().timeout(self.timeout).default_headers(self.headers.clone());
         if !self.has_tls() {
             // The system may have no certificates.
             builder = builder.tls_certs_only([]);
@@ -66,7 +63,7 @@ impl Destination {
         let _within = runtime()?.enter();
         let port = self.url.port_u16().unwrap_or(if self.has_tls() { 443 } else { 80 });
         let address = format!("http://{}:{port}", self.url.host().unwrap_or_default());
-        let endpoint = Endpoint::from_shared(address)?.timeout(REQUEST_TIMEOUT);
+        let endpoint = Endpoint::from_shared(address)?.timeout(self.timeout);
         if !self.has_tls() {
             return Ok(endpoint.connect_with_connector_lazy(Connector::default()));
         }

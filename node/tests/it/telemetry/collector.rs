@@ -22,6 +22,10 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
+/// The collector accepts spans only from a program with these variables. The empty one counts as absent.
+pub const CREDENTIALS: [(&str, &str); 2] =
+    [("OTEL_EXPORTER_OTLP_HEADERS", "api-key=a%20b"), ("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "")];
+
 #[derive(Debug, Default)]
 pub struct Collector {
     pub spans: Mutex<Vec<Span>>,
@@ -42,7 +46,8 @@ impl Collector {
     pub async fn serve_http(self: &Arc<Self>) -> String {
         let (listener, url) = listen().await;
         let [for_spans, for_logs, for_sink] = [(); 3].map(|()| Arc::clone(self));
-        let spans = move |body: Bytes| async move {
+        let spans = move |headers: HeaderMap, body: Bytes| async move {
+            assert_eq!(headers["api-key"], "a b");
             for_spans.add(ExportTraceServiceRequest::decode(body).unwrap());
         };
         let logs = move |body: Bytes| async move {
@@ -89,6 +94,7 @@ impl TraceService for Collector {
         &self,
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
+        assert_eq!(request.metadata().get("api-key").unwrap(), "a b");
         self.add(request.into_inner());
         Ok(Response::new(ExportTraceServiceResponse::default()))
     }

@@ -81,8 +81,12 @@ async fn store_below_the_level_keeps_no_context() {
 async fn one_trace_leads_from_append_to_sink() {
     let collector = Arc::new(Collector::default());
     let url = collector.serve_http().await;
-    let variables =
-        [("OTEL_EXPORTER_OTLP_ENDPOINT", url.as_str()), ("OTEL_BSP_SCHEDULE_DELAY", "50")];
+    let variables = [
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", url.as_str()),
+        ("OTEL_BSP_SCHEDULE_DELAY", "50"),
+        collector::CREDENTIALS[0],
+        collector::CREDENTIALS[1],
+    ];
     let mut store = Store::prepare(2, 1, &[]);
     for node in &mut store.nodes {
         for (name, value) in variables {
@@ -138,6 +142,9 @@ async fn file_changes_collector_and_level_while_running() {
         &format!("http://{}", silent.local_addr().unwrap()),
     );
     node.set_variable("OTEL_BSP_SCHEDULE_DELAY", "50");
+    for (name, value) in collector::CREDENTIALS {
+        node.set_variable(name, value);
+    }
     node.set_variable("OTEL_BSP_MAX_QUEUE_SIZE", "4");
     node.start();
     store.at_newest_level().await;
