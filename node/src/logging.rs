@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
+use reckon_security::secrets::Hiding;
 use reckon_telemetry::{LogExport, log_level};
 use tracing_subscriber::filter::{LevelFilter, ParseError};
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -54,7 +55,8 @@ pub enum LoggingError {
 /// Sets up logging for the whole process. May be called once.
 pub fn init(config: &LoggingConfig) -> Result<(), LoggingError> {
     let (levels, handle) = reload::Layer::new(filter(&config.level)?);
-    let lines = fmt::layer().with_writer(io::stderr).with_ansi(io::stderr().is_terminal());
+    let lines =
+        fmt::layer().with_writer(|| Hiding(io::stderr())).with_ansi(io::stderr().is_terminal());
     let lines = match config.format {
         LogFormat::Text => lines.boxed(),
         LogFormat::Json => lines.json().flatten_event(true).boxed(),

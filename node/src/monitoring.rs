@@ -87,12 +87,17 @@ fn read(file: &Path) -> Result<Monitoring, String> {
 fn parse(bytes: &[u8]) -> Result<Monitoring, String> {
     let yaml = text::read(bytes).map_err(|error| error.to_string())?;
     let parsed: Option<Monitoring> =
-        serde_saphyr::from_str(&yaml).map_err(|error| error.to_string())?;
+        serde_saphyr::from_str(&yaml).map_err(|error| describe(&error))?;
     let monitoring = parsed.unwrap_or_default();
     if let Some(level) = &monitoring.log_level {
         logging::filter(level).map_err(|error| format!("logLevel: {error}"))?;
     }
     Ok(monitoring)
+}
+
+/// Omits the quoted lines of the file, because the URL of a collector may have a password.
+fn describe(error: &serde_saphyr::Error) -> String {
+    reckon_security::secrets::hide(error.to_string().lines().next().unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -112,11 +117,12 @@ mod tests {
         for (yaml, named) in [
             ("logLevel: loud", "logLevel: `loud`"),
             ("log_level: debug", "log_level"),
+            ("otlp: {endpoint: 'http://ann:a secret@c', log: true}", "log"),
             ("otlp: {protocol: grpc}", "endpoint"),
             ("otlp: {endpoint: 'http://c', protocol: udp}", "udp"),
         ] {
             let error = parse(yaml.as_bytes()).unwrap_err();
-            assert!(error.contains(named), "{error}");
+            assert!(error.contains(named) && !error.contains("secret"), "{error}");
         }
     }
 }

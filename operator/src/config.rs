@@ -129,7 +129,7 @@ impl Config {
         let builder = tracing_subscriber::fmt()
             .with_env_filter(filter)
             .with_ansi(std::io::stderr().is_terminal())
-            .with_writer(std::io::stderr);
+            .with_writer(|| reckon_security::secrets::Hiding(std::io::stderr()));
         match self.log_format {
             LogFormat::Text => builder.finish().try_init(),
             LogFormat::Json => builder.json().flatten_event(true).finish().try_init(),

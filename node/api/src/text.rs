@@ -55,17 +55,31 @@ pub fn switch(word: &str) -> Option<bool> {
     }
 }
 
-/// Reads a line of [`decoded`] text. Returns at most `bytes_max` + 1 bytes, so that the caller can detect a line that
+/// Reads a line of [`decoded`] text. Reads at most `bytes_max` + 1 bytes, so that the caller can detect a line that
 /// is too long. Returns `None` at the end.
 pub fn read_line(input: &mut impl BufRead, bytes_max: u64) -> io::Result<Option<String>> {
     let mut line = Vec::new();
     let read = input.take(bytes_max + 1).read_until(b'\n', &mut line)?;
+    if read as u64 > bytes_max && !line.ends_with(b"\n") {
+        // The limit may have cut a character, which says nothing about the encoding.
+        return Ok(Some(String::from_utf8_lossy(&line).into_owned()));
+    }
     if read == 0 { Ok(None) } else { utf8(line).map(Some) }
 }
 
 fn utf8(bytes: Vec<u8>) -> io::Result<String> {
+    let other_format = match bytes.as_slice() {
+        [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [b'P', b'K', 3, 4, ..] => {
+            Some("the content is compressed: unpack it first")
+        }
+        _ if bytes.iter().take(8).any(|byte| matches!(byte, 1..=8 | 0x0e..=0x1a)) => {
+            Some("the content is binary, but must be text in UTF-8")
+        }
+        _ => None,
+    };
     let refused = |what: String| {
-        let message = format!("{what}: save it as UTF-8");
+        let message =
+            other_format.map_or_else(|| format!("{what}: save it as UTF-8"), str::to_owned);
         Err(io::Error::new(io::ErrorKind::InvalidData, message))
     };
     match String::from_utf8(bytes) {
@@ -128,6 +142,16 @@ mod tests {
     fn password_is_read_without_marks_and_line_breaks() {
         assert_eq!(trimmed("\u{feff} secret key\r\n"), "secret key");
         assert_eq!(trimmed("\u{feff}"), "");
+    }
+
+    #[test]
+    fn other_causes_are_not_called_an_encoding() {
+        for (saved, named) in [(&b"\x1f\x8b\x08"[..], "compressed"), (b"\x89PNG\r\n\x1a", "binary")]
+        {
+            let error = read(saved).unwrap_err().to_string();
+            assert!(error.contains(named) && !error.contains("save it"), "{error}");
+        }
+        assert!(read_line(&mut "ééé".as_bytes(), 2).unwrap().unwrap().len() > 2);
     }
 
     #[test]

@@ -7,11 +7,10 @@ use std::path::Path;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches, Parser};
 use clap_complete::Shell;
-use reckon_security::secrets;
 
 use crate::arguments::connection::Connection;
 use crate::commands::Command;
-use crate::failure::Failure;
+use crate::failure::{Failure, hide_secrets};
 use crate::format::Format;
 use crate::help::group_commands;
 use crate::invocation::is_plugin;
@@ -91,7 +90,7 @@ pub fn parse_invocation<T: FromArgMatches>(command: clap::Command) -> T {
             error.insert(ContextKind::InvalidValue, ContextValue::String("<hidden>".to_owned()));
         }
         let text = error.render().to_string();
-        let shown = secrets::hide(&text);
+        let shown = hide_secrets(&text);
         if shown == text {
             error.exit();
         }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use reckon_api::Reason;
 use reckon_api::client::{self, Error, OptionsError, Outcome};
+use reckon_security::secrets;
 use serde::Serialize;
+use tonic::Code;
 
 use crate::format::{FAILURE, FAINT, Format, paint, wants_colour};
 use crate::invocation::is_plugin;
@@ -15,6 +17,8 @@ use crate::invocation::is_plugin;
 const EXIT_REFUSED: u8 = 1;
 const EXIT_USAGE: u8 = 2;
 const EXIT_UNAVAILABLE: u8 = 3;
+
+const PROXY_HINT: &str = "the proxy answers, but reaches no node; check its settings and the store";
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
@@ -130,7 +134,7 @@ impl Failure {
             }
         };
         // If standard error is closed too, the exit code is all that can be reported.
-        let _ = writeln!(stderr, "{}", reckon_security::secrets::hide(&text));
+        let _ = writeln!(stderr, "{}", hide_secrets(&text));
         ExitCode::from(self.exit_code())
     }
 
@@ -224,6 +228,9 @@ impl Failure {
                     Some(format!("{hint}`--from-line {line}` continues there"))
                 }
             },
+            Self::Input { name, .. } if name.contains("://") => Some(
+                "this argument names a file; `reckon import --from` takes a database".to_owned(),
+            ),
             Self::SinkGone { .. } => {
                 Some("set another sink in the subscription, or run the command again".to_owned())
             }
@@ -234,6 +241,12 @@ impl Failure {
             _ => None,
         }
     }
+}
+
+/// Hides the secrets in a text that may quote the arguments and variables of the process.
+pub fn hide_secrets(text: &str) -> String {
+    let given = std::env::args_os().chain(std::env::vars_os().map(|(_, value)| value));
+    secrets::hide_given(text, given.map(|it| it.to_string_lossy().into_owned()))
 }
 
 fn endpoint_hint() -> &'static str {
@@ -259,13 +272,29 @@ pub fn hint_for(error: &Error) -> Option<String> {
     let hint = match error {
         Error::GaveUp { last, .. } => return hint_for(last),
         Error::Unreachable { message, .. } if message.contains("TLS handshake") => {
-            "check --ca-file and --server-name; a token also turns TLS on"
+            "check --ca-file and --server-name; a token also turns TLS on, which a sidecar does not accept"
+        }
+        // Envoy calls the store its upstream.
+        Error::Unreachable { message, .. }
+            if message.contains("HTTP status 50") || message.contains("upstream") =>
+        {
+            PROXY_HINT
         }
         Error::Unreachable { .. } => endpoint_hint(),
         Error::TimedOut { .. } => "increase --timeout; `reckon status` shows which nodes answer",
-        Error::Refused { reason: None, .. } => {
-            "check that --endpoint is the client port of a node, by default 7430, and the node's version"
-        }
+        Error::Refused { reason: None, code, .. } => match (error.value("http_status"), code) {
+            (Some("413"), _) => {
+                "a proxy limits the size of requests; for nginx, set `client_max_body_size 0`"
+            }
+            (Some("401" | "403"), _) | (_, Code::Unauthenticated | Code::PermissionDenied) => {
+                "the refusal does not come from a node; check the access rules of the proxy"
+            }
+            (_, Code::OutOfRange | Code::ResourceExhausted) => return None,
+            (_, Code::DeadlineExceeded) => "increase --timeout, and that of a proxy",
+            _ => {
+                "check that --endpoint is the client port of a node, by default 7430, and the node's version"
+            }
+        },
         _ => match error.reason()? {
             Reason::WrongExpectedVersion => {
                 return Some(match error.value("actual") {
@@ -303,6 +332,15 @@ pub fn hint_for(error: &Error) -> Option<String> {
             Reason::BackupForeign if error.value("own").is_some() => {
                 "choose another prefix: this one has the backups of another store"
             }
+            Reason::TlsRequired if error.value("proxy").is_some() => {
+                "give the sidecar or gateway the CA certificates of the store"
+            }
+            Reason::CredentialsRequired if error.value("proxy") == Some("sidecar") => {
+                "start the sidecar with --token-file or --certificate-file"
+            }
+            Reason::CredentialsRequired if error.value("proxy").is_some() => {
+                "set --token-file or RECKON_TOKEN; a client certificate does not pass a gateway"
+            }
             reason => hint_for_reason(reason)?,
         },
     };
@@ -333,6 +371,7 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
         }
         Reason::TlsRequired => "set --ca-file to the CA certificates of the store, or set --tls",
         Reason::CredentialsRequired => "set --token-file, RECKON_TOKEN or --certificate-file",
+        Reason::StoreUnreachable => PROXY_HINT,
         Reason::KeyNotFound => "`reckon key list` shows all keys",
         Reason::KeyErased => "`reckon key renew` permits appends again",
         Reason::KeyUnavailable | Reason::ErasureIncomplete => {
@@ -438,6 +477,27 @@ mod tests {
              hint: read the stream again, decide again, and use `--expect 7`"
         );
         assert!(failure.as_text(true).contains('\u{1b}'));
+    }
+
+    #[test]
+    fn hints_behind_a_proxy_name_the_proxy() {
+        let foreign = |status: &str| Error::Refused {
+            code: Code::Internal,
+            reason: None,
+            message: String::new(),
+            metadata: [("http_status".to_owned(), status.to_owned())].into(),
+            retry_after: None,
+        };
+        for (error, expected) in [
+            (refused(Reason::TlsRequired, &[("proxy", "sidecar")]), "give the sidecar"),
+            (refused(Reason::CredentialsRequired, &[("proxy", "sidecar")]), "start the sidecar"),
+            (refused(Reason::CredentialsRequired, &[("proxy", "gateway")]), "pass a gateway"),
+            (foreign("413"), "size of requests"),
+            (foreign("403"), "access rules"),
+            (foreign("404"), "client port"),
+        ] {
+            assert!(hint_for(&error).unwrap().contains(expected), "{error:?}");
+        }
     }
 
     #[test]

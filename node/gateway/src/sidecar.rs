@@ -99,11 +99,12 @@ impl<O: Fn() -> Result<Upstream, String>> Forwarder<O> {
         let has_token =
             headers.contains_key(AUTHORIZATION) || headers.contains_key(BINARY_TOKEN_HEADER);
         let token = upstream.credentials.token().filter(|_| !has_token);
-        let Some(token) = token else { return Ok((upstream, TokenOwner::Caller)) };
+        let owner = if has_token { TokenOwner::Caller } else { TokenOwner::Sidecar };
+        let Some(token) = token else { return Ok((upstream, owner)) };
         let header =
             token.header().await.map_err(|error| unreachable(&self.store, &error.to_string()))?;
         request.headers_mut().insert(AUTHORIZATION, header);
-        Ok((upstream, TokenOwner::Sidecar))
+        Ok((upstream, owner))
     }
 }
 

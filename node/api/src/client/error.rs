@@ -146,6 +146,19 @@ impl Error {
         let reason = Reason::of(status);
         let of_transport = std::error::Error::source(status).is_some()
             || matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled);
+        if let Some(http) = http_status(status).filter(|_| reason.is_none()) {
+            let message = format!("a proxy or web server answers with HTTP status {http}");
+            if matches!(http.as_u16(), 429 | 502..=504) || (of_transport && http != 413) {
+                return Self::Unreachable { endpoint: endpoint.to_owned(), message };
+            }
+            return Self::Refused {
+                code: status.code(),
+                reason,
+                message: format!("{endpoint}: {message}"),
+                metadata: [("http_status".to_owned(), http.as_str().to_owned())].into(),
+                retry_after: None,
+            };
+        }
         if reason.is_none() && of_transport {
             return Self::Unreachable {
                 endpoint: endpoint.to_owned(),
@@ -170,6 +183,13 @@ impl Error {
     }
 }
 
+/// The status of an answer that is not gRPC. tonic has it only in its messages, for answers with and without a body.
+fn http_status(status: &Status) -> Option<http::StatusCode> {
+    let marks = ["while receiving response with status: ", "mapped from HTTP status code "];
+    let (_, rest) = marks.into_iter().find_map(|mark| status.message().split_once(mark))?;
+    rest.get(..3)?.parse().ok()
+}
+
 /// Returns the innermost cause of a transport error, for example "connection refused" instead of "transport error".
 fn innermost_cause(status: &Status) -> String {
     let mut cause: &dyn std::error::Error = match std::error::Error::source(status) {
@@ -180,4 +200,25 @@ fn innermost_cause(status: &Status) -> String {
         cause = inner;
     }
     cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn error_page_of_proxy_shows_its_status() {
+        for (code, page, retryable) in
+            [(413_u16, "<html>", false), (413, "", false), (502, "<html>", true)]
+        {
+            let proxy = tower::service_fn(|_| {
+                std::future::ready(http::Response::builder().status(code).body(page.to_owned()))
+            });
+            let mut client = crate::v1::transfer_client::TransferClient::new(proxy);
+            let status = client.import(crate::v1::ImportRequest::default()).await.unwrap_err();
+            let error = Error::of_status("a:1", &status);
+            assert!(error.to_string().contains(&format!("HTTP status {code}")), "{error}");
+            assert_eq!(error.retryable(), retryable, "{error}");
+        }
+    }
 }

@@ -16,6 +16,9 @@ const FILE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the previous token is used after a failed renewal, before the next attempt.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The first byte of a capability token in its binary form.
+const BINARY_FORM: u8 = 1;
+
 /// A bearer token: a capability token, or a token of a service account or of an OIDC provider. Cheap to clone: clones
 /// share their renewals.
 #[derive(Clone)]
@@ -180,8 +183,17 @@ fn read(path: &Path) -> Result<HeaderValue, TokenError> {
     let unusable = |problem: &dyn fmt::Display| TokenError::Source {
         message: format!("the token file {} cannot be used: {problem}", path.display()),
     };
-    let text =
-        std::fs::File::open(path).and_then(crate::text::read).map_err(|error| unusable(&error))?;
+    let bytes = std::fs::read(path).map_err(|error| unusable(&error))?;
+    if bytes.first() == Some(&BINARY_FORM) {
+        return Err(unusable(&"it has the binary form; create the token without --binary"));
+    }
+    let text = crate::text::read(bytes.as_slice()).map_err(|error| unusable(&error))?;
+    if text.contains("-----BEGIN ") {
+        return Err(unusable(&"it has a key or a certificate, not a token"));
+    }
+    if crate::text::trimmed(&text).is_empty() {
+        return Err(unusable(&"it is empty"));
+    }
     bearer(&text).map_err(|error| unusable(&error))
 }
 
@@ -219,6 +231,20 @@ mod tests {
         }
         assert!(token.discard());
         assert_eq!(token.header().await.unwrap_err().to_string(), "no more tokens");
+    }
+
+    #[test]
+    fn unusable_file_is_refused_with_its_cause() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (bytes, cause) in [
+            (&b"\x01\0\x01a\xff"[..], "--binary"),
+            (b"-----BEGIN PRIVATE KEY-----", "a key"),
+            (b"\n", "empty"),
+        ] {
+            std::fs::write(&file, bytes).unwrap();
+            let error = Token::file(file.path()).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
+use reckon_security::secrets::Hiding;
 use reckon_telemetry::LogExport;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
@@ -15,7 +16,7 @@ use crate::format::Format;
 pub fn init(format: Format, level: Level) {
     let lines = fmt::layer()
         .with_target(false)
-        .with_writer(io::stderr)
+        .with_writer(|| Hiding(io::stderr()))
         .with_ansi(io::stderr().is_terminal());
     let lines = match format {
         Format::Json => lines.json().flatten_event(true).boxed(),

@@ -46,6 +46,7 @@ func TestInvalidURLsAreRefusedWithoutSecrets(t *testing.T) {
 		"reckon://[a]":                 "is not host",
 		"reckon://a:65536":             "65535",
 		"reckon://me:secret@a":         "no user",
+		"reckon://me:1?secret@a":       "no user",
 		"reckon://me:secret?x@a":       "no user",
 		"reckon://a/orders":            "no path",
 		"reckon://a?token=secret":      `"token" is not one of`,

@@ -50,6 +50,10 @@ func parseURL(text string) (settings, error) {
 		parsed.addresses = append(parsed.addresses, address)
 	}
 	err := parsed.setParameters(query)
+	if err != nil && strings.Contains(query, "@") {
+		// The query may be the rest of such a password.
+		err = errors.New("it must have valid parameters, and no user or password")
+	}
 	return parsed, err
 }
 

@@ -121,6 +121,7 @@ def test_valid_url_is_parsed(text, url):
         ("reckon://::1", "IPv6"),
         ("reckon://[a]", "IPv6"),
         ("reckon://ada:secret@a", "password"),
+        ("reckon://ada:1?secret@a", "password"),
         ("reckon://a/secret", "path"),
         ("reckon://a?token=secret", "unknown parameter 'token'"),
         ("reckon://a?store=", "exactly one"),

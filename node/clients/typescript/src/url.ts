@@ -27,7 +27,9 @@ export interface StoreUrl {
 export function parseUrl(url: string): StoreUrl {
   const [, scheme, hosts = "", path = "", query] = /^(reckons?):\/\/([^/?]*)([^?]*)(?:\?(.*))?$/s.exec(url) ?? [];
   if (!scheme) refuse("it must begin with reckon:// or reckons://");
-  if ((hosts + path).includes("@")) refuse("it must have no user or password; use token_file");
+  // The query may be the rest of a password with a question mark.
+  const hasParameters = PARAMETERS.some((name) => query?.startsWith(`${name}=`));
+  if ((hasParameters ? hosts + path : url).includes("@")) refuse("it must have no user or password; use token_file");
   if (path.length > 1 || url.includes("#")) refuse("it must have no path or fragment");
   const parameters: StoreUrl["parameters"] = {};
   for (const pair of query?.split("&") ?? []) {

@@ -31,7 +31,7 @@ test("invalid URL is refused without its secrets", () => {
     "::1": "[IPv6]",
     "a:65536": "65535",
     "me:secret@a": "no user",
-    "me:secret?x@a": "unknown",
+    "me:1?secret@a": "no user",
     "a/b": "no path",
     "a#b": "fragment",
     "a?token=secret": '"token" is unknown',

@@ -7,6 +7,7 @@ use reckon_base::limits;
 use reckon_delivery::definition::DefinitionError;
 use reckon_engine::engine::SubscriptionState;
 use reckon_engine::filter::selector::{SelectorError, SelectorKind};
+use reckon_security::secrets::HIDDEN;
 use tonic::Status;
 
 use super::refusal::{Limit, check_name, check_text, invalid_field, limit_exceeded};
@@ -154,14 +155,18 @@ fn is_stream(selector: Option<&v1::Selector>) -> bool {
 }
 
 fn check_sink(sink: &v1::Sink) -> Result<(), Status> {
-    check_name(|| field("sink.url"), &sink.url, URL)?;
+    // A refusal shortens its value, after which a client cannot recognise a password in it.
+    let shown_url = if sink.url.contains(['@', '?']) { HIDDEN } else { &sink.url };
+    // These checks would quote a text with a control character. The later ones refuse it.
+    let plain = |text: &str| text.replace(|it: char| it.is_ascii_control(), " ");
+    check_name(|| field("sink.url"), &plain(&sink.url), URL)?;
     let uri = sink.url.parse::<http::Uri>().ok();
     let is_http = uri.as_ref().is_some_and(|uri| {
         matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some()
     });
     if !is_http {
         let what = "is not an http or https URL with a host";
-        return Err(invalid_field(&field("sink.url"), &sink.url, what));
+        return Err(invalid_field(&field("sink.url"), shown_url, what));
     }
     if v1::SinkMode::try_from(sink.mode).is_err() {
         let what = "is not a known mode: 1 is binary, 2 is structured";
@@ -179,11 +184,15 @@ fn check_sink(sink: &v1::Sink) -> Result<(), Status> {
     for (name, value) in &sink.headers {
         let path = || field(&format!("sink.headers[{name:?}]"));
         check_name(path, name, HEADER)?;
-        check_text(path, value, HEADER)?;
+        check_text(path, &plain(value), HEADER)?;
         let is_header =
-            name.parse::<http::HeaderName>().is_ok() && value.parse::<http::HeaderValue>().is_ok();
+            name.parse::<http::HeaderName>().is_ok() && !value.contains(char::is_control);
         if !is_header {
-            return Err(invalid_field(&path(), value, "is not a valid HTTP header"));
+            return Err(invalid_field(
+                &path(),
+                HIDDEN,
+                "is not a valid HTTP header: its name is invalid, or its value has a control character",
+            ));
         }
     }
     Ok(())

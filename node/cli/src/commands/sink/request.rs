@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http::header::{RETRY_AFTER, USER_AGENT};
+use http::header::{AUTHORIZATION, RETRY_AFTER, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use super::cloud_event::{CloudEvent, Mode};
 use super::probe::{Class, Metrics};
 use super::span;
-use crate::arguments::header::Header;
+use crate::arguments::header::{Header, basic_authorization};
 use crate::failure::{Failure, innermost_cause};
 
 /// The most bytes of an answer that are read. This is enough for a reason, and to reuse the connection after a typical
@@ -91,7 +91,10 @@ pub fn headers(
 }
 
 impl Requests {
-    pub fn new(target: Target, metrics: Metrics) -> Result<Self, Failure> {
+    pub fn new(mut target: Target, metrics: Metrics) -> Result<Self, Failure> {
+        if let Some(credentials) = credentials_of(&target.url) {
+            target.headers.entry(AUTHORIZATION).or_insert(credentials);
+        }
         let uri = add_default_port(&target.url).ok_or_else(|| {
             Failure::usage(format!("`{}` is not an http or https URL", target.url))
         })?;
@@ -239,6 +242,15 @@ async fn read_beginning(mut body: Incoming) -> String {
     String::from_utf8_lossy(&beginning).into_owned()
 }
 
+/// The header for the user and the password of a URL.
+fn credentials_of(url: &str) -> Option<HeaderValue> {
+    let uri: Uri = url.parse().ok()?;
+    let (user, _) = uri.authority()?.as_str().rsplit_once('@')?;
+    let mut header = HeaderValue::try_from(basic_authorization(user)).ok()?;
+    header.set_sensitive(true);
+    Some(header)
+}
+
 /// Adds the default port to a URL, because the connector needs one.
 fn add_default_port(url: &str) -> Option<Uri> {
     let uri: Uri = url.parse().ok()?;
@@ -292,6 +304,12 @@ mod tests {
         );
         assert_eq!(parse_retry_after("Sun, 06 Nov 1994 08:49:00 GMT", now), Some(Duration::ZERO));
         assert_eq!(parse_retry_after("soon", now), None);
+    }
+
+    #[test]
+    fn password_of_url_becomes_a_header() {
+        assert_eq!(credentials_of("http://ann:a%40b@one/").unwrap(), "Basic YW5uOmFAYg==");
+        assert_eq!(credentials_of("http://one/a@b"), None);
     }
 
     #[test]

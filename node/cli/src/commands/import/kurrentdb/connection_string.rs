@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use reckon_api::connect::tls::Tls;
 use reckon_api::proxy::KURRENTDB_PORT;
 use tonic::metadata::{Ascii, MetadataValue};
 
+use crate::arguments::header::basic_authorization;
 use crate::failure::Failure;
 
 const SCHEMES: [&str; 3] = ["kurrentdb", "esdb", "kdb"];
@@ -50,7 +49,7 @@ impl ConnectionString {
             .rsplit_once('@')
             .map_or((None, authority), |(user, hosts)| (Some(user), hosts));
         let authorization = user.map(|user| {
-            let header = format!("Basic {}", STANDARD.encode(decoded(user)));
+            let header = basic_authorization(user);
             let mut header: MetadataValue<Ascii> = header.parse().expect("base64 is ASCII");
             header.set_sensitive(true);
             header
@@ -69,7 +68,16 @@ impl ConnectionString {
             .map(|it| it.split_once('=').unwrap_or((it, "")));
         let settings =
             settings.map(|(name, value)| (name.to_ascii_lowercase(), decoded(value))).collect();
-        Ok(Self { addresses, tls: tls_of(settings)?, authorization })
+        let tls = tls_of(settings).map_err(|why| {
+            // The settings may be the rest of a password.
+            if query.contains('@') {
+                "a setting is invalid; write `?` in a password as %3F, and `@` in a setting as %40"
+                    .to_owned()
+            } else {
+                why
+            }
+        })?;
+        Ok(Self { addresses, tls, authorization })
     }
 }
 
@@ -83,9 +91,9 @@ fn tls_of(mut settings: BTreeMap<String, String>) -> Result<Option<Tls>, String>
         .map(|it| it.to_ascii_lowercase())
     {
         None => Ok(true),
-        Some(value) => {
-            value.parse().map_err(|_| format!("{name} is `{value}`, must be true or false"))
-        }
+        Some(value) => value
+            .parse()
+            .map_err(|_| format!("{name} must be true or false, and `&` must separate settings")),
     };
     let (uses_tls, verifies): (bool, bool) = (is_on("tls")?, is_on("tlsVerifyCert")?);
     let [authorities, certificate, key] =
@@ -132,6 +140,9 @@ mod tests {
         for (text, expected) in [
             ("http://ann:secret@one", "expected kurrentdb://"),
             ("kdb://ann:secret?@one", "%3F"),
+            ("kdb://ann:12?secret@one?tls=false", "%3F"),
+            ("kdb://ann:a@b?secret=c@one", "%3F"),
+            ("kdb://one?tls=false;password=secret", "`&`"),
             ("kdb://ann:secret@one?tsl=false", "`tsl` is unknown"),
             ("kdb://ann:secret@one?tls=no", "must be true or false"),
             ("kdb://ann:secret@one?tlsVerifyCert=false", "tlsCaFile"),

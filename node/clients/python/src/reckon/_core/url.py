@@ -31,7 +31,8 @@ def parse_url(text: str) -> Url:
     hosts = hosts.removesuffix("/")
     if scheme not in ("reckon", "reckons"):
         raise invalid("url", "must begin with reckon:// or reckons://")
-    if "@" in hosts:
+    # The query may be the rest of a password with a question mark.
+    if "@" in hosts or ("@" in query and query.partition("=")[0] not in _PARAMETERS):
         raise invalid("url", "must not have a user or password; use token_file or certificate_file")
     if "/" in hosts or "#" in rest:
         raise invalid("url", "must not have a path or a fragment")
