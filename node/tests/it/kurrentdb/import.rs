@@ -142,6 +142,56 @@ async fn removed_streams_keep_their_revisions_and_tombstones() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unstorable_events_are_passed_on_request() {
+    let (store, caller) = one_node(&[]).await;
+    let (node, (database, url)) = (&store.nodes[0], Database::serve().await);
+    let schema = "schema create Strict --version 1 --rule has(event.data.a) --enforcement reject";
+    reckon(node, &schema.split(' ').collect::<Vec<_>>());
+    let long = "n".repeat(2_000);
+    for (stream, revision, kind) in [
+        ("a", 0, "Fine"),
+        ("a", 1, "Large"),
+        ("a", 2, "Future"),
+        ("tab\t", 0, "Fine"),
+        (&long, 0, "Fine"),
+        ("b", 0, "Huge"),
+        ("a", 3, "Fine"),
+        ("a", 5, "Reused\n"),
+        ("a", 6, "Strict"),
+    ] {
+        database.add(stream, revision, kind, "{}");
+    }
+    {
+        let mut log = database.0.lock();
+        log[1].metadata = vec![b'1'; 1 << 20].into();
+        log[2].properties[2] = Property::new(api::CREATED, "90000000000000000");
+        log[5].data = vec![b'1'; 16 << 20].into();
+        log[7].id = log[0].id.clone();
+    }
+    let import = ["import", "--from", &url, "--skip-unstorable", "--replace-reused-ids"];
+    assert!(reckon_fails(node, &import[..3]).contains("--skip-unstorable"));
+    assert_eq!(
+        reckon(node, &import),
+        "2 imported, 0 already stored, 6 not copied, 1 with a new id\n"
+    );
+
+    // This run meets the last two events again.
+    database.add("a", 7, "Fine", "{}");
+    let notices = reckon_notices(node, &["import", "--from", &url, "--finish"]);
+    assert!(
+        notices.contains("content of 4 events") && !notices.contains("not copied"),
+        "{notices}"
+    );
+    let listed =
+        reckon(node, &["read-all", "--type", "SkippedAtImport", "--include-system", "-o", "json"]);
+    assert!(listed.contains("Large") && listed.contains("SCHEMA_VIOLATION"), "{listed}");
+    let copies = caller.recorded("a").await;
+    assert_eq!(copies[1].id, database.0.lock()[1].id);
+    assert_eq!(caller.append("a", ANY, events(1)).await, "ok:8");
+    assert_eq!(caller.append("b", ANY, events(1)).await, "ok:1");
+}
+
 /// The log of a database. It answers only forward reads.
 #[derive(Clone, Default)]
 struct Database(Arc<Mutex<Vec<api::RecordedEvent>>>);

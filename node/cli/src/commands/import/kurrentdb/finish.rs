@@ -9,6 +9,7 @@ use reckon_kurrentdb_api::{METADATA_TYPE, TOMBSTONE_TYPE};
 use super::Copy;
 use super::database::{Database, Found};
 use super::event::metadata_field;
+use super::unstorable::PLACEHOLDER_TYPE;
 use crate::commands::import::gaps::fill_gap;
 use crate::failure::Failure;
 use crate::output::progress::ProgressLine;
@@ -21,12 +22,15 @@ pub struct Removals {
     pub deleted: BTreeSet<String>,
     /// The metadata of these can hide even their last event.
     limited: BTreeSet<String>,
+    /// The number of events that this run and earlier ones have replaced by placeholders.
+    pub placeholders: u64,
 }
 
 impl Removals {
     pub async fn find(client: &Client) -> Result<Self, Failure> {
-        let types =
-            v1::EventTypes { types: vec![METADATA_TYPE.to_owned(), TOMBSTONE_TYPE.to_owned()] };
+        let types = v1::EventTypes {
+            types: [METADATA_TYPE, TOMBSTONE_TYPE, PLACEHOLDER_TYPE].map(str::to_owned).into(),
+        };
         let terms =
             vec![v1::FilterTerm { negate: false, kind: Some(v1::filter_term::Kind::Types(types)) }];
         let request = v1::ReadAllRequest {
@@ -43,7 +47,7 @@ impl Removals {
                 None if event.event_type == TOMBSTONE_TYPE && !event.stream_id.starts_with('$') => {
                     found.deleted.insert(event.stream_id);
                 }
-                None => {}
+                None => found.placeholders += u64::from(event.event_type == PLACEHOLDER_TYPE),
             }
         }
         Ok(found)
@@ -56,7 +60,7 @@ impl Copy<'_> {
         database: &mut Database,
         removals: Removals,
     ) -> Result<(), Failure> {
-        let Removals { mut deleted, limited } = removals;
+        let Removals { mut deleted, limited, .. } = removals;
         let (mut progress, mut unknown) = (ProgressLine::start(), Vec::new());
         for stream_id in limited {
             if keep_last_revision(self.client, database, &stream_id).await? {

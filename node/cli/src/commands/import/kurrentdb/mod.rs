@@ -7,6 +7,7 @@ mod database;
 mod event;
 mod finish;
 mod resume;
+mod unstorable;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use serde::Serialize;
 use self::connection_string::ConnectionString;
 use self::database::Database;
 use self::finish::Removals;
+use self::unstorable::{PLACEHOLDER_TYPE, is_content_refused, is_stream_refused};
 use super::gaps::{fill_gap, gap_start};
 use super::{REQUEST_BYTES, REQUEST_EVENTS_MAX, payload_bytes};
 use crate::failure::Failure;
@@ -33,6 +35,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(200);
 const CLOCK_ERROR_MAX: Duration = Duration::from_mins(1);
 
 #[derive(Debug, clap::Args)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct FromKurrentDb {
     /// Copy a KurrentDB database instead of a file. Run it again to continue.
     #[arg(long, value_name = "kurrentdb://…", conflicts_with_all = ["file", "from_line", "fill_gaps"])]
@@ -46,6 +49,9 @@ pub struct FromKurrentDb {
     /// Give an event a new id if an earlier event has its id.
     #[arg(long, requires = "from", conflicts_with = "file")]
     replace_reused_ids: bool,
+    /// Continue after an event that Reckon cannot store, and report it. An erased event keeps its revision.
+    #[arg(long, requires = "from", conflicts_with = "file")]
+    skip_unstorable: bool,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -54,6 +60,10 @@ struct Report {
     skipped: u64,
     replaced_ids: u64,
     deleted_streams: u64,
+    /// The events that are not copied. Their placeholders do not count as imported.
+    unstorable: u64,
+    /// The streams whose names the store refuses.
+    unstorable_streams: BTreeSet<String>,
 }
 
 /// One run.
@@ -107,8 +117,10 @@ impl Copy<'_> {
                     commit: recorded.commit_position,
                     prepare: recorded.prepare_position,
                 });
-                if let Some(event) = event::convert(recorded, epoch_us).filter(|_| position != from)
+                if let Some(mut event) =
+                    event::convert(recorded, epoch_us).filter(|_| position != from)
                 {
+                    self.limit_time(&mut event, epoch_us)?;
                     epoch_us = event.epoch_us;
                     events.push(event);
                 }
@@ -146,7 +158,8 @@ impl Copy<'_> {
                 .await
             {
                 Ok(answer) => {
-                    self.report.imported += answer.imported;
+                    let placeholders = u64::from(events[done].erased);
+                    self.report.imported += answer.imported.saturating_sub(placeholders);
                     self.report.skipped += answer.skipped;
                     (done, count_max) = (done + count, REQUEST_EVENTS_MAX.min(2 * count_max));
                 }
@@ -160,14 +173,25 @@ impl Copy<'_> {
 
     /// Removes the cause for which the store has refused an event. Returns whether the event needs no import.
     async fn mend(&mut self, event: &mut v1::Event, error: Error) -> Result<bool, Failure> {
+        if is_stream_refused(&error) {
+            return self.skip_stream(event, &error).map(|()| true);
+        }
         let request =
             v1::GetStreamRequest { stream_id: event.stream_id.clone(), consistency: None };
-        let stream = self.client.get_stream(request).await?;
+        let stream = match self.client.get_stream(request).await {
+            // The store has refused the size of the request before it saw the name.
+            Err(error) if is_stream_refused(&error) => {
+                return self.skip_stream(event, &error).map(|()| true);
+            }
+            answer => answer?,
+        };
         let is_reused = error.reason() == Some(Reason::EventIdReused);
         let is_tombstone =
             event.event_type == api::TOMBSTONE_TYPE && event.version >= api::TOMBSTONE_REVISION;
         let was_removed = event.version.cast_signed() < stream.first_version;
-        if stream.tombstoned || was_removed || (is_tombstone && is_reused) {
+        let was_skipped = event.version.cast_signed() <= stream.last_version
+            && self.has_placeholder(event).await?;
+        if stream.tombstoned || was_removed || was_skipped || (is_tombstone && is_reused) {
             self.report.skipped += 1;
             return Ok(true);
         }
@@ -185,6 +209,8 @@ impl Copy<'_> {
             self.report.replaced_ids += 1;
         } else if error.value("field") == Some("epoch_us") && is_about_now(event.epoch_us) {
             tokio::time::sleep(POLL_PAUSE).await;
+        } else if is_content_refused(&error) {
+            self.skip_event(event, &error)?;
         } else {
             return Err(refusal_of(event, &error));
         }
@@ -200,6 +226,12 @@ impl Copy<'_> {
 
     async fn conclude(mut self, database: &mut Database) -> Result<(), Failure> {
         let removals = Removals::find(self.client).await?;
+        if removals.placeholders > 0 {
+            self.output.notice(&format!(
+                "the store lacks the content of {}; `reckon read-all --type {PLACEHOLDER_TYPE} --include-system` lists them",
+                count(removals.placeholders, "event")
+            ))?;
+        }
         if self.options.finish {
             self.repeat_removals(database, removals).await?;
         } else if !removals.deleted.is_empty() {
@@ -225,6 +257,7 @@ impl Copy<'_> {
 impl Report {
     fn text(&self) -> String {
         let further = [
+            (self.unstorable, "not copied"),
             (self.replaced_ids, "with a new id"),
             (self.deleted_streams, "streams deleted or truncated"),
         ];
@@ -250,6 +283,12 @@ fn refusal_of(event: &v1::Event, error: &Error) -> Failure {
         }
         Some(Reason::StoreNotEmpty) => {
             "a store accepts no import after `--finish` or another write; use an empty store"
+        }
+        _ if is_stream_refused(error) || (is_content_refused(error) && !event.erased) => {
+            "the events before it are stored; --skip-unstorable continues without it"
+        }
+        _ if error.value("field") == Some("epoch_us") => {
+            "check the clock of the store; --skip-unstorable gives the event the time of the one before it"
         }
         _ => "the events before it are stored; the next run continues with this one",
     };
