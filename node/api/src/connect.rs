@@ -4,9 +4,12 @@
 //! system's configuration and does not cache answers. Because pods change their addresses, [`Connector`] resolves the
 //! name again for every connection.
 //!
-//! This module must not depend on the protocol of a connection or on its other end.
+//! This module must not depend on the calls on a connection or on its other end.
 
 mod coalesced;
+mod frames;
+mod keep_alive;
+pub mod limits;
 pub mod tls;
 mod verifier;
 
@@ -34,6 +37,7 @@ use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
 pub use self::coalesced::Coalesced;
+pub use self::keep_alive::{KeepAlive, KeptAlive};
 
 /// The timeout of one DNS query to one name server. The usual default of five seconds is longer than an election, and a
 /// lost datagram must not delay a connection that much.
@@ -370,7 +374,7 @@ pub fn through(endpoint: &Endpoint, tunnel: Arc<dyn Tunnel>, timeout: Duration) 
     }))
 }
 
-fn open_tunnel(
+pub(crate) fn open_tunnel(
     tunnel: &dyn Tunnel,
     uri: Uri,
     timeout: Duration,

@@ -35,7 +35,8 @@ pub type Random = Arc<dyn Fn(&mut [u8]) + Send + Sync>;
 
 /// Makes connections to other nodes.
 pub trait Dial: fmt::Debug + Send + Sync {
-    /// Returns a channel that connects when it is first used, and reconnects when the connection is lost.
+    /// Returns a channel that connects when it is first used, and reconnects when the connection is lost. Its
+    /// connections must use [`limits::PEER_KEEP_ALIVE`].
     fn dial(&self, endpoint: Endpoint) -> Channel;
 
     /// Checks whether `host:port` accepts connections: opens one and closes it.
@@ -116,7 +117,8 @@ pub struct Tcp;
 
 impl Dial for Tcp {
     fn dial(&self, endpoint: Endpoint) -> Channel {
-        endpoint.connect_with_connector_lazy(connector())
+        let mut connector = connector();
+        limits::PEER_KEEP_ALIVE.channel(&endpoint, move |uri| connector.call(uri))
     }
 
     fn reach(&self, address: &str) -> BoxFuture<'static, io::Result<()>> {

@@ -1,6 +1,8 @@
 //! The answer of a node on its way to the client. Only its status is read.
 
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -14,15 +16,21 @@ use tonic::metadata::MetadataMap;
 /// Whose token a call has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenOwner {
-    /// Also if the call has none.
+    /// Also if a call to a gateway has none.
     Caller,
+    /// Also if neither the call nor the sidecar has one.
     Sidecar,
 }
 
-/// Passes on an answer. If the connection to the node breaks, the answer ends with a retryable status.
-pub fn convert(mut response: Response<Incoming>, owner: TokenOwner) -> Response<Body> {
-    adapt_status(response.headers_mut(), owner);
-    response.map(|frames| Body::new(Answer { frames: Some(frames), owner }))
+/// Passes on an answer. If the connection to the node breaks, the answer ends with a retryable status. The reason
+/// `NO_QUORUM` sets `lacks_quorum`.
+pub fn convert(
+    mut response: Response<Incoming>,
+    owner: TokenOwner,
+    lacks_quorum: Arc<AtomicBool>,
+) -> Response<Body> {
+    adapt_status(response.headers_mut(), owner, &lacks_quorum);
+    response.map(|frames| Body::new(Answer { frames: Some(frames), owner, lacks_quorum }))
 }
 
 /// The status of a call that the node may have received.
@@ -35,6 +43,7 @@ struct Answer {
     /// `None`: the connection broke, and the status is sent.
     frames: Option<Incoming>,
     owner: TokenOwner,
+    lacks_quorum: Arc<AtomicBool>,
 }
 
 impl hyper::body::Body for Answer {
@@ -49,7 +58,7 @@ impl hyper::body::Body for Answer {
         let next = ready!(Pin::new(frames).poll_frame(context)).map(|frame| match frame {
             Ok(mut frame) => {
                 if let Some(trailers) = frame.trailers_mut() {
-                    adapt_status(trailers, self.owner);
+                    adapt_status(trailers, self.owner, &self.lacks_quorum);
                 }
                 Ok(frame)
             }
@@ -68,7 +77,7 @@ impl hyper::body::Body for Answer {
 }
 
 /// Replaces the refusals that the client of a proxy would misread.
-fn adapt_status(headers: &mut HeaderMap, owner: TokenOwner) {
+fn adapt_status(headers: &mut HeaderMap, owner: TokenOwner, lacks_quorum: &AtomicBool) {
     let Some(details) = headers.get(Status::GRPC_STATUS_DETAILS) else { return };
     let details = MetadataMap::from_headers(
         [(Status::GRPC_STATUS_DETAILS, details.clone())].into_iter().collect(),
@@ -80,6 +89,7 @@ fn adapt_status(headers: &mut HeaderMap, owner: TokenOwner) {
         return;
     }
     let Some(status) = Status::from_header_map(headers) else { return };
+    let proxy = [("proxy", if owner == TokenOwner::Sidecar { "sidecar" } else { "gateway" })];
     let adapted = match Reason::of(&status) {
         // The client would connect to the leader that the refusal names.
         Some(Reason::NotLeader) => Reason::NotLeader.plain("the leader has changed; retry"),
@@ -87,6 +97,14 @@ fn adapt_status(headers: &mut HeaderMap, owner: TokenOwner) {
         Some(Reason::Expired) if owner == TokenOwner::Sidecar => Reason::OutcomeUnknown.plain(
             format!("the store refused the token of the sidecar; retry: {}", status.message()),
         ),
+        // The client would change its own connection, which ends at the proxy.
+        Some(reason @ Reason::TlsRequired) => reason
+            .status("the store requires TLS, but the proxy connects to it in plain text", proxy),
+        Some(reason @ Reason::CredentialsRequired) if owner == TokenOwner::Sidecar => {
+            reason.status("the store requires credentials, but the sidecar has none", proxy)
+        }
+        Some(reason @ Reason::CredentialsRequired) => reason.status(status.message(), proxy),
+        Some(Reason::NoQuorum) => return lacks_quorum.store(true, Ordering::Relaxed),
         _ => return,
     };
     // It fails only for a message that is no valid header. The status of the node then stays.
@@ -103,7 +121,7 @@ mod tests {
     fn malformed_details_are_removed() {
         let mut headers = Status::internal("").into_http::<()>().into_parts().0.headers;
         headers.insert(Status::GRPC_STATUS_DETAILS, "?".parse().unwrap());
-        adapt_status(&mut headers, TokenOwner::Caller);
+        adapt_status(&mut headers, TokenOwner::Caller, &AtomicBool::default());
         assert_eq!(Status::from_header_map(&headers).unwrap().code(), tonic::Code::Internal);
     }
 
@@ -113,11 +131,13 @@ mod tests {
             (Reason::NotLeader, TokenOwner::Caller, Reason::NotLeader, false),
             (Reason::Expired, TokenOwner::Sidecar, Reason::OutcomeUnknown, false),
             (Reason::Expired, TokenOwner::Caller, Reason::Expired, true),
+            (Reason::TlsRequired, TokenOwner::Sidecar, Reason::TlsRequired, false),
+            (Reason::CredentialsRequired, TokenOwner::Sidecar, Reason::CredentialsRequired, false),
             (Reason::Revoked, TokenOwner::Sidecar, Reason::Revoked, true),
         ] {
             let mut headers = HeaderMap::new();
             sent.status("at a:1", [("leader", "a:1")]).add_header(&mut headers).unwrap();
-            adapt_status(&mut headers, owner);
+            adapt_status(&mut headers, owner, &AtomicBool::default());
             let status = Status::from_header_map(&headers).unwrap();
             assert_eq!((Reason::of(&status), status.code()), (Some(expected), expected.code()));
             let values = status.get_details_error_info().unwrap().metadata;

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use reckon_api::connect::KeepAlive;
+pub use reckon_api::connect::limits::{CALLS_MAX, EARLY_CANCELS_MAX};
+
 /// Time to connect to a node, and again for the TLS handshake, and for the answer to a health check.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a call waits while no node accepts connections. Shorter than the attempt of a client, so that the client
@@ -9,29 +12,40 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(1);
 pub const CONNECT_WAIT: Duration = Duration::from_secs(1);
 /// The pause after a failed attempt to connect to a store, or to accept a connection.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How long a search for the leader waits for one address before it also tries the next. It waits as long for the
+/// remaining addresses once it has found a follower.
+pub const SEARCH_DELAY: Duration = Duration::from_millis(150);
 /// How often a connection in use checks that its node leads.
 pub const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
-/// That interval doubles up to this value while no address leads to the leader.
-pub const REVIEW_INTERVAL_MAX: Duration = Duration::from_secs(16);
-/// A connection to a node is pinged after this time without data, and closed after the same time again.
-pub const NODE_PING_INTERVAL: Duration = Duration::from_secs(2);
-/// The same for all connections of clients.
-pub const CLIENT_PING_INTERVAL: Duration = Duration::from_secs(20);
+/// The same for a connection without new calls.
+pub const REVIEW_INTERVAL_IDLE: Duration = Duration::from_secs(2);
+/// The time between two searches doubles up to this value while no address leads to a better node.
+pub const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(16);
+/// Ends the calls on a node that hangs or is disconnected.
+pub const NODE_KEEP_ALIVE: KeepAlive = KeepAlive {
+    interval: Duration::from_secs(1),
+    timeout: Duration::from_secs(2),
+    is_mutual: false,
+};
+/// The same for clients.
+pub const CLIENT_KEEP_ALIVE: KeepAlive = KeepAlive {
+    interval: Duration::from_secs(20),
+    timeout: Duration::from_secs(20),
+    is_mutual: false,
+};
 
 /// Open connections of clients.
 pub const CONNECTIONS_MAX: usize = 10_000;
 /// Time from accepting a connection to its first bytes of HTTP/2.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Concurrent calls on one connection of a client. A node allows as many.
-pub const CALLS_MAX: u32 = 1024;
 /// The size of the headers of a call or an answer. A node allows as much.
 pub const HEADERS_BYTES_MAX: u32 = 48 * 1024;
 /// The bytes of one call that may wait in the proxy, in each direction.
 pub const CALL_WINDOW_BYTES: u32 = 1024 * 1024;
 /// The requests of one connection that may wait in the proxy, in bytes.
 pub const REQUESTS_WINDOW_BYTES: u32 = 4 * CALL_WINDOW_BYTES;
-/// The same for answers. Calls that the client does not read cannot fill it, so they delay no other call.
-pub const ANSWERS_WINDOW_BYTES: u32 = (CALLS_MAX + 1) * CALL_WINDOW_BYTES;
+/// The same for answers. Up to 2,047 calls that the client does not read delay no other call.
+pub const ANSWERS_WINDOW_BYTES: u32 = reckon_api::connect::limits::WINDOW_BYTES_MAX;
 /// How long open calls may continue after a signal to stop.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 

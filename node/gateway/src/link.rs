@@ -1,12 +1,13 @@
 //! The connection on which the calls of one client reach one store. It moves to the leader.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use http::{HeaderValue, Request, Response};
 use parking_lot::Mutex;
 use reckon_api::proxy::{AUTHORITY_HEADER, GOSSIP_PATH, PROXY_HEADER};
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -26,9 +27,9 @@ pub struct Link {
 #[derive(Debug)]
 struct Current {
     node: Node,
-    /// The first call after this time starts a review. `None`: a review is running.
-    review_at: Option<Instant>,
-    review_interval: Duration,
+    /// Whether a call has begun since the last review.
+    is_used: bool,
+    _reviews: AbortOnDropHandle<()>,
 }
 
 impl Link {
@@ -65,9 +66,11 @@ impl Link {
             };
             let refusal = match node {
                 Err(refusal) => refusal,
-                Ok(node) => match node.send(request).await {
-                    Ok(response) => return answer::convert(response, owner),
-                    Err(mut failed) => {
+                Ok(node) => match (Arc::clone(&node.lacks_quorum), node.send(request).await) {
+                    (lacks_quorum, Ok(response)) => {
+                        return answer::convert(response, owner, lacks_quorum);
+                    }
+                    (_, Err(mut failed)) => {
                         let Some(unsent) = failed.take_message() else {
                             return answer::broken(failed.error()).into_http();
                         };
@@ -83,13 +86,11 @@ impl Link {
         }
     }
 
-    /// The current node, unless its connection is closed. Starts a review if one is due.
-    fn open_node(self: &Arc<Self>) -> Option<Node> {
+    /// The node for a call, unless its connection is closed.
+    fn open_node(&self) -> Option<Node> {
         let mut current = self.current.lock();
         let current = current.as_mut().filter(|current| !current.node.is_closed())?;
-        if current.review_at.take_if(|at| *at <= Instant::now()).is_some() {
-            tokio::spawn(Arc::clone(self).review(current.node.clone(), current.review_interval));
-        }
+        current.is_used = true;
         Some(current.node.clone())
     }
 
@@ -102,31 +103,56 @@ impl Link {
         if let Some((_, failure)) = last_failure.as_ref().filter(|(at, _)| *at >= began) {
             return Err(failure.clone());
         }
-        let connected = self.target.connect().await;
+        let connected = self.target.connect(None).await;
         let (node, _) =
             connected.inspect_err(|it| *last_failure = Some((Instant::now(), it.clone())))?;
-        self.switch_to(node.clone(), limits::REVIEW_INTERVAL);
+        self.switch_to(node.clone());
         Ok(node)
     }
 
-    /// Moves later calls to a better node, if there is one. Open calls stay on their connection.
-    async fn review(self: Arc<Self>, node: Node, interval: Duration) {
-        let mut best = (node.fitness().await.ok(), node);
-        if best.0 != Some(Fitness::Leader)
-            && let Ok((other, fitness)) = self.target.connect().await
-            && Some(fitness) > best.0
-        {
-            best = (Some(fitness), other);
-        }
-        let interval = match best.0 {
-            Some(Fitness::Follower) => limits::REVIEW_INTERVAL_MAX.min(interval * 2),
-            _ => limits::REVIEW_INTERVAL,
-        };
-        self.switch_to(best.1, interval);
+    /// Sends later calls to this node. Open calls stay on their connection.
+    fn switch_to(self: &Arc<Self>, node: Node) {
+        let reviews = review(Arc::downgrade(self), Arc::clone(&self.target), node.clone());
+        let reviews = AbortOnDropHandle::new(tokio::spawn(reviews));
+        *self.current.lock() = Some(Current { node, is_used: true, _reviews: reviews });
     }
 
-    fn switch_to(&self, node: Node, review_interval: Duration) {
-        let review_at = Some(Instant::now() + review_interval);
-        *self.current.lock() = Some(Current { node, review_at, review_interval });
+    fn take_is_used(&self) -> bool {
+        self.current.lock().as_mut().is_some_and(|current| std::mem::take(&mut current.is_used))
     }
 }
+
+/// Checks the node of a link, until the link has moved to a better one or the connection is closed.
+async fn review(link: Weak<Link>, target: Arc<Target>, node: Node) {
+    let (mut reviewed_at, mut searched_at) = (Instant::now(), Instant::now());
+    let (mut previous, mut search_interval) = (None, Duration::ZERO);
+    while !node.is_closed() {
+        tokio::time::sleep(limits::REVIEW_INTERVAL).await;
+        let is_used = link.upgrade().is_some_and(|link| link.take_is_used());
+        if !is_used && reviewed_at.elapsed() < limits::REVIEW_INTERVAL_IDLE {
+            continue;
+        }
+        reviewed_at = Instant::now();
+        let fitness = node.fitness().await.ok();
+        if fitness != previous || is_used && fitness < Some(Fitness::Follower) {
+            (previous, search_interval) = (fitness, Duration::ZERO);
+        }
+        let suffices = if is_used { Fitness::Leader } else { Fitness::Follower };
+        if fitness >= Some(suffices) || searched_at.elapsed() < search_interval {
+            continue;
+        }
+        let avoided = (fitness == Some(Fitness::Unready)).then_some(&node);
+        if let Ok((other, found)) = target.connect(avoided).await
+            && Some(found) > fitness
+            && let Some(link) = link.upgrade()
+        {
+            return link.switch_to(other);
+        }
+        searched_at = Instant::now();
+        search_interval =
+            (search_interval * 2).clamp(limits::REVIEW_INTERVAL, limits::SEARCH_INTERVAL_MAX);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -10,7 +10,7 @@ use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use reckon_api::connect::{Coalesced, Stream};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -103,16 +103,15 @@ async fn serve_connection<P: Proxy>(
         let shared = Arc::clone(&shared);
         async move { Ok::<_, Infallible>(shared.0.answer(&shared.1, request.map(Body::new)).await) }
     });
+    let stream = limits::CLIENT_KEEP_ALIVE.server(Coalesced::new(stream));
     let connection = Builder::new(TokioExecutor::new())
-        .timer(TokioTimer::new())
         .auto_date_header(false)
-        .keep_alive_interval(limits::CLIENT_PING_INTERVAL)
-        .keep_alive_timeout(limits::CLIENT_PING_INTERVAL)
+        .max_pending_accept_reset_streams(limits::EARLY_CANCELS_MAX)
         .max_concurrent_streams(limits::CALLS_MAX)
         .max_header_list_size(limits::HEADERS_BYTES_MAX)
         .initial_stream_window_size(limits::CALL_WINDOW_BYTES)
         .initial_connection_window_size(limits::REQUESTS_WINDOW_BYTES)
-        .serve_connection(TokioIo::new(Coalesced::new(stream)), service);
+        .serve_connection(TokioIo::new(stream), service);
     tokio::pin!(connection);
     let ended = tokio::select! {
         ended = &mut connection => ended,

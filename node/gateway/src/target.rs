@@ -1,16 +1,18 @@
 //! The addresses of a store, and connections to its nodes.
 
 use std::error::Error;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use futures::TryFutureExt as _;
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt as _, TryFutureExt as _};
 use http::uri::Scheme;
 use http::{Request, Response, Uri};
 use hyper::body::Incoming;
 use hyper::client::conn::TrySendError;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper::rt::Executor;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use reckon_api::Reason;
 use reckon_api::client::{OptionsError, endpoint_uri};
 use reckon_api::connect::tls::Tls;
@@ -64,7 +66,11 @@ impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Connections {
 #[derive(Debug, Clone)]
 pub struct Node {
     sender: SendRequest<Body>,
+    /// The index of its address in the target.
+    index: usize,
     origin: Uri,
+    /// Set by an answer with `NO_QUORUM`. A node that is cut off can still pass health checks.
+    pub lacks_quorum: Arc<AtomicBool>,
 }
 
 /// How well a node serves calls, the worst first.
@@ -101,25 +107,45 @@ impl Target {
         &self.name
     }
 
-    /// Connects to the leader, or else to the best other node.
-    pub(crate) async fn connect(&self) -> Result<(Node, Fitness), Status> {
+    /// Connects to the leader, or else to the best other node. The search outlives its caller, so that the next one
+    /// begins at the leader. It leaves out the address of `avoided`, unless that is the only one.
+    pub(crate) async fn connect(
+        self: &Arc<Self>,
+        avoided: Option<&Node>,
+    ) -> Result<(Node, Fitness), Status> {
+        let avoided = avoided.filter(|_| self.addresses.len() > 1).map(|node| node.index);
+        let searching = tokio::spawn(Arc::clone(self).search(avoided));
+        searching.await.map_err(|error| unreachable(&self.name, &error.to_string()))?
+    }
+
+    async fn search(self: Arc<Self>, avoided: Option<usize>) -> Result<(Node, Fitness), Status> {
         let (first, count) = (self.preferred.load(Ordering::Relaxed), self.addresses.len());
         let (mut best, mut problems) = (None::<(Node, Fitness)>, Vec::new());
-        for index in (first..first + count).map(|turn| turn % count) {
-            match self.connect_to(&self.addresses[index]).await {
-                Ok(found @ (_, Fitness::Leader)) => {
-                    self.preferred.store(index, Ordering::Relaxed);
+        let turns = (first..first + count).map(|turn| turn % count);
+        let mut untried: Vec<_> = turns.filter(|index| Some(*index) != avoided).rev().collect();
+        let mut attempts = FuturesUnordered::new();
+        loop {
+            attempts.extend(untried.pop().map(|index| self.connect_to(index)));
+            let has_follower = matches!(best, Some((_, Fitness::Follower)));
+            match timeout(limits::SEARCH_DELAY, attempts.next()).await {
+                Ok(Some(Ok(found @ (_, Fitness::Leader)))) => {
+                    self.preferred.store(found.0.index, Ordering::Relaxed);
                     return Ok(found);
                 }
-                Ok(found) => best = best.filter(|best| best.1 >= found.1).or(Some(found)),
-                Err(problem) => problems.push(problem.to_string()),
+                Ok(Some(Ok(found))) => {
+                    best = best.filter(|best| best.1 >= found.1).or(Some(found));
+                }
+                Ok(Some(Err(problem))) => problems.push(problem.to_string()),
+                Err(_) if !untried.is_empty() || !has_follower => {}
+                Ok(None) | Err(_) => break,
             }
         }
         problems.dedup();
         best.ok_or_else(|| unreachable(&self.name, &problems.join("; ")))
     }
 
-    async fn connect_to(&self, address: &Uri) -> Result<(Node, Fitness), Problem> {
+    async fn connect_to(&self, index: usize) -> Result<(Node, Fitness), Problem> {
+        let address = &self.addresses[index];
         let stream = self.connector.clone().call(address.clone()).await?.into_inner();
         let mut origin = address.clone().into_parts();
         let stream: Box<dyn Stream> = match &self.tls {
@@ -132,19 +158,17 @@ impl Target {
             }
         };
         let handshake = Builder::new(self.connections.clone())
-            .timer(TokioTimer::new())
-            .keep_alive_interval(limits::NODE_PING_INTERVAL)
-            .keep_alive_timeout(limits::NODE_PING_INTERVAL)
-            // hyper also counts a connection as idle if its last call has outlived its sender.
-            .keep_alive_while_idle(true)
+            // h2 counts late data of cancelled calls as errors, and would end the connection after 1,024.
+            .max_local_error_reset_streams(None)
             .max_header_list_size(limits::HEADERS_BYTES_MAX)
             .initial_stream_window_size(limits::CALL_WINDOW_BYTES)
             .initial_connection_window_size(limits::ANSWERS_WINDOW_BYTES)
-            .handshake(TokioIo::new(Coalesced::new(stream)));
+            .handshake(TokioIo::new(limits::NODE_KEEP_ALIVE.client(Coalesced::new(stream))));
         let (sender, connection) = handshake.await?;
         // Each call reports an error of the connection.
         self.connections.execute(connection);
-        let node = Node { sender, origin: Uri::from_parts(origin)? };
+        let node =
+            Node { sender, index, origin: Uri::from_parts(origin)?, lacks_quorum: Arc::default() };
         let fitness = node.fitness().await?;
         Ok((node, fitness))
     }
@@ -168,6 +192,9 @@ impl Node {
 
     /// Asks the node by health checks, which need no credentials.
     pub async fn fitness(&self) -> Result<Fitness, Problem> {
+        if self.lacks_quorum.swap(false, Ordering::Relaxed) {
+            return Ok(Fitness::Unready);
+        }
         let if_ready = match self.serves(LEADER_SERVICE).await {
             Ok(true) => return Ok(Fitness::Leader),
             Ok(false) => Fitness::Follower,
@@ -186,7 +213,7 @@ impl Node {
         let channel = tower::service_fn(move |request| {
             sender
                 .send_request(request)
-                .map_ok(|response| answer::convert(response, TokenOwner::Caller))
+                .map_ok(|response| answer::convert(response, TokenOwner::Caller, Arc::default()))
         });
         let mut health = HealthClient::with_origin(channel, self.origin.clone());
         let checking = health.check(HealthCheckRequest { service: service.to_owned() });

@@ -13,6 +13,7 @@ use super::endpoints::Target;
 use super::error::Error;
 use super::telling::Telling;
 use super::{Client, Options, Shared};
+use crate::connect::limits::transfer_time;
 use crate::proxy::RESUMED_HEADER;
 use crate::{CLIENT_CONNECTIONS, Reason};
 
@@ -24,11 +25,13 @@ impl Client {
     /// are safe to send twice.
     pub(super) async fn call<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
     where
-        M: Clone,
+        M: Clone + prost::Message,
         S: Fn(NodeChannel, Request<M>) -> A,
         A: Future<Output = Result<Response<T>, Status>>,
     {
-        self.until_answered(|target, timeout| {
+        let sending = transfer_time(message.encoded_len());
+        let attempt_timeout = self.shared.options.attempt_timeout.saturating_add(sending);
+        self.until_answered_each(attempt_timeout, |target, timeout| {
             let answer = Box::pin(send(target.channel, timed(message.clone(), timeout)));
             async move { within(&target.address, timeout, answer).await.map(Response::into_inner) }
         })
@@ -110,7 +113,7 @@ impl Client {
 
     async fn until_answered_each<T, F, A>(
         &self,
-        attempt_timeout: Duration,
+        mut attempt_timeout: Duration,
         attempt: F,
     ) -> Result<T, Error>
     where
@@ -149,6 +152,10 @@ impl Client {
             let is_cut_short = left < attempt_timeout.min(options.deadline / 2);
             let reported = telling.record(&target.address, &error, is_cut_short);
             untried = untried.saturating_sub(1);
+            if matches!(error, Error::TimedOut { .. }) {
+                // A large answer may need more time on a slow line.
+                attempt_timeout = attempt_timeout.saturating_mul(2);
+            }
 
             // An overloaded node asks for a backoff. Another endpoint would not help, because the whole store is
             // affected, unless only the number of connections to this node is too high.

@@ -6,11 +6,14 @@
 //! the store is still unavailable.
 
 use std::collections::HashSet;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hyper_util::rt::TokioIo;
 use tokio::time::Instant;
 use tonic::transport::Endpoint;
+use tower::Service as _;
 
 use super::breaker::Breakers;
 use super::call::breaks_connection;
@@ -21,7 +24,7 @@ use super::options::{Options, OptionsError, endpoint_uri};
 use super::token::Token;
 use crate::Reason;
 use crate::connect::tls::Tls;
-use crate::connect::{self, Connector, Resolver, Tunnel};
+use crate::connect::{self, Coalesced, Connector, KeepAlive, Resolver, Tunnel};
 
 /// All endpoints of one client.
 #[derive(Debug)]
@@ -92,7 +95,11 @@ impl Endpoints {
         }
         let channels = Channels {
             connect_timeout: options.connect_timeout,
-            keepalive_interval: options.keepalive_interval,
+            keep_alive: KeepAlive {
+                interval: options.keepalive_interval,
+                timeout: options.keepalive_interval.saturating_mul(2),
+                is_mutual: false,
+            },
             resolver: Resolver::system(),
             tunnel,
             credentials,
@@ -209,20 +216,24 @@ impl Endpoints {
             }
             return;
         }
-        let current = state.current;
-        if state.leader.is_some()
-            || state.given[current].address != target.address
-            || state.given[current].made != target.made
+        let is_target = |slot: &Slot| slot.address == target.address && slot.made == target.made;
+        // Another call may have switched to another endpoint or channel already.
+        let (current, count) = (state.current, state.given.len());
+        let mut indexes = (current..current + count).map(|turn| turn % count);
+        let Some(index) = indexes.find(|index| is_target(&state.given[*index])) else { return };
+        // A node answers so before it has noticed that it is cut off.
+        let stalled =
+            matches!(error.reason(), Some(Reason::DeadlineExceeded | Reason::OutcomeUnknown));
+        if (broken || stalled)
+            && let Ok(channel) = self.channels.channel(&target.address)
         {
-            // Another call has already switched to another endpoint.
-            return;
-        }
-        if broken && let Ok(channel) = self.channels.channel(&target.address) {
             state.made += 1;
-            state.given[current].made = state.made;
-            state.given[current].channel = channel;
+            state.given[index].made = state.made;
+            state.given[index].channel = channel;
         }
-        state.current = (current + 1) % state.given.len();
+        if state.leader.is_none() && index == current {
+            state.current = (current + 1) % count;
+        }
     }
 
     /// Switches to the leader that a server named. Returns false if the address is avoided or invalid.
@@ -291,7 +302,7 @@ impl Endpoints {
 #[derive(Debug)]
 struct Channels {
     connect_timeout: Duration,
-    keepalive_interval: Duration,
+    keep_alive: KeepAlive,
     resolver: Resolver,
     tunnel: Option<Arc<dyn Tunnel>>,
     credentials: Credentials,
@@ -302,20 +313,32 @@ struct Channels {
 impl Channels {
     /// Creates a channel that connects when it is first used.
     fn channel(&self, address: &str) -> Result<NodeChannel, OptionsError> {
-        let endpoint = Endpoint::from(endpoint_uri(address)?)
-            .http2_keep_alive_interval(self.keepalive_interval)
-            .keep_alive_timeout(self.keepalive_interval)
-            // The maximum of HTTP/2, so that unread calls block no other. Each call has its own window of 2 MiB.
-            .initial_connection_window_size(i32::MAX.cast_unsigned())
-            .keep_alive_while_idle(true);
-        let timeout = self.connect_timeout;
+        let mut endpoint = Endpoint::from(endpoint_uri(address)?)
+            // h2 counts late data of cancelled calls as errors, and would end the connection after 1,024.
+            .http2_max_local_error_reset_streams(None)
+            // Each call has its own window of 2 MiB.
+            .initial_connection_window_size(connect::limits::WINDOW_BYTES_MAX);
+        let (tls, tunnel, timeout) = (self.tls(address), self.tunnel.clone(), self.connect_timeout);
+        if tls.is_some() {
+            endpoint = Tls::with_https_origin(&endpoint);
+        }
         let connector = Connector::new(self.resolver.clone(), timeout);
-        let channel = match (self.tls(address), self.tunnel.clone()) {
-            (None, None) => connect::direct(&endpoint, connector),
-            (None, Some(tunnel)) => connect::through(&endpoint, tunnel, timeout),
-            (Some(tls), None) => tls.channel(&endpoint, connector),
-            (Some(tls), Some(tunnel)) => tls.through(&endpoint, tunnel, timeout),
-        };
+        let channel = self.keep_alive.channel(&endpoint, move |uri| {
+            let (tls, tunnel, mut connector) = (tls.clone(), tunnel.clone(), connector.clone());
+            async move {
+                let mut stream = if let Some(tunnel) = tunnel {
+                    connect::open_tunnel(tunnel.as_ref(), uri.clone(), timeout).await?
+                } else {
+                    Box::new(
+                        connector.call(uri.clone()).await.map_err(io::Error::other)?.into_inner(),
+                    )
+                };
+                if let Some(tls) = tls {
+                    stream = tls.handshake_within(&uri, stream, timeout).await?;
+                }
+                io::Result::Ok(TokioIo::new(Coalesced::new(stream)))
+            }
+        });
         let Credentials { token, gateway_store, .. } = self.credentials.clone();
         Ok(NodeChannel { channel, token, gateway_store })
     }

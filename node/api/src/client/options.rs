@@ -11,11 +11,13 @@ pub struct Options {
     /// The maximum duration of a call with all its attempts. For a read or count: the maximum time without a
     /// message. The value [`Self::DEADLINE_DEFAULT`] does not end an aggregation that advances.
     pub deadline: Duration,
-    /// The timeout of one attempt. The server receives it too.
+    /// The timeout of one attempt. The server receives it too. A request gets 1 s more for each 100 kB, and the timeout
+    /// of a call doubles each time that it passes.
     pub attempt_timeout: Duration,
     /// The timeout for resolving a name and connecting.
     pub connect_timeout: Duration,
-    /// The client pings a connection after this time without data, and closes it after the same time without an answer.
+    /// The client pings a connection after this time without data, and closes it if no byte arrives within twice
+    /// this time after that.
     pub keepalive_interval: Duration,
     /// The backoff after the first round of failed attempts. It doubles with each round.
     pub backoff_first: Duration,

@@ -180,25 +180,35 @@ impl Tls {
         F: Future<Output = io::Result<S>> + Send + 'static,
         S: Stream + 'static,
     {
-        let mut parts = endpoint.uri().clone().into_parts();
-        parts.scheme = Some(Scheme::HTTPS);
-        let origin = Uri::from_parts(parts).unwrap_or_else(|_| endpoint.uri().clone());
         let tls = self.clone();
         let connector = tower::service_fn(move |uri: Uri| {
-            let (tls, host) = (tls.clone(), uri.host().unwrap_or_default().to_owned());
-            let opening = open(uri);
+            let (tls, opening) = (tls.clone(), open(uri.clone()));
             async move {
-                let stream = opening.await?;
-                let secured = tokio::time::timeout(timeout, tls.handshake(&host, stream)).await;
-                let limit = timeout.as_millis();
-                let late = |_| {
-                    let message = format!("the TLS handshake took longer than {limit} ms");
-                    io::Error::new(io::ErrorKind::TimedOut, message)
-                };
-                secured.map_err(late)?.map(super::Coalesced::new).map(TokioIo::new)
+                let secured = tls.handshake_within(&uri, opening.await?, timeout).await;
+                secured.map(super::Coalesced::new).map(TokioIo::new)
             }
         });
-        endpoint.clone().origin(origin).connect_with_connector_lazy(connector)
+        Self::with_https_origin(endpoint).connect_with_connector_lazy(connector)
+    }
+
+    pub(crate) fn with_https_origin(endpoint: &Endpoint) -> Endpoint {
+        let mut parts = endpoint.uri().clone().into_parts();
+        parts.scheme = Some(Scheme::HTTPS);
+        endpoint.clone().origin(Uri::from_parts(parts).unwrap_or_else(|_| endpoint.uri().clone()))
+    }
+
+    pub(crate) async fn handshake_within(
+        &self,
+        uri: &Uri,
+        stream: impl Stream + 'static,
+        timeout: Duration,
+    ) -> io::Result<Box<dyn Stream>> {
+        let securing = self.handshake(uri.host().unwrap_or_default(), stream);
+        let late = |_| {
+            let message = format!("the TLS handshake took longer than {} ms", timeout.as_millis());
+            io::Error::new(io::ErrorKind::TimedOut, message)
+        };
+        Ok(Box::new(tokio::time::timeout(timeout, securing).await.map_err(late)??))
     }
 
     fn config(&self, host: &str) -> Result<Arc<ClientConfig>, TlsError> {

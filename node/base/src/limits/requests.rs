@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use reckon_api::connect::{KeepAlive, limits as connection};
+
 use super::{
     APPEND_BYTES_MAX, APPEND_EVENTS_MAX, EVENT_BYTES_MAX, READ_PAGE_BYTES_MAX,
     READ_PAGE_EVENTS_MAX, STREAM_ID_BYTES_MAX,
@@ -55,7 +57,15 @@ pub const APPEND_BATCH_IN_FLIGHT_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
 /// that are silent for a minute, and do not count pings.
 pub const STREAM_SILENCE_INTERVAL: Duration = Duration::from_secs(25);
 /// Concurrent requests on one client connection.
-pub const CONNECTION_STREAMS_MAX: u32 = 1024;
+pub const CONNECTION_STREAMS_MAX: u32 = connection::CALLS_MAX;
+// All streams without an end leave room for thousands of other calls.
+const _: () = assert!(
+    CONNECTION_STREAMS_MAX as usize
+        >= super::FOLLOWERS_MAX + super::NODE_CONSUMERS_MAX + super::WATCHES_MAX + 8_192
+);
+/// Unread bytes of requests on one client connection: the windows of four calls, so that a call that the node has
+/// stopped reading blocks no other.
+pub const CLIENT_WINDOW_BYTES: u32 = 4 << 20;
 /// Time that a client has to receive a page of a read. After it, the read is cancelled and its slot is
 /// released.
 pub const READ_STALL_MAX: Duration = Duration::from_secs(30);
@@ -69,12 +79,16 @@ pub const SCAN_SLICE_TIME: Duration = Duration::from_millis(25);
 pub const SCAN_UNBROKEN_POSITIONS: u64 = 1 << 20;
 /// Slowest supported link to a peer, in bytes per second. The timeout of a replication request grows with its
 /// size accordingly.
-pub const PEER_LINK_BYTES_PER_SECOND_MIN: u64 = 1_000_000;
+pub const PEER_LINK_BYTES_PER_SECOND_MIN: u64 = connection::LINE_BYTES_PER_SECOND_MIN;
 /// Time for which a command is held during an election or a leadership transfer before it is refused.
 pub const PROPOSAL_HOLD: Duration = Duration::from_secs(1);
 /// Time that a request waits until there is a leader.
 pub const LEADER_WAIT: Duration = Duration::from_secs(1);
 /// Linearizable reads that may wait for one confirmation of leadership.
 pub const READ_INDEXES_QUEUED_MAX: usize = 16_384;
-/// Time between two keep-alive pings on an idle client connection.
-pub const CLIENT_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Detects a client that hangs or was disconnected from the network.
+pub const CLIENT_KEEP_ALIVE: KeepAlive = KeepAlive {
+    interval: Duration::from_secs(10),
+    timeout: Duration::from_secs(20),
+    is_mutual: false,
+};

@@ -54,7 +54,7 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 		}
 		// An overload affects the whole store, except for the limit of connections to one node.
 		if failure.Code != codes.ResourceExhausted || failure.Values["limit"] == "client_connections" {
-			c.leaveNode(turn)
+			c.leaveNode(turn, failure.Code == codes.DeadlineExceeded)
 		}
 		if sleep(whole, max(randomBackoff(attempts), failure.retryAfter)) != nil {
 			if ctx.Err() != nil {
@@ -140,7 +140,7 @@ func (c *Client) reopen(ctx context.Context, call func() (wasOpen bool, err erro
 			// The tokens of many clients can expire together.
 			delay = rand.N(backoffMax)
 		}
-		c.leaveNode(turn)
+		c.leaveNode(turn, false)
 		if err := sleep(ctx, max(delay, failure.retryAfter)); err != nil {
 			return err
 		}

@@ -59,8 +59,9 @@ func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 	defaults = append(defaults,
 		grpc.WithResolvers(c.resolver),
 		grpc.WithUserAgent("reckon-go/"+Version),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: delays, MinConnectTimeout: keepAliveTimeout}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepAliveInterval, Timeout: keepAliveTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: delays, MinConnectTimeout: connectTimeout}),
+		// For a caller that replaces the transport credentials, and with them the faster check of keptAlive.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: grpcKeepAlive, Timeout: grpcKeepAlive}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)),
 	)
 	if c.conn, err = grpc.NewClient("reckon:///"+settings.addresses[0], append(defaults, options...)...); err != nil {
@@ -84,10 +85,12 @@ func (c *Client) Conn() grpc.ClientConnInterface { return c.conn }
 
 // leaveNode sends later calls over a new connection, beginning with the next address. Open calls continue. gRPC does
 // this itself only if the connection breaks, and not for a node that hangs or is cut off from the leader.
-func (c *Client) leaveNode(turn int64) {
+func (c *Client) leaveNode(turn int64, hasTimedOut bool) {
 	c.turnLock.Lock()
 	defer c.turnLock.Unlock()
-	if c.turn.Load() == turn && c.conn.GetState() == connectivity.Ready {
+	// A paused node accepts a connection, but does not complete its handshake.
+	state := c.conn.GetState()
+	if c.turn.Load() == turn && (state == connectivity.Ready || hasTimedOut && state == connectivity.Connecting) {
 		c.resolver.UpdateState(c.orderAddresses(turn + 1))
 		c.turn.Add(1)
 	}

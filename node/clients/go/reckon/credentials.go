@@ -27,12 +27,12 @@ type fileCredentials struct {
 // credentialOptions reads all files once, so that Connect reports a wrong path.
 func credentialOptions(s settings) ([]grpc.DialOption, error) {
 	if !s.tls {
-		return []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}, nil
+		return []grpc.DialOption{grpc.WithTransportCredentials(keepingAlive{insecure.NewCredentials()})}, nil
 	}
 	files := &fileCredentials{credentials.NewTLS(nil), s}
 	_, tlsErr := files.readTLS()
 	_, tokenErr := files.readHeaders()
-	options := []grpc.DialOption{grpc.WithTransportCredentials(files), grpc.WithPerRPCCredentials(files)}
+	options := []grpc.DialOption{grpc.WithTransportCredentials(keepingAlive{files}), grpc.WithPerRPCCredentials(files)}
 	return options, errors.Join(tlsErr, tokenErr)
 }
 

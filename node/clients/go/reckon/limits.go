@@ -15,9 +15,14 @@ const (
 	backoffMax    = 800 * time.Millisecond
 	backoffJitter = 0.2
 
+	connectTimeout = 3 * time.Second
+	// A connection is pinged after the interval without a received byte, and closed after the timeout without one.
+	keepAliveInterval = 2 * time.Second
+	keepAliveTimeout  = 3 * time.Second
 	// The shortest interval that grpc-go allows.
-	keepAliveInterval = 10 * time.Second
-	keepAliveTimeout  = 5 * time.Second
+	grpcKeepAlive = 10 * time.Second
+	// A ping also follows this many sent bytes: two seconds at 1 Mbit/s.
+	pingDistanceBytes = 256 << 10
 
 	// Twice the size of the largest append or snapshot.
 	messageBytesMax = 16 << 20

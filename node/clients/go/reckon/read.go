@@ -103,7 +103,7 @@ func (r *reading) run(ctx context.Context, c *Client) error {
 		if !isTransient(err) || failures > 1 && time.Since(advanced) > c.settings.timeout {
 			return err
 		}
-		c.leaveNode(turn)
+		c.leaveNode(turn, false)
 		if err := sleep(ctx, randomBackoff(failures)); err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import * as grpc from "@grpc/grpc-js";
 import { encode } from "./check.js";
 import { Credentials } from "./credentials.js";
 import { describe, InvalidArgumentError, ReckonError, UnavailableError } from "./errors.js";
-import { KEEPALIVE_INTERVAL_MS, KEEPALIVE_TIMEOUT_MS, MESSAGE_BYTES_MAX } from "./limits.js";
+import { KEEPALIVE_INTERVAL_MS, KEEPALIVE_TIMEOUT_MS, MESSAGE_BYTES_MAX, PINGED_REQUEST_BYTES_MAX } from "./limits.js";
 import { Slots } from "./slots.js";
 import { errorOfStatus, needsOtherConnection, NotSentError } from "./status.js";
 import type { StoreUrl } from "./url.js";
@@ -86,7 +86,9 @@ export class Connection {
     { signal, timeoutMs, resumed }: AttemptOptions,
   ): Call<I, O> {
     signal?.throwIfAborted();
-    const { channel, headers } = this.#prepare();
+    // grpc-js ends a connection whose ping waits behind data. So a long upload gets its own, with only its deadline.
+    const isLongUpload = (request?.length ?? 0) > PINGED_REQUEST_BYTES_MAX && (timeoutMs ?? 0) > KEEPALIVE_TIMEOUT_MS;
+    const { shared, channel, headers } = this.#prepare(isLongUpload);
     if (resumed) headers.set("reckon-resumed", "1");
     const stream = channel.client.makeBidiStreamRequest(
       `/${method.parent.typeName}/${method.name}`,
@@ -107,7 +109,7 @@ export class Connection {
     };
     const abort = () => cancel(signal?.reason);
     const fail = (error: ReckonError) => {
-      if (!failure && needsOtherConnection(error)) this.#retire(channel);
+      if (!failure && needsOtherConnection(error)) this.#retire(shared);
       cancel(error);
     };
     channel.calls++;
@@ -157,11 +159,12 @@ export class Connection {
     }
   }
 
-  #prepare(): { channel: Channel; headers: grpc.Metadata } {
+  #prepare(isLongUpload: boolean): { shared: Channel; channel: Channel; headers: grpc.Metadata } {
     if (this.#closed) throw new InvalidArgumentError("the client is closed");
     try {
-      this.#channel ??= this.#dial();
-      return { channel: this.#channel, headers: this.#credentials.forCall() };
+      const shared = (this.#channel ??= this.#dial());
+      const headers = this.#credentials.forCall();
+      return { shared, channel: isLongUpload ? this.#open(shared.endpoint, false) : shared, headers };
     } catch (cause) {
       // A file can be missing or incomplete while it is replaced.
       throw new NotSentError(describe(cause), { retryable: true, cause });
@@ -169,11 +172,14 @@ export class Connection {
   }
 
   #dial(): Channel {
-    const { endpoints, parameters } = this.url;
-    const endpoint = endpoints[this.#dials++ % endpoints.length] ?? "";
-    const serverName = parameters.server_name ?? endpoint.replace(/^\[|\]?:\d+$/g, "");
+    const { endpoints } = this.url;
+    return this.#open(endpoints[this.#dials++ % endpoints.length] ?? "", true);
+  }
+
+  #open(endpoint: string, pings: boolean): Channel {
+    const serverName = this.url.parameters.server_name ?? endpoint.replace(/^\[|\]?:\d+$/g, "");
     const client = new grpc.Client(`dns:${endpoint}`, this.#credentials.forChannel(serverName), {
-      "grpc.keepalive_time_ms": KEEPALIVE_INTERVAL_MS,
+      "grpc.keepalive_time_ms": pings ? KEEPALIVE_INTERVAL_MS : -1,
       "grpc.keepalive_timeout_ms": KEEPALIVE_TIMEOUT_MS,
       "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
       "grpc.enable_retries": 0,

@@ -15,6 +15,8 @@ export const BACKOFF_MS_MAX = 800;
 export const KEEPALIVE_INTERVAL_MS = 1_000;
 /** The answer to a ping also waits while the event loop is busy. */
 export const KEEPALIVE_TIMEOUT_MS = 4_000;
+/** Two seconds at 1 Mbit/s. A ping behind a larger request may miss its timeout. */
+export const PINGED_REQUEST_BYTES_MAX = 256 << 10;
 export const TOKEN_AGE_MS_MAX = 1_000;
 /** The limit of the nodes. */
 export const MESSAGE_BYTES_MAX = 16 << 20;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { connect, OutcomeUnknownError, v1, type Lack } from "../src/index.js";
-import { CALLS_IN_FLIGHT_MAX } from "../src/limits.js";
+import { CALLS_IN_FLIGHT_MAX, PINGED_REQUEST_BYTES_MAX } from "../src/limits.js";
 import { BROKEN, refusal, scripted } from "./scripted.js";
 
 const { append, read, readAll } = v1.Streams.method;
@@ -58,6 +58,23 @@ test("aborted or unanswered append has an unknown outcome", async (t) => {
   await assert.rejects(impatient.append("s", EVENTS, { expect: 0 }), OutcomeUnknownError);
   impatient.close();
   await assert.rejects(impatient.append("s", EVENTS, { expect: 0 }), /the client is closed/);
+});
+
+test("long upload and NO_QUORUM open new connections", async (t) => {
+  const peers: string[] = [];
+  const { store } = await scripted(t, append, [
+    (stream) => {
+      if (peers.push(stream.getPeer()) === 3) stream.emit("error", refusal(status.UNAVAILABLE, "NO_QUORUM"));
+      else stream.write({}, () => stream.end());
+    },
+  ]);
+  await store.raw.streams.append({});
+  await store.raw.streams.append({ appends: [{ events: [{ data: new Uint8Array(PINGED_REQUEST_BYTES_MAX) }] }] });
+  await store.append("s", EVENTS, { expect: 0 });
+  assert.deepEqual(
+    peers.map((it) => peers.indexOf(it)),
+    [0, 1, 0, 3],
+  );
 });
 
 test("raw call is sent once", async (t) => {

@@ -93,7 +93,8 @@ impl Opener {
         } else {
             Box::new(plain)
         };
-        let counted: Box<dyn Stream> = Box::new(Socket::new(stream, self.usage, None));
+        let counted: Box<dyn Stream> =
+            Box::new(limits::PEER_KEEP_ALIVE.client(Socket::new(stream, self.usage, None)));
         Ok(counted)
     }
 }

@@ -335,10 +335,9 @@ pub async fn too_many_watches_at_once_are_refused() {
     let mut watches = Vec::new();
     let status = loop {
         assert!(watches.len() <= limits::WATCHES_MAX, "the limit on watches is not enforced");
-        // The number of calls per connection is limited.
         let calls = Calls::from(&store.nodes[0]);
-        let opening = (0..limits::CONNECTION_STREAMS_MAX / 2)
-            .map(|_| calls.watch(v1::WatchRequest::default()));
+        let opening =
+            (0..limits::WATCHES_MAX / 2).map(|_| calls.watch(v1::WatchRequest::default()));
         let mut refusal = None;
         for opened in join_all(opening).await {
             match opened {

@@ -21,6 +21,7 @@ use crate::client::channel::NodeChannel;
 use crate::client::endpoints::Target;
 use crate::client::error::Error;
 use crate::client::{Client, MESSAGE_BYTES_MAX};
+use crate::connect::limits::transfer_time;
 use crate::v1::append_batch_response::Outcome;
 use crate::{Reason, v1};
 
@@ -200,8 +201,11 @@ impl Lane {
                 continue;
             }
             let left = job.deadline().saturating_duration_since(now);
-            let timeout = left.min(self.client.options().attempt_timeout);
-            let message = job.next_request(timeout);
+            let timeout =
+                self.client.options().attempt_timeout.saturating_add(transfer_time(job.bytes()));
+            let message = job.next_request(left.min(timeout));
+            // The job may wait on the line behind all unanswered ones.
+            let timeout = left.min(timeout.saturating_add(transfer_time(self.sent_bytes)));
             self.sent_bytes += job.bytes();
             // If this fails, the stream has broken. The next message reports it, and the job is sent again with the
             // others.

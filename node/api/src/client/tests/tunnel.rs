@@ -44,6 +44,17 @@ async fn named_leader_is_reached_through_the_tunnel() {
 }
 
 #[tokio::test]
+async fn stalled_node_behind_one_address_gets_new_connection() {
+    for reason in [Reason::NoQuorum, Reason::DeadlineExceeded, Reason::OutcomeUnknown] {
+        let server = one([refuse(reason)]).await;
+        let known = HashMap::from([("orders:7430".to_owned(), server.address)]);
+        let tunnel = Arc::new(Names { known, ..Names::default() });
+        fill(&Client::through(options(["orders:7430"]), tunnel.clone()).unwrap(), &["a"], 1).await;
+        assert_eq!(tunnel.opened.lock().unwrap().len(), 2, "{reason:?}");
+    }
+}
+
+#[tokio::test]
 async fn endpoint_unknown_to_the_tunnel_is_unreachable() {
     let server = one([]).await;
     let known = HashMap::from([("orders-1:7430".to_owned(), server.address)]);

@@ -20,9 +20,12 @@ C = TypeVar("C")
 
 _OPTIONS: dict[str, int | str] = {
     "grpc.max_receive_message_length": limits.MESSAGE_BYTES_MAX,
-    "grpc.keepalive_time_ms": limits.KEEP_ALIVE_MS,
-    "grpc.keepalive_timeout_ms": limits.KEEP_ALIVE_MS,
-    "grpc.http2.ping_timeout_ms": limits.KEEP_ALIVE_MS,
+    "grpc.keepalive_time_ms": limits.KEEP_ALIVE_INTERVAL_MS,
+    "grpc.keepalive_timeout_ms": limits.KEEP_ALIVE_TIMEOUT_MS,
+    "grpc.http2.ping_timeout_ms": limits.KEEP_ALIVE_TIMEOUT_MS,
+    # gRPC would size its window by pings during transfers. On a slow line, they wait behind the data and time out.
+    "grpc.http2.bdp_probe": 0,
+    "grpc.http2.lookahead_bytes": limits.WINDOW_BYTES,
     "grpc.keepalive_permit_without_calls": 1,
     "grpc.http2.max_pings_without_data": 0,
     "grpc.initial_reconnect_backoff_ms": int(limits.BACKOFF_MAX_S * 1000),

@@ -11,10 +11,14 @@ ATTEMPT_TIMEOUT_MIN_S = 0.1
 BACKOFF_FIRST_S = 0.02
 # A node that has returned is found within a second.
 BACKOFF_MAX_S = 0.8
-KEEP_ALIVE_MS = 5000
+# A connection is pinged after the interval without a received byte, and closed after the timeout without an answer.
+KEEP_ALIVE_INTERVAL_MS = 2000
+KEEP_ALIVE_TIMEOUT_MS = 3000
 # A thread cannot wait for a message and for a `threading.Event` at once.
 STOP_POLL_S = 0.1
 
+# The bytes of one call that a node may send ahead.
+WINDOW_BYTES = 4 << 20
 # Twice the size of the largest append or snapshot.
 MESSAGE_BYTES_MAX = 16 << 20
 # The text of a handler's exception is stored with a parked event.
