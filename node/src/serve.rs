@@ -136,6 +136,7 @@ async fn serve(
     };
 
     check_role(&node)?;
+    reckon_member::fitness::warn_if_moved(&node);
     *node.keys().new_place.lock() = new_place;
 
     // `stop` ends the service of clients; `closed` ends that of peers and probes, once Raft has stopped.
@@ -252,7 +253,7 @@ async fn open_volume(config: &Config, memory: u64) -> anyhow::Result<(Store, Arc
             opened => break opened?,
         }
     };
-    let folder = config.node.data_dir.join("log");
+    let folder = config.node.data_dir.join(storage::LOG_FOLDER);
     let disk = tokio::task::spawn_blocking(move || Directory::open(&folder)).await??;
     Ok((store, Arc::new(disk)))
 }
@@ -440,7 +441,7 @@ async fn report_health(node: Node, health: HealthReporter) {
     let status = |serves| if serves { ServingStatus::Serving } else { ServingStatus::NotServing };
     let mut shown = None;
     loop {
-        let ready = node.ready().is_ok();
+        let ready = node.takes_calls().is_ok();
         let leads = ready && node.member().is_some_and(|member| member.leads());
         if shown.replace((ready, leads)) != Some((ready, leads)) {
             // The empty name is the whole node.

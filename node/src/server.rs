@@ -2,8 +2,10 @@
 
 use std::io;
 
-use futures::{Stream, TryStreamExt as _};
+use futures::channel::mpsc;
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use reckon_api::connect::Coalesced;
+use reckon_api::connect::limits::EARLY_CANCELS_MAX;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
@@ -17,6 +19,7 @@ use reckon_requests::pipeline::{self, Pipeline};
 use reckon_requests::revocations::Revocations;
 use reckon_requests::routes::{ClientRoutes, SERVICES};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -43,10 +46,10 @@ pub async fn peers<C>(
 where
     C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
 {
+    let incoming = incoming.map_ok(|stream| limits::PEER_KEEP_ALIVE.server(stream));
     Server::builder()
         .tcp_nodelay(true)
-        .http2_keepalive_interval(Some(limits::PEER_KEEP_ALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(limits::PEER_KEEP_ALIVE_TIMEOUT))
+        .http2_max_pending_accept_reset_streams(Some(EARLY_CANCELS_MAX))
         .initial_stream_window_size(limits::PEER_WINDOW_BYTES)
         .initial_connection_window_size(limits::PEER_WINDOW_BYTES)
         .add_routes(reckon_grpc_admin::peer_routes(node))
@@ -85,19 +88,49 @@ pub async fn clients<C>(
 where
     C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
 {
-    Server::builder()
+    let incoming =
+        incoming.map_ok(|stream| limits::CLIENT_KEEP_ALIVE.server(Coalesced::new(stream)));
+    let mut server = Server::builder()
         .tcp_nodelay(true)
-        .http2_keepalive_interval(Some(limits::CLIENT_KEEP_ALIVE_INTERVAL))
+        .http2_max_pending_accept_reset_streams(Some(EARLY_CANCELS_MAX))
+        .initial_connection_window_size(limits::CLIENT_WINDOW_BYTES)
         .max_concurrent_streams(Some(limits::CONNECTION_STREAMS_MAX))
-        .http2_max_header_list_size(limits::CALL_HEADERS_BYTES_MAX)
-        .add_routes(routes(&node, &metrics, options))
+        .http2_max_header_list_size(limits::CALL_HEADERS_BYTES_MAX);
+    let routes = routes(&node, &metrics, options)
         .add_service(health)
         .add_service(reflection().build_v1()?)
         // Postman and grpcui use this version.
-        .add_service(reflection().build_v1alpha()?)
-        .serve_with_incoming_shutdown(incoming.map_ok(Coalesced::new), stop.cancelled_owned())
-        .await?;
-    Ok(())
+        .add_service(reflection().build_v1alpha()?);
+    // tonic sends GOAWAY only when a server ends. So each renewal ends one server and starts the next.
+    let (mut incoming, mut servers) = (Box::pin(incoming), JoinSet::new());
+    let mut is_open = true;
+    while is_open {
+        let (sender, accepted) = mpsc::unbounded();
+        let router = server.add_routes(routes.clone());
+        servers.spawn(router.serve_with_incoming_shutdown(accepted, std::future::pending()));
+        is_open = tokio::select! {
+            biased;
+            () = stop.cancelled() => false,
+            () = wait_for_renewal(&node) => true,
+            _ = incoming.by_ref().map(Ok).forward(sender) => false,
+        };
+        while let Some(ended) = servers.try_join_next() {
+            ended??;
+        }
+    }
+    drop(incoming);
+    Ok(servers.join_all().await.into_iter().collect::<Result<(), _>>()?)
+}
+
+/// Returns when clients should connect again, because other members serve and this one cannot. A Service keeps an open
+/// connection with a pod that is not ready, and a stock gRPC client repeats its calls on that connection.
+async fn wait_for_renewal(node: &Node) {
+    loop {
+        tokio::time::sleep(limits::CONNECTION_RENEWAL_INTERVAL).await;
+        if node.member().is_some_and(|member| member.advance().exclusion().is_some()) {
+            return;
+        }
+    }
 }
 
 /// Creates the services of Reckon, and starts their tasks on the current runtime.

@@ -113,6 +113,13 @@ impl Nodes {
         with_timeout(MEMBERS_TIMEOUT, |it| client.members(it), v1::MembersRequest {}).await
     }
 
+    /// Tells a node whether a majority of the voters serves.
+    pub async fn report_majority(&self, address: &Address, serves: bool) -> Result<(), Status> {
+        let mut client = self.client(address);
+        let request = v1::ReportMajorityRequest { serves };
+        with_timeout(STATUS_TIMEOUT, |it| client.report_majority(it), request).await.map(drop)
+    }
+
     /// The result of the node's last consistency check.
     pub async fn consistency(&self, address: &Address) -> Result<v1::ConsistencyReport, Status> {
         let mut client = HealthClient::new(self.channel(address));

@@ -142,6 +142,15 @@ impl NodeNetwork {
         self.change_packet_filter(&rules)
     }
 
+    /// Drops the packets among these addresses that pass this node, until [`Self::unblock_outgoing`].
+    pub fn block_addresses(&self, addresses: &[String]) -> Result<()> {
+        let set = addresses.join(", ");
+        self.change_packet_filter(&format!(
+            "table inet {BLOCK_TABLE} {{ chain forward {{ type filter hook forward priority 0; \
+             ip saddr {{ {set} }} ip daddr {{ {set} }} drop; }}; }}"
+        ))
+    }
+
     /// Allows outgoing packets again.
     pub fn unblock_outgoing(&self) -> Result<()> {
         self.change_packet_filter(&format!("delete table inet {BLOCK_TABLE}"))

@@ -28,6 +28,7 @@ mod scaling;
 mod security;
 mod serving;
 mod sidecar;
+mod stalls;
 mod subscriptions;
 mod suite;
 
@@ -88,6 +89,7 @@ const TESTS: &[Test] = tests![
     Namespace: lifecycle::invalid_specifications_are_refused_with_a_reason,
     Namespace: subscriptions::subscription_without_store_reports_it_and_is_deletable,
     Namespace: charts::chart_sets_no_user_on_openshift,
+    Nodes: stalls::applications_continue_past_cut_off_members,
     Nodes: maintenance::member_on_deleted_node_is_replaced,
     Operator: failpoints::operator_crashes_at_failpoints_do_no_harm,
     Operator: backups::destroyed_store_is_restored_from_its_backup,

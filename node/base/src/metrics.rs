@@ -149,6 +149,11 @@ const MEMBERS: Definition = Definition::gauge(
     &["role"],
     "Members of the store by role (voter or learner, which includes read replicas), according to this node's membership",
 );
+const STALLED: Definition = Definition::gauge(
+    "reckon_member_stalled",
+    &[],
+    "1 while this member cannot advance: it is cut off or removed, the store has no quorum, or its disk hangs",
+);
 const REPLICA_LAG: Definition = Definition::gauge(
     "reckon_read_replica_lag_seconds",
     &[],
@@ -225,6 +230,7 @@ const ALL: &[&Definition] = &[
     &RAFT_APPLIED,
     &RAFT_LEADER_CHANGES,
     &MEMBERS,
+    &STALLED,
     &REPLICA_LAG,
     &LOG_FSYNC_DURATION,
     &LOG_BYTES,
@@ -336,6 +342,7 @@ struct Inner {
     aggregates: AggregateMetrics,
     changes: ChangeMetrics,
     storage: StorageMetrics,
+    stalled: Gauge,
     replica_lag: Gauge,
     upcasts: UpcastMetrics,
     connections: ConnectionMetrics,
@@ -403,6 +410,7 @@ impl Metrics {
             aggregates: AggregateMetrics::new(&registry),
             changes: ChangeMetrics::new(&registry),
             storage: StorageMetrics::new(&registry),
+            stalled: STALLED.register(&registry),
             replica_lag: REPLICA_LAG.register(&registry),
             upcasts: UpcastMetrics::new(&registry),
             connections: ConnectionMetrics::new(&registry),
@@ -522,6 +530,10 @@ impl Metrics {
     /// Counts the restart of a background task that failed.
     pub fn count_restart(&self, task: &'static str) {
         self.0.task_restarts.with([task]).inc();
+    }
+
+    pub fn set_stalled(&self, is_stalled: bool) {
+        self.0.stalled.set(f64::from(is_stalled));
     }
 
     /// Sets the lag of a read replica. `None`: it has not caught up yet.

@@ -29,6 +29,12 @@ pub enum Planted {
     PageCacheTrusted = 10,
     /// Followers refuse entries because of memory that only a seal frees, which is an entry too.
     SealRefused = 11,
+    /// A leader without a quorum continues to send, so the voters that it reaches elect no other leader.
+    LeaderWithoutQuorumSends = 12,
+    /// A member whose disk hangs is not stalled.
+    HangingDiskIgnored = 13,
+    /// A stalled member keeps its follower streams and consumers.
+    StreamsStayOpen = 14,
 }
 
 static PLANTED: AtomicU8 = AtomicU8::new(0);

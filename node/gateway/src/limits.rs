@@ -22,17 +22,11 @@ pub const REVIEW_INTERVAL_IDLE: Duration = Duration::from_secs(2);
 /// The time between two searches doubles up to this value while no address leads to a better node.
 pub const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(16);
 /// Ends the calls on a node that hangs or is disconnected.
-pub const NODE_KEEP_ALIVE: KeepAlive = KeepAlive {
-    interval: Duration::from_secs(1),
-    timeout: Duration::from_secs(2),
-    is_mutual: false,
-};
+pub const NODE_KEEP_ALIVE: KeepAlive =
+    KeepAlive { interval: Duration::from_secs(1), timeout: Duration::from_secs(2) };
 /// The same for clients.
-pub const CLIENT_KEEP_ALIVE: KeepAlive = KeepAlive {
-    interval: Duration::from_secs(20),
-    timeout: Duration::from_secs(20),
-    is_mutual: false,
-};
+pub const CLIENT_KEEP_ALIVE: KeepAlive =
+    KeepAlive { interval: Duration::from_secs(20), timeout: Duration::from_secs(20) };
 
 /// Open connections of clients.
 pub const CONNECTIONS_MAX: usize = 10_000;

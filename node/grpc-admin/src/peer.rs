@@ -148,7 +148,7 @@ fn check_leader(node: &Node, own: &RaftMetrics<TypeConfig>, leader: &Vote) -> Re
 }
 
 /// Refuses log entries that contradict entries which this member has already applied, and fences this member. There are
-/// two histories, one of them must be given up, and Raft cannot make this decision.
+/// two histories, one of them must be given up, and Raft cannot make this decision. Also records the contact.
 fn check_history(
     node: &Node,
     member: &Member,
@@ -158,6 +158,9 @@ fn check_history(
     let applied = {
         let own = metrics.borrow_watched();
         check_leader(node, &own, &append.vote)?;
+        if append.vote.leader_id.term >= own.current_term {
+            member.advance().record_leader_message();
+        }
         own.last_applied
     };
     let log = member.log();
@@ -274,7 +277,13 @@ impl v1::peer_server::Peer for PeerService {
             (intake.follower_refusal().is_some(), Some(intake.accept_entries(0).is_ok()));
         let memory_pressure = wire::pressure_to_wire(intake.memory().pressure()).into();
         let answer = wire::stream_result_to_wire(&result);
-        Ok(Response::new(v1::ReplicateResponse { full, takes_entries, memory_pressure, ..answer }))
+        Ok(Response::new(v1::ReplicateResponse {
+            full,
+            takes_entries,
+            memory_pressure,
+            offers_to_lead: member.advance().offers_to_lead(),
+            ..answer
+        }))
     }
 
     async fn transfer_leader(

@@ -11,6 +11,7 @@ mod scavenge;
 mod schemas;
 mod silence;
 mod snapshots;
+mod stall_guard;
 mod streams;
 mod subscriptions;
 mod transfer;

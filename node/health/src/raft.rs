@@ -34,7 +34,7 @@ impl Probes for NodeProbes {
     }
 
     fn ready(&self) -> Result<(), String> {
-        self.node.ready()
+        self.node.takes_calls()
     }
 }
 
@@ -67,8 +67,8 @@ fn update_metrics(member: &Member, metrics: &Metrics) {
     metrics.set_raft(&RaftView {
         term: raft.current_term,
         role: match raft.state {
-            ServerState::Leader => RaftRole::Leader,
-            ServerState::Candidate => RaftRole::Candidate,
+            ServerState::Leader if member.leads() => RaftRole::Leader,
+            ServerState::Leader | ServerState::Candidate => RaftRole::Candidate,
             ServerState::Follower => RaftRole::Follower,
             ServerState::Learner | ServerState::Shutdown => RaftRole::Learner,
         },
@@ -78,6 +78,7 @@ fn update_metrics(member: &Member, metrics: &Metrics) {
         voters: raft.membership_config.voter_ids().count(),
         learners: raft.membership_config.membership().learner_ids().count(),
     });
+    metrics.set_stalled(member.advance().stall().is_some());
     metrics.set_log_bytes(member.log().bytes_on_disk());
     let sealed_bytes = member.store().checkpoint().map_or(0, |it| it.file_bytes());
     metrics.storage().set_bytes(sealed_bytes, member.store().cache_bytes());

@@ -78,7 +78,7 @@ impl Gossip for Discovery {
     /// Names the address that has worked for the client in every role, because each node serves every call.
     async fn read(&self, request: Request<api::Empty>) -> Result<Response<Members>, Status> {
         let node = self.store.admission.node();
-        let member = node.member().filter(|_| node.ready().is_ok());
+        let member = node.member().filter(|_| node.takes_calls().is_ok());
         let member = member.ok_or_else(|| Status::unavailable("the node is not ready"))?;
         let used = request.extensions().get::<Authority>().map(|it| {
             PeerAddress::new(

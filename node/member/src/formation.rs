@@ -40,7 +40,7 @@ pub enum JoinError {
     NoMembers,
     #[error(transparent)]
     Address(#[from] InvalidAddress),
-    #[error("the member at {0} did not answer")]
+    #[error("the joining node gets no answer from the member with the client address {0}")]
     NoAnswer(String),
     #[error("{}", .0.message())]
     Refused(Status),
@@ -90,6 +90,9 @@ pub async fn join(
                     format_version: FORMAT_VERSION,
                 };
                 return Ok(node.start_with_identity(identity, volume_id).await?);
+            }
+            Ok(Err(status)) if std::error::Error::source(&status).is_some() => {
+                refused = JoinError::NoAnswer(format!("{address} ({})", status.message()));
             }
             Ok(Err(status)) => refused = JoinError::Refused(status),
             Err(_elapsed) => refused = JoinError::NoAnswer(address.clone()),
@@ -226,6 +229,10 @@ async fn advance_member(
                 // The leader opens the store; this node waits until it is open.
                 let open = member.activated();
                 return if open { Ok(RoundEnd::Formed) } else { Ok(RoundEnd::Again) };
+            }
+            // The first calls may need the feature level.
+            if !member.activated() {
+                member.levels().raise_if_automatic().await;
             }
             activate(member).await.map_err(|error| error.to_string())?;
             Ok(RoundEnd::Formed)

@@ -7,6 +7,7 @@
 //! when a store continues after a lost quorum, or is restored.
 
 mod error;
+mod readiness;
 mod status;
 
 use std::sync::Arc;
@@ -16,7 +17,6 @@ use std::time::Duration;
 pub use error::NodeError;
 use reckon_api::v1;
 use reckon_base::environment::Environment;
-use reckon_base::limits;
 use reckon_base::opaque::Opaque;
 use reckon_engine::storage::{CatalogueError, Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
 use reckon_log as log;
@@ -33,7 +33,7 @@ use crate::recovery::holdings::{Holdings, HoldingsError};
 use reckon_raft::member::StartError;
 use reckon_raft::network::Connections;
 use reckon_raft::new_epoch;
-use reckon_raft::{Member, PeerNode, member, read_index, restored};
+use reckon_raft::{Member, PeerNode, advance, member, read_index, restored};
 
 /// The settings of a node.
 #[derive(Debug, Clone)]
@@ -112,6 +112,8 @@ pub enum OpenError {
     Member(#[from] StartError),
     #[error("the log of the fenced member cannot be read: {0}")]
     Holdings(#[from] HoldingsError),
+    #[error("store.redb is older than the log, which no longer has the next entry {0}")]
+    Gap(u64),
 }
 
 impl Node {
@@ -151,7 +153,11 @@ impl Node {
                 let fenced_member = FencedMember { identity, fence, log, holdings };
                 *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
             } else {
-                node.start_member(identity, log).await?;
+                let next = node.store().checkpoint().map_or(0, |it| it.applied.index + 1);
+                let has_gap = log.log_id_at(next).is_none()
+                    && log.last_log_id().is_some_and(|last| last.index >= next);
+                let started = node.start_member(identity, log).await;
+                started.map_err(|it| if has_gap { OpenError::Gap(next) } else { it.into() })?;
             }
         }
         Ok(node)
@@ -267,6 +273,7 @@ impl Node {
             client_address: self.options().client_address.clone(),
             expect: self.options().expect,
             now_us: (self.environment().clock)(),
+            stall: member.as_ref().and_then(|it| it.advance().exclusion()).map(Into::into),
             read_replica: self.is_read_replica(),
         }
     }
@@ -428,6 +435,7 @@ impl Node {
             read_index::wait_until_caught_up(&lagging, &connections).await;
             node.shared.caught_up.store(true, Ordering::SeqCst);
         });
+        self.shared.consensus.spawn(advance::monitor(Arc::clone(&member)));
         self.shared.consensus.spawn(self.clone().fence_on_newer_epoch(Arc::clone(&member)));
         if member.is_sole_voter() {
             self.shared
@@ -447,58 +455,6 @@ impl Node {
             return Ok(());
         }
         Err(NodeError::WrongVolume { asked: asked.to_owned(), own })
-    }
-
-    /// Whether the state from before the restart is applied again; otherwise the reason why not. From then on the node
-    /// serves clients, including stale reads while it catches up with the store.
-    pub fn recovered(&self) -> Result<(), String> {
-        if self.shared.recovered.load(Ordering::SeqCst) {
-            return Ok(());
-        }
-        Err("the node has restarted, and is replaying its log or waiting for a leader to confirm it".to_owned())
-    }
-
-    /// Whether the node has joined, has caught up with the store since it started, and is not stopping; otherwise the
-    /// reason why not.
-    pub fn ready(&self) -> Result<(), String> {
-        if self.draining() {
-            return Err("the node is stopping".to_owned());
-        }
-        if let Some(fence) = self.fence_in_force() {
-            return Err(format!("the member is fenced: {}", fence.reason));
-        }
-        let Some(member) = self.member() else {
-            return Err(
-                "the node has no identity: it must be initialised or join a store".to_owned()
-            );
-        };
-        self.check_lag()?;
-        self.recovered()?;
-        if !self.shared.caught_up.load(Ordering::SeqCst) {
-            return Err("the node is catching up with its store".to_owned());
-        }
-        if member.installer().busy() {
-            return Err("the node is installing a checkpoint".to_owned());
-        }
-        let metrics = member.metrics();
-        let known = metrics.membership_config.get_node(&metrics.id).is_some();
-        if !known {
-            return Err(
-                "the node has an id, but the leader has not added it to the membership".to_owned()
-            );
-        }
-        metrics.running_state.map_err(|fatal| fatal.to_string())
-    }
-
-    /// Whether Raft's core answers. The port alone may answer although Raft has stopped.
-    pub async fn live(&self) -> Result<(), String> {
-        let Some(member) = self.member() else { return Ok(()) };
-        let answer = member.raft().with_raft_state(|_| ());
-        match tokio::time::timeout(limits::RAFT_CORE_ANSWER_TIMEOUT, answer).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(fatal)) => Err(format!("raft has stopped: {fatal}")),
-            Err(_elapsed) => Err("raft's core does not answer".to_owned()),
-        }
     }
 
     /// The runtime of Raft and its upkeep, apart from the load of clients.

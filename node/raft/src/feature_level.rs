@@ -110,6 +110,13 @@ impl Levels {
         }
     }
 
+    /// Raises the level now, if the periodic task would. That task repeats and logs a failure.
+    pub async fn raise_if_automatic(&self) {
+        if self.may_raise() {
+            let _ = self.raise().await;
+        }
+    }
+
     fn may_raise(&self) -> bool {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();

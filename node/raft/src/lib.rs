@@ -2,6 +2,7 @@
 //!
 //! Uses the engine only to apply groups. Does not depend on the services.
 
+pub mod advance;
 mod applier;
 mod channels;
 pub mod checkpointer;

@@ -15,6 +15,7 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::metrics::{RaftMetrics, WaitError};
+use reckon_base::limits;
 use reckon_base::offload::Offload;
 use reckon_base::opaque::Opaque;
 use reckon_engine::engine::StateReader;
@@ -24,6 +25,7 @@ use reckon_log::types::{LogId, PeerNode, TypeConfig};
 use tokio::sync::watch;
 
 pub use self::start::{Options, StartError};
+use crate::advance::Advance;
 use crate::engine_summary::{EngineSummary, LastSummary};
 use crate::feature_level::Levels;
 use crate::installer::Installer;
@@ -65,7 +67,9 @@ pub struct Parts {
     failed: watch::Receiver<Option<String>>,
     newer_epoch: watch::Receiver<u64>,
     recovery: Option<Recovery>,
+    advance: Arc<Advance>,
     connections: Connections,
+    raft_connections: Connections,
     offload: Offload,
     election_timeout_max: Duration,
     /// The last entry of the log when this process opened it.
@@ -211,6 +215,21 @@ impl Member {
         &self.connections
     }
 
+    /// The connections of votes and heartbeats. Only for tasks on the runtime of Raft.
+    pub(crate) fn raft_connections(&self) -> &Connections {
+        &self.raft_connections
+    }
+
+    /// Whether this member can advance.
+    pub fn advance(&self) -> &Advance {
+        &self.advance
+    }
+
+    /// The unit of the times after which this member is stalled.
+    pub(crate) fn stall_period(&self) -> Duration {
+        self.election_timeout_max.max(limits::STALL_PERIOD_MIN)
+    }
+
     /// The threads for requests that may read files.
     pub fn offload(&self) -> &Offload {
         &self.offload
@@ -262,11 +281,12 @@ impl Member {
         self.leading_term().is_some()
     }
 
-    /// The term in which this node leads.
+    /// The term in which this node leads. A stalled leader does not count.
     pub fn leading_term(&self) -> Option<u64> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        (metrics.state == ServerState::Leader).then_some(metrics.current_term)
+        let term = metrics.current_term;
+        (metrics.state == ServerState::Leader && !self.advance.is_suspended(term)).then_some(term)
     }
 
     /// Waits until there is a leader. Returns false if there is none within `limit`.
@@ -278,6 +298,17 @@ impl Member {
             "a leader is known",
         );
         known.await.is_ok()
+    }
+
+    /// Completes when the term of this call has ended, or Raft has stopped.
+    pub fn next_term(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut roles = self.raft.server_metrics();
+        let term = roles.borrow_watched().vote.leader_id.term;
+        async move {
+            while roles.changed().await.is_ok()
+                && roles.borrow_watched().vote.leader_id.term == term
+            {}
+        }
     }
 
     /// The leader, if it is known and not this node.

@@ -35,6 +35,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
+use super::advance::Advance;
 use super::channels::Channels;
 use super::intake::Intake;
 use super::offers::Offers;
@@ -68,16 +69,15 @@ impl Connections {
         self.open_with_window(address, limits::PEER_WINDOW_BYTES)
     }
 
-    /// Like [`Connections::open`], with the number of bytes that the peer may send ahead.
+    /// Like [`Connections::open`], with the number of bytes that the peer may send ahead in each call.
     pub fn open_with_window(&self, address: &str, bytes: u32) -> Result<Channel, InvalidAddress> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|source| InvalidAddress { address: address.to_owned(), source })?
             .tcp_nodelay(true)
-            .http2_keep_alive_interval(limits::PEER_KEEP_ALIVE_INTERVAL)
-            .keep_alive_timeout(limits::PEER_KEEP_ALIVE_TIMEOUT)
-            .keep_alive_while_idle(true)
+            // h2 counts late data of cancelled calls as errors, and would end the connection after 1,024.
+            .http2_max_local_error_reset_streams(None)
             .initial_stream_window_size(bytes)
-            .initial_connection_window_size(bytes);
+            .initial_connection_window_size(reckon_api::connect::limits::WINDOW_BYTES_MAX);
         Ok(self.dial.dial(endpoint))
     }
 
@@ -109,6 +109,7 @@ pub fn client(channel: Channel) -> PeerClient<Channel> {
 pub struct PeerNetwork {
     identity: Identity,
     connections: Connections,
+    advance: Arc<Advance>,
     intake: Arc<Intake>,
     source: Arc<CheckpointSource>,
     election_timeout: Duration,
@@ -129,12 +130,13 @@ impl PeerNetwork {
     pub fn new(
         identity: Identity,
         connections: Connections,
+        advance: Arc<Advance>,
         intake: Arc<Intake>,
         source: Arc<CheckpointSource>,
         election_timeout: Duration,
         superseded: watch::Sender<u64>,
     ) -> Self {
-        Self { identity, connections, intake, source, election_timeout, superseded }
+        Self { identity, connections, advance, intake, source, election_timeout, superseded }
     }
 
     fn peer(&self, target: u64, node: &PeerNode, lane: Lane) -> PeerLink {
@@ -142,6 +144,7 @@ impl PeerNetwork {
             envelope: wire::envelope(&self.identity, target),
             address: node.peer_address.clone(),
             connections: self.connections.clone(),
+            advance: Arc::clone(&self.advance),
             intake: Arc::clone(&self.intake),
             source: Arc::clone(&self.source),
             lane,
@@ -176,6 +179,7 @@ pub struct PeerLink {
     envelope: v1::Envelope,
     address: String,
     connections: Connections,
+    advance: Arc<Advance>,
     /// Receives the peer's reports about its free space.
     intake: Arc<Intake>,
     source: Arc<CheckpointSource>,
@@ -243,6 +247,9 @@ impl PeerLink {
                 let mut input = input?;
                 let request = input.next().await?;
                 link.remember_acknowledged(&request);
+                if link.advance.is_muted(request.vote.leader_id.term) {
+                    return Some((Err(muted()), None));
+                }
                 let message = wire::append_to_wire(link.envelope(), &request);
                 let answer =
                     link.call_unary(&option, |mut client| async move {
@@ -253,6 +260,7 @@ impl PeerLink {
                         // A peer without this field refuses all entries while it is full.
                         let takes_entries = answer.takes_entries.unwrap_or(!answer.full);
                         let follower = link.envelope.to_node_id;
+                        link.advance.record_heartbeat_answer(follower, answer.offers_to_lead);
                         link.intake.set_follower(follower, answer.full, takes_entries);
                         let pressure = wire::pressure_from_wire(answer.memory_pressure());
                         link.intake.memory().set_follower(follower, pressure);
@@ -276,6 +284,10 @@ impl PeerLink {
         // openraft waits for its backoff before it sends the first request, so an unreachable peer is not dialled more
         // often.
         let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
+        let (advance, term) = (&*self.advance, first.vote.leader_id.term);
+        if advance.is_muted(term) {
+            return Err(muted());
+        }
         // When the transport changes, the stream ends after its last answer, and openraft opens the next one.
         let retired = self.connections.dial.retirement().unwrap_or_default().cancelled_owned();
         let mut input = stream::iter([first]).chain(input.take_until(Box::pin(retired)));
@@ -313,8 +325,11 @@ impl PeerLink {
             answer_timeout: self.answer_timeout,
             _pump: pump,
         };
-        Ok(stream::unfold(Some(state), |state| async move {
+        Ok(stream::unfold(Some(state), move |state| async move {
             let mut state = state?;
+            if advance.is_muted(term) {
+                return Some((Err(muted()), None));
+            }
             let answer = state.next_answer().await?;
             let ended = !matches!(answer, Ok(Ok(_)));
             Some((answer, (!ended).then_some(state)))
@@ -531,6 +546,10 @@ fn rpc_error(status: &Status) -> RPCError<TypeConfig> {
 
 fn unreachable(why: impl Display) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::from_string(why))
+}
+
+fn muted() -> RPCError<TypeConfig> {
+    unreachable("this leader cannot advance, and sends nothing so that the other voters can elect")
 }
 
 fn invalid_answer(error: InvalidMessage) -> RPCError<TypeConfig> {

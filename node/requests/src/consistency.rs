@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use crate::refusals::IntoStatus as _;
+use crate::stall::{self, GaveUp};
 use crate::{deadline, wire};
 
 /// Waits until the applied state of this node satisfies `wanted`. Returns an error if that is not possible before
@@ -38,12 +39,17 @@ async fn wait_for_applied(
     enough: impl Fn(&reckon_raft::state_machine::Applied) -> bool,
 ) -> Result<(), Status> {
     let mut progress = member.applied();
-    match tokio::time::timeout_at(deadline, progress.wait_for(|now| enough(now))).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(_closed)) => Err(Reason::NotReady.plain("the node is stopping")),
-        Err(_elapsed) => Err(Reason::DeadlineExceeded.plain(
+    let applying = async { progress.wait_for(|now| enough(now)).await.map(drop) };
+    let applied = stall::wait(member, deadline, applying).await.map_err(unapplied)?;
+    applied.map_err(|_closed| Reason::NotReady.plain("the node is stopping"))
+}
+
+fn unapplied(why: GaveUp) -> Status {
+    match why {
+        GaveUp::Stalled(stalled) => stall::refusal(stalled),
+        GaveUp::Deadline => Reason::DeadlineExceeded.plain(
             "this node did not apply the required state before the deadline; retry, use another node, or request a weaker consistency",
-        )),
+        ),
     }
 }
 
@@ -51,9 +57,16 @@ async fn wait_for_applied(
 async fn read_index(member: &Member, deadline: Instant) -> Result<u64, Status> {
     let give_up = deadline::of_leader_wait(deadline);
     loop {
-        let refused = match read_index::request(member, member.connections()).await {
-            Ok(index) => return Ok(index),
-            Err(error) => request_status(error),
+        let asking = read_index::request(member, member.connections());
+        let refused = match stall::wait(member, deadline, asking).await {
+            Ok(Ok(index)) => return Ok(index),
+            Ok(Err(error)) => request_status(member, error),
+            Err(GaveUp::Stalled(stalled)) => return Err(stall::refusal(stalled)),
+            Err(GaveUp::Deadline) => {
+                return Err(
+                    Reason::NoQuorum.plain("no leader confirmed the read before its deadline")
+                );
+            }
         };
         let passing = Reason::of(&refused).is_none_or(|reason| {
             matches!(reason, Reason::NotLeader | Reason::NoQuorum | Reason::NotReady)
@@ -65,10 +78,10 @@ async fn read_index(member: &Member, deadline: Instant) -> Result<u64, Status> {
     }
 }
 
-fn request_status(error: RequestError) -> Status {
+fn request_status(member: &Member, error: RequestError) -> Status {
     match error {
         RequestError::Own(error) => read_index_status(error),
-        RequestError::NoLeader => no_leader(),
+        RequestError::NoLeader => no_leader_for(member),
         RequestError::Address(error) => error.into_status(),
         RequestError::Refused(status) => status,
         RequestError::Unreachable => Reason::NoQuorum.plain(error.to_string()),
@@ -87,6 +100,11 @@ pub fn read_index_status(error: ReadIndexError) -> Status {
         }
         ReadIndexError::Stopped => Reason::NotReady.plain("the node is stopping"),
     }
+}
+
+/// The status if a member has no leader. It names the stall of the member, if that is the cause.
+pub fn no_leader_for(member: &Member) -> Status {
+    member.advance().stall().map_or_else(no_leader, stall::refusal)
 }
 
 /// The status if no leader is known.

@@ -15,9 +15,10 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use crate::admission::Admission;
-use crate::forward::{Route, deadline_exceeded, was_forwarded};
+use crate::forward::{Route, was_forwarded};
 use crate::leading::Router;
 use crate::prepare::Preparer;
+use crate::stall::{self, GaveUp};
 use crate::{outcome_or_status, wire};
 
 /// The origin and the deadline of a request.
@@ -146,8 +147,8 @@ impl Executor {
             }
             Effect::FreesSpace => {
                 let proposing = Box::pin(member.proposer().propose_removal(command.clone()));
-                let decided = tokio::time::timeout_at(deadline, proposing).await;
-                outcome_or_status(decided.map_err(|_elapsed| deadline_exceeded())?)
+                let decided = stall::wait(member, deadline, proposing).await;
+                outcome_or_status(decided.map_err(GaveUp::after_proposal)?)
             }
         }
     }

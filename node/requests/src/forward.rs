@@ -15,7 +15,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
-use crate::consistency::no_leader;
+use crate::consistency::no_leader_for;
 use crate::deadline;
 use crate::decide::Arrival;
 use crate::refusals::OrStatus as _;
@@ -151,7 +151,7 @@ impl Forwarder {
             }
             let left = give_up.saturating_duration_since(Instant::now());
             if left.is_zero() || !member.wait_for_leader(left).await {
-                return Err(no_leader());
+                return Err(no_leader_for(member));
             }
             // The leader's id can be known before the membership contains its address.
             tokio::time::sleep(LEADER_POLL).await;

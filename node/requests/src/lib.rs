@@ -24,6 +24,7 @@ pub mod prepare;
 pub mod refusals;
 pub mod revocations;
 pub mod routes;
+pub mod stall;
 pub mod traced;
 pub mod turn;
 pub mod upcast;

@@ -25,6 +25,7 @@ use crate::admission::read_state;
 use crate::condition::{self, Conditions};
 use crate::encrypt::Encrypter;
 use crate::forward::deadline_exceeded;
+use crate::stall::{self, GaveUp};
 use crate::turn::Turn;
 use crate::wire::schema::violation_status;
 use crate::{consistency, not_decided, outcome_or_status};
@@ -228,9 +229,9 @@ impl Preparer {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
-        timeout_at(deadline, member.proposer().propose_all(commands))
+        stall::wait(member, deadline, member.proposer().propose_all(commands))
             .await
-            .map_err(|_elapsed| deadline_exceeded())?
+            .map_err(GaveUp::after_proposal)?
             .map_err(|error| not_decided(&error))
     }
 

@@ -177,7 +177,7 @@ impl Revocations {
     /// Returns when the member has applied all commands that were committed before its start.
     async fn catch_up(&self, member: &Member) {
         self.load_volume(member, Progress::Local).await;
-        while self.node.ready().is_err() {
+        while self.node.started().is_err() {
             let deadline = Instant::now() + limits::REVOCATIONS_LEADER_WAIT;
             let reading = consistency::ensure(member, None, deadline);
             match tokio::time::timeout_at(deadline + limits::PEER_CALL_TIMEOUT, reading).await {

@@ -28,7 +28,7 @@ async fn append_one(node: &NodeProcess) -> Result<(), tonic::Status> {
 }
 
 /// The answer of the node's HTTP port.
-fn http_get(node: &NodeProcess, path: &str) -> String {
+pub fn http_get(node: &NodeProcess, path: &str) -> String {
     let mut connection = TcpStream::connect(("127.0.0.1", node.http)).expect("a connection");
     let request = format!("GET {path} HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n");
     connection.write_all(request.as_bytes()).expect("a request");

@@ -172,6 +172,7 @@ pub async fn observe(
     let received = Answers { nodes, membership, checked, retention };
     let Answers { nodes, membership, checked, retention } =
         received.discard_superseded(cluster_id.as_deref());
+    report_majority(context, &addresses, &answers, membership.is_some()).await;
     let status = store.status.clone().unwrap_or_default();
     let leaderless = membership.is_none() && may_have_lost_quorum(&status, Timestamp::now());
     let holdings = if leaderless {
@@ -271,6 +272,24 @@ async fn missing_backup_claim(
     let found = requests::metadata::<PersistentVolumeClaim>(client, &namespace, name).await?;
     let is_usable = found.is_some_and(|claim| claim.deletion_timestamp.is_none());
     Ok((!is_usable).then(|| name.clone()))
+}
+
+/// Tells stalled nodes whether a leader has confirmed its quorum. They stay ready only if none has. Without a leader, ready
+/// nodes are told too, because they are about to stall. The next reconcile repeats the report.
+async fn report_majority(
+    context: &Context,
+    addresses: &[Address],
+    answers: &[Option<v1::StatusResponse>],
+    serves: bool,
+) {
+    join_all(addresses.iter().zip(answers).map(|(address, answer)| async move {
+        if answer.as_ref().is_some_and(|it| it.stall.is_some() || (!serves && it.ready))
+            && let Err(error) = context.nodes.report_majority(address, serves).await
+        {
+            tracing::debug!(pod = address.pod, %error, "the majority was not reported");
+        }
+    }))
+    .await;
 }
 
 /// Asks the leader for the result of its last consistency checks. `None` if its version has no such checks.

@@ -234,7 +234,7 @@ pub(crate) fn members(observed: &Observed) -> Vec<MemberStatus> {
                     () if member.voter => MemberRole::Follower,
                     () => MemberRole::Learner,
                 },
-                ready: pod.is_some_and(|pod| pod.ready && !pod.deleting),
+                ready: pod.is_some_and(|pod| pod.ready) && observed.is_up(membership, member),
                 volume_id: Some(member.volume_id.clone()).filter(|id| !id.is_empty()),
                 kubernetes_node: pod.and_then(|pod| pod.machine.clone()),
                 version: node.map(|node| node.version.clone()).filter(|text| !text.is_empty()),

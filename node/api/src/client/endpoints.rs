@@ -98,7 +98,6 @@ impl Endpoints {
             keep_alive: KeepAlive {
                 interval: options.keepalive_interval,
                 timeout: options.keepalive_interval.saturating_mul(2),
-                is_mutual: false,
             },
             resolver: Resolver::system(),
             tunnel,

@@ -20,12 +20,10 @@ use tonic::transport::{Channel, Endpoint};
 
 use super::Stream;
 use super::frames::{FrameCursor, PREFACE_BYTES, TYPE_INDEX};
-use super::limits::{MUTUAL_KEEP_ALIVE, READ_AHEAD_BYTES_MAX, RECEIPT_BYTES_MIN, RECEIPT_INTERVAL};
+use super::limits::{READ_AHEAD_BYTES_MAX, RECEIPT_BYTES_MIN, RECEIPT_INTERVAL};
 
 const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\0reckon.1";
-const MUTUAL_PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\0reckon.2";
-/// The beginning of the answers to both.
-const PING_ANSWER: &[u8] = b"\0\0\x08\x06\x01\0\0\0\0reckon.";
+const PING_ANSWER: &[u8] = b"\0\0\x08\x06\x01\0\0\0\0reckon.1";
 /// h2 skips frames of an unknown type.
 const UNKNOWN_TYPE: u8 = 0xff;
 
@@ -36,9 +34,6 @@ pub struct KeepAlive {
     pub interval: Duration,
     /// It fails after this further time without one.
     pub timeout: Duration,
-    /// Whether the pings ask the other end to detect silence within seconds too. A server otherwise allows for long
-    /// pauses of its clients.
-    pub is_mutual: bool,
 }
 
 impl KeepAlive {
@@ -48,7 +43,6 @@ impl KeepAlive {
             incoming: FrameCursor::default(),
             outgoing: FrameCursor::after_preface(PREFACE_BYTES),
             silence: Silence::Since(Instant::now()),
-            ping: if self.is_mutual { Ping::Due } else { Ping::None },
             ..self.server(stream)
         }
     }
@@ -145,12 +139,6 @@ impl<S: Stream> KeptAlive<S> {
             // h2 ignores the answer to a ping that is not its own, but would log a warning.
             if self.incoming.is_at_border() && bytes.starts_with(PING_ANSWER) {
                 bytes[TYPE_INDEX] = UNKNOWN_TYPE;
-            } else if self.incoming.is_at_border()
-                && bytes.starts_with(MUTUAL_PING)
-                && self.times.timeout > MUTUAL_KEEP_ALIVE.timeout
-            {
-                self.times = MUTUAL_KEEP_ALIVE;
-                self.timer.as_mut().reset(now + self.times.interval);
             }
             let passed = self.incoming.step(bytes);
             bytes = &mut bytes[passed..];
@@ -169,7 +157,7 @@ impl<S: Stream> KeptAlive<S> {
     /// Sends a due ping if the position allows it. Ready when other bytes may be written.
     fn poll_ping(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.ping == Ping::Due && self.outgoing.is_at_border() {
-            self.ping = Ping::Writing(if self.times.is_mutual { MUTUAL_PING } else { PING });
+            self.ping = Ping::Writing(PING);
         }
         while let Ping::Writing(rest) = self.ping {
             let stream = Pin::new(&mut self.stream);

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use super::KeepAlive;
-
 /// Concurrent calls on one connection. HTTP/2 delays further calls without an answer, so the limits of a node for each
 /// kind of call must apply first.
 pub const CALLS_MAX: u32 = 40_000;
@@ -15,12 +13,6 @@ pub const WINDOW_BYTES_MAX: u32 = i32::MAX.cast_unsigned();
 /// The payload of the slowest supported line: 1 Mbit/s, less a fifth for headers and other calls.
 pub const LINE_BYTES_PER_SECOND_MIN: u64 = 100_000;
 
-/// Replaces a longer keep-alive if the other end has set [`KeepAlive::is_mutual`].
-pub(super) const MUTUAL_KEEP_ALIVE: KeepAlive = KeepAlive {
-    interval: Duration::from_secs(1),
-    timeout: Duration::from_secs(3),
-    is_mutual: false,
-};
 /// The receiver of a long transfer pings the sender at most this often.
 pub(super) const RECEIPT_INTERVAL: Duration = Duration::from_millis(250);
 /// It does so only if it has received this many bytes since it last sent any.

@@ -119,3 +119,8 @@ pub const SINK_URL_BYTES_MAX: usize = 2_048;
 pub const SINK_HEADERS_MAX: usize = 64;
 /// Longest name or value of such a header, in bytes.
 pub const SINK_HEADER_BYTES_MAX: usize = 4_096;
+
+/// How often a node that forwards a consumer shows the leader that the call still works.
+pub const FORWARDED_PULSE_INTERVAL: Duration = Duration::from_secs(1);
+/// The leader detaches a forwarded consumer after this time without a message, so that another one gets its events.
+pub const FORWARDED_SILENCE_MAX: Duration = Duration::from_secs(4);

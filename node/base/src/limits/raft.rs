@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use reckon_api::connect::KeepAlive;
+
 use super::APPEND_BYTES_MAX;
 
 // ---- Raft and the connections between members ----
@@ -9,11 +11,9 @@ use super::APPEND_BYTES_MAX;
 /// Timeout to connect to a peer, including the DNS lookup. It is well below an election timeout, so that one
 /// unreachable address does not cost a vote.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_millis(400);
-/// Time between two keep-alive pings on an idle connection. They detect a peer that was disconnected from the
-/// network.
-pub const PEER_KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
-/// Time that a peer has to answer such a ping.
-pub const PEER_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Detects a peer that hangs or was disconnected from the network.
+pub const PEER_KEEP_ALIVE: KeepAlive =
+    KeepAlive { interval: Duration::from_millis(500), timeout: Duration::from_secs(1) };
 /// Time between two attempts to reach a peer that does not answer.
 pub const PEER_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Timeout of calls between members for which openraft sets none.
@@ -58,6 +58,35 @@ pub const TRANSFER_LAG_BYTES_MAX: u64 = 512 * 1024;
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time that Raft's core has to answer the liveness probe.
 pub const RAFT_CORE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+// ---- Members that cannot advance ----
+
+/// The times below count periods. A period is `raft.election_timeout_ms_max`, but at least this long.
+pub const STALL_PERIOD_MIN: Duration = Duration::from_secs(1);
+/// Periods after which a leader is stalled that no quorum answers. The other voters elect a leader at about this time.
+pub const QUORUM_SILENCE_PERIODS: u32 = 2;
+/// Periods without contact or without new entries after which any member is stalled. An election takes less.
+pub const CONTACT_SILENCE_PERIODS: u32 = 5;
+/// Periods without contact after which a member assumes that silent voters serve. The operator usually reports the
+/// truth earlier.
+pub const ASSUMED_MAJORITY_PERIODS: u32 = 7;
+/// Periods after which an operation on the disk hangs. Network disks pause for some seconds without a failure.
+pub const DISK_HANG_PERIODS: u32 = 10;
+/// Periods for which a leader in turn sends and is muted, while voters answer it but acknowledge nothing.
+pub const MUTE_PHASE_PERIODS: u32 = 4;
+/// Time for which a report of the operator about the majority is valid. It covers a change of the operator's pod.
+pub const MAJORITY_REPORT_VALIDITY: Duration = Duration::from_secs(30);
+/// A request waits this long before it also waits for a stall, so that fast requests do not pay for that.
+pub const STALL_WATCH_DELAY: Duration = Duration::from_millis(250);
+/// How often a stalled member asks its clients to connect again, while other members serve.
+pub const CONNECTION_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// Time that a status waits for the sizes of files. It is below the timeout of the operator.
+pub const STATUS_SIZES_TIMEOUT: Duration = Duration::from_millis(700);
+
+const _: () = assert!(
+    QUORUM_SILENCE_PERIODS < CONTACT_SILENCE_PERIODS
+        && CONTACT_SILENCE_PERIODS <= ASSUMED_MAJORITY_PERIODS
+);
 
 // ---- Sealing, compaction and repair of sealed files ----
 

@@ -87,8 +87,5 @@ pub const LEADER_WAIT: Duration = Duration::from_secs(1);
 /// Linearizable reads that may wait for one confirmation of leadership.
 pub const READ_INDEXES_QUEUED_MAX: usize = 16_384;
 /// Detects a client that hangs or was disconnected from the network.
-pub const CLIENT_KEEP_ALIVE: KeepAlive = KeepAlive {
-    interval: Duration::from_secs(10),
-    timeout: Duration::from_secs(20),
-    is_mutual: false,
-};
+pub const CLIENT_KEEP_ALIVE: KeepAlive =
+    KeepAlive { interval: Duration::from_secs(10), timeout: Duration::from_secs(20) };

@@ -19,6 +19,7 @@ use v1::watch_response::Message;
 
 use super::StreamsService;
 use crate::silence::with_repetitions;
+use crate::stall_guard::StallGuard;
 
 /// An open watch.
 struct Watch {
@@ -47,6 +48,7 @@ impl StreamsService {
         wire::check_features(&request.features)?;
         let slot = self.watches.enter()?;
         let member = self.admission.open_store()?;
+        let stalls = StallGuard::admit(&member, request.consistency, deadline).await?;
         consistency::ensure(&member, request.consistency, deadline).await?;
         admission::check_activated(&member)?;
         let features = request.features;
@@ -75,7 +77,7 @@ impl StreamsService {
                 End::Failed(status) => answer.fail(status),
             }
         });
-        Ok(with_repetitions(pages))
+        Ok(stalls.guard(with_repetitions(pages)))
     }
 }
 

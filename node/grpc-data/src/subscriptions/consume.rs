@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt as _, stream};
+use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use reckon_api::{Reason, v1};
 use reckon_delivery::dispatch::{ConsumerId, Delivery, Demand};
 use reckon_delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order, Sent};
@@ -28,7 +28,9 @@ use super::SubscriptionsService;
 use super::definitions::find;
 use super::lease::{ConsumerLease, Messages};
 use super::on_leader::{Leading, client};
+use super::pulse::{before_silence, with_pulses};
 use crate::silence::with_repetitions;
+use crate::stall_guard::{StallGuard, end_with};
 
 impl SubscriptionsService {
     pub(super) async fn consume(
@@ -77,6 +79,7 @@ impl SubscriptionsService {
         arrival: Arrival,
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         let member = self.admission.open_store()?;
+        let stalls = StallGuard::admit(&member, None, arrival.deadline).await?;
         // Checked before forwarding, because a leader of an older version would ignore the field.
         let upcasts = self.upcasts.admit(open.upcast, &member, arrival.deadline).await?;
         if open.pending_max > 0 {
@@ -88,7 +91,8 @@ impl SubscriptionsService {
         let attempt = move |leader: Leader| async move {
             let (rest, following) = oneshot::channel();
             let first = v1::ConsumeRequest { message: Some(FromConsumer::Open(open.clone())) };
-            let messages = stream::once(async { first }).chain(forward_requests(following));
+            let messages =
+                stream::once(async { first }).chain(with_pulses(forward_requests(following)));
             let asking = async {
                 let mut asked = Request::new(messages);
                 forward::mark_forwarded(&mut asked);
@@ -102,13 +106,19 @@ impl SubscriptionsService {
         let route = Route::new(forwarder, &member, arrival);
         loop {
             if let Some((rest, answer)) = route.forward_with(attempt).await? {
-                let _ = rest.send(requests);
-                return Ok(forward_answers(slot, answer.map_err(|status| leader_status(&status))?));
+                // The leader must release the consumer even if the client leaves its half of the call open.
+                let own = Arc::clone(&member);
+                let stall = async move { own.advance().wait_for_stall(|_| true).await };
+                let _ = rest.send(Messages::new(requests.take_until(stall)));
+                let answers =
+                    forward_answers(slot, answer.map_err(|status| leader_status(&status))?);
+                return Ok(stalls.guard(end_with(answers, leader_change(&member))));
             }
             let refused = match self.attach(&member, open, arrival.deadline).await {
                 Ok((emitter, attached, opened)) => {
                     let requests = Requests { messages: requests, is_forwarded: arrival.forwarded };
-                    return Ok(serve(slot, requests, emitter, attached, opened, upcasts));
+                    let answers = serve(slot, requests, emitter, attached, opened, upcasts);
+                    return Ok(stalls.guard(answers));
                 }
                 Err(status) => status,
             };
@@ -290,8 +300,18 @@ async fn send_to_emitter(
     id: ConsumerId,
     fail: oneshot::Sender<Status>,
 ) {
+    // Nodes before version 0.2.4 send none.
+    let mut has_pulses = false;
     let last = loop {
-        let order = match requests.messages.next().await.transpose() {
+        let next = requests.messages.next();
+        let next = match if has_pulses { before_silence(next).await } else { Ok(next.await) } {
+            Ok(next) => next,
+            Err(silence) => {
+                let _ = fail.send(silence);
+                break Order::Detach(id);
+            }
+        };
+        let order = match next.transpose() {
             Ok(None) => break Order::Leave(id),
             Err(broken) => break requests.end(id, &broken),
             Ok(Some(request)) => match request.message {
@@ -305,7 +325,10 @@ async fn send_to_emitter(
                     ));
                     break Order::Detach(id);
                 }
-                None => continue,
+                None => {
+                    has_pulses = requests.is_forwarded;
+                    continue;
+                }
             },
         };
         if emitter.tell(order).await.is_err() {
@@ -352,6 +375,11 @@ fn forward_answers(
 ) -> Pages<v1::ConsumeResponse> {
     let answers = answer.into_inner().map(|answer| answer.map_err(|status| leader_status(&status)));
     hold_slot(slot, answers)
+}
+
+/// The end of a forwarded consumer after an election. A replaced leader may never end the call.
+fn leader_change(member: &Member) -> impl Future<Output = Status> + use<> {
+    member.next_term().map(|()| Reason::NotLeader.plain("the leader has changed; retry"))
 }
 
 /// Converts an error of the forwarded call. A refusal by the leader keeps its code, message and details, but not the

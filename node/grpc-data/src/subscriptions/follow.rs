@@ -31,6 +31,7 @@ use super::SubscriptionsService;
 use crate::left_out::left_out_by_follower;
 use crate::overtaking::Overtaking;
 use crate::silence::{silence_ticks, with_repetitions};
+use crate::stall_guard::StallGuard;
 
 impl SubscriptionsService {
     pub async fn follow(
@@ -53,6 +54,7 @@ impl SubscriptionsService {
             .map_err(wire::selector_refused)?;
         let selector = Arc::new(compiled.including_system(include_system));
         let member = self.admission.open_store()?;
+        let stalls = StallGuard::admit(&member, request.consistency, deadline).await?;
         consistency::ensure(&member, request.consistency, deadline).await?;
         admission::check_activated(&member)?;
         let upcasts = self.upcasts.admit(request.upcast, &member, deadline).await?;
@@ -81,7 +83,8 @@ impl SubscriptionsService {
             _slot: slot,
             _observed: self.admission.metrics().subscriptions().count_follower(),
         };
-        Ok(with_repetitions(Box::pin(stream::unfold(follower, Follower::next_message))))
+        let answers = Box::pin(stream::unfold(follower, Follower::next_message));
+        Ok(stalls.guard(with_repetitions(answers)))
     }
 }
 

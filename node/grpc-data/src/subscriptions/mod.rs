@@ -8,6 +8,7 @@ mod health;
 mod lease;
 mod on_leader;
 mod parked;
+mod pulse;
 mod waking;
 
 use std::sync::{Arc, OnceLock};

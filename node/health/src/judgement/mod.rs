@@ -141,8 +141,21 @@ fn membership_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
         let found = views.answered.iter().filter(|view| condition(view));
         found.map(|view| view.node_id).collect()
     };
-    let (unready, closed) =
-        (members_with(|view| !view.ready), members_with(|view| !view.activated));
+    let (unready, closed) = (
+        members_with(|view| !view.ready && view.stall.is_none()),
+        members_with(|view| !view.activated),
+    );
+    for view in &views.answered {
+        if let Some(stall) = &view.stall {
+            findings.degraded(format!("member {} cannot advance: {}", view.node_id, stall.message));
+        }
+        if let Some(listed) = former_client_address(view) {
+            findings.degraded(format!(
+                "member {} has advertise.client {}, must have {listed}: the other members forward requests there",
+                view.node_id, view.client_address
+            ));
+        }
+    }
     if !unready.is_empty() {
         findings.degraded(format!("not ready yet: {}", name_members(&unready)));
     }
@@ -320,8 +333,7 @@ fn log_consistency(views: &Views<'_>, at_us: u64) -> Verdict {
 fn quorum(views: &Views<'_>, membership: &v1::Membership) -> Verdict {
     let voters: Vec<u64> =
         membership.members.iter().filter(|member| member.voter).map(|it| it.node_id).collect();
-    let answers = |voter: &&u64| views.answered.iter().any(|view| view.node_id == **voter);
-    let available = voters.iter().filter(answers).count();
+    let available = voters.iter().filter(|voter| views.is_available(**voter)).count();
     let total = voters.len();
     // A majority of all voters is enough: membership changes leave no joint configuration behind, which would need two
     // majorities.
@@ -351,6 +363,15 @@ fn quorum(views: &Views<'_>, membership: &v1::Membership) -> Verdict {
         can_lose: count(can_lose),
     };
     Verdict { status, message, data: Some(Data::Quorum(data)) }
+}
+
+/// The client address that the store has for one of several voters, if that voter advertises another. Pods keep their
+/// names.
+fn former_client_address(view: &v1::StatusResponse) -> Option<&str> {
+    let voters = view.membership.as_ref()?.members.iter().filter(|it| it.voter);
+    let listed = voters.clone().find(|it| it.node_id == view.node_id)?.client_address.as_str();
+    let has_moved = !listed.is_empty() && listed != view.client_address;
+    (has_moved && view.pod_uid.is_empty() && voters.count() > 1).then_some(listed)
 }
 
 fn count(number: usize) -> u32 {

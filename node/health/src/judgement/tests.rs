@@ -633,3 +633,16 @@ fn leader_with_unwritten_entry_has_no_stale_volume() {
     store.answers[0].member.matched_index = Some(91);
     assert_eq!(store.judge().result(), Healthy);
 }
+
+#[test]
+fn stalled_voter_is_named_and_gives_no_margin() {
+    let Store { mut answers, membership } = Store::healthy();
+    let stall =
+        v1::Stall { cause: v1::StallCause::NoLeader.into(), message: "the cause".to_owned() };
+    answers[2].answer = Ok(v1::StatusResponse { stall: Some(stall), ready: false, ..status(3) });
+    let observer = Observer { node_id: 1, cluster_id: CLUSTER.to_owned(), epoch: 1 };
+    let report = judge(&observer, &membership, &answers, &CHECKS, CheckTiming::default());
+    assert_eq!(report.result(), ConsistencyResult::Degraded);
+    assert_eq!(report.checks[0].message, "member 3 cannot advance: the cause");
+    assert!(report.checks[3].message.starts_with("2 of 3 voters"), "{report:?}");
+}

@@ -157,6 +157,18 @@ impl<'a> Views<'a> {
         }
     }
 
+    /// Whether a voter counts for the quorum. Without a leader all voters lack contact, and may still elect one.
+    pub fn is_available(&self, node_id: u64) -> bool {
+        let mut leaders = self.answered.iter().filter(|view| view.role() == v1::Role::Leader);
+        let has_leader = leaders.any(|view| view.stall.is_none());
+        let view = self.answered.iter().find(|view| view.node_id == node_id);
+        view.is_some_and(|view| match view.stall.as_ref().map(v1::Stall::cause) {
+            None | Some(v1::StallCause::NoEntries) => true,
+            Some(v1::StallCause::Disk) => false,
+            Some(_) => !has_leader,
+        })
+    }
+
     /// The committed memberships that members reported, the newest first.
     pub fn memberships(&self) -> Vec<v1::MembershipView> {
         let mut known: Vec<v1::MembershipView> = Vec::new();

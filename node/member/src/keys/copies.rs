@@ -55,7 +55,7 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
     loop {
         // Without a request, the interval begins the next round.
         let _ = timeout(limits::KEYS_LOOK_INTERVAL, local.copies_wanted.notified()).await;
-        let Some(member) = node.member().filter(|_| node.ready().is_ok()) else { continue };
+        let Some(member) = node.member().filter(|_| node.started().is_ok()) else { continue };
         let keys = local.recent(&member);
         let mut urls = keys.locations().clone();
         urls.retain(|url| (is_local(url) && !node.is_read_replica()) || member.leads());

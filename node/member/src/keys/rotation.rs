@@ -34,11 +34,11 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
         let own = node.environment().keyring.master_keys();
         let missing = super::used_masters(&keys).into_iter().filter(|id| own.get(*id).is_none());
         metrics.keys().set_keys(&keys, missing.count());
-        if node.keys().new_place.lock().is_some() && node.ready().is_ok() {
+        if node.keys().new_place.lock().is_some() && node.started().is_ok() {
             // The next round repeats a failed attempt.
             let _ = incarnation::settle(&node, &member, Declared::Nothing).await;
         }
-        if keys.master().is_none() || !member.leads() || node.ready().is_err() {
+        if keys.master().is_none() || !member.leads() || node.started().is_err() {
             continue;
         }
         // An earlier rotation is completed also while the next one cannot begin.

@@ -2,6 +2,7 @@
 
 use openraft::ServerState;
 use reckon_api::v1;
+use reckon_base::limits;
 use reckon_engine::storage::FORMAT_VERSION;
 
 use super::Node;
@@ -12,10 +13,10 @@ use reckon_raft::seals::Seal;
 
 impl Node {
     /// The status of this node and its store, with sizes. Reads the sizes of files.
-    pub fn status(&self) -> v1::StatusResponse {
+    pub async fn status(&self) -> v1::StatusResponse {
         let mut status = self.brief_status();
         if let Some(member) = self.member() {
-            describe_bytes(&member, &mut status);
+            describe_bytes(&member, &mut status).await;
         }
         status
     }
@@ -39,6 +40,11 @@ impl Node {
         };
         if let Some(member) = self.member() {
             describe_member(&member, &mut status);
+            // A member that starts, or installs a checkpoint, is expected to lack entries.
+            let stall = member.advance().stall();
+            let stall =
+                stall.filter(|it| it.cause != v1::StallCause::NoEntries || self.started().is_ok());
+            status.stall = stall.map(Into::into);
         }
         if let Some(fenced_member) = self.fenced_member() {
             describe_fenced(&fenced_member, &mut status);
@@ -138,11 +144,14 @@ fn hexadecimal(bytes: &[u8]) -> String {
 }
 
 /// Adds the size of each part of the state, in bytes.
-fn describe_bytes(member: &Member, status: &mut v1::StatusResponse) {
+async fn describe_bytes(member: &Member, status: &mut v1::StatusResponse) {
     let (log, store, intake) = (member.log(), member.store(), member.intake());
     status.bytes.insert("overlay".to_owned(), member.engine_summary().overlay_bytes);
-    // If the volume cannot be read, the sizes of its parts are left out.
-    let parts = store.bytes().unwrap_or_default();
+    // If the volume cannot be read or does not answer, the sizes of its parts are left out.
+    let measured = store.clone();
+    let measuring = member.offload().run(move || measured.bytes().unwrap_or_default());
+    let parts =
+        tokio::time::timeout(limits::STATUS_SIZES_TIMEOUT, measuring).await.unwrap_or_default();
     let parts = parts.into_iter().map(|(part, bytes)| (part.to_owned(), bytes));
     status.bytes.extend(parts);
     status.bytes.insert("block_cache".to_owned(), store.cache_bytes());

@@ -85,6 +85,7 @@ pub enum StartError {
 impl Member {
     /// Starts Raft on the current runtime, with an open log and the sealed state. `node` is the entry of this member in
     /// a membership that starts with it.
+    #[expect(clippy::too_many_lines, reason = "it only passes each part to the next ones")]
     pub async fn start(
         identity: Identity,
         node: PeerNode,
@@ -120,9 +121,12 @@ impl Member {
         let sends = SnapshotSends::default();
         let offers = Offers::new(offload.clone(), options.checkpoint_message_bytes_max);
         let (superseded, newer_epoch) = watch::channel(0);
+        let advance = Arc::default();
+        let raft_connections = Connections::new(Arc::clone(&environment.dial));
         let network = PeerNetwork::new(
             identity.clone(),
-            Connections::new(Arc::clone(&environment.dial)),
+            raft_connections.clone(),
+            Arc::clone(&advance),
             Arc::clone(&intake),
             Arc::new(CheckpointSource {
                 store: store.clone(),
@@ -181,6 +185,8 @@ impl Member {
             failed,
             newer_epoch,
             recovery,
+            advance,
+            raft_connections,
             // Not Raft's connections: reads call the leader from their own runtime.
             connections,
             offload,

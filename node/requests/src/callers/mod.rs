@@ -261,8 +261,8 @@ impl Callers {
                 Progress::NoMember if node.member().is_none() => return Ok(known),
                 Progress::Partial if is_administrator => return Ok(known),
                 Progress::Starting | Progress::NoMember => true,
-                Progress::Local => !reads_status || node.ready().is_ok(),
-                Progress::Partial | Progress::Behind => node.ready().is_ok(),
+                Progress::Local => !reads_status || node.started().is_ok(),
+                Progress::Partial | Progress::Behind => node.started().is_ok(),
             };
             if waits
                 && matches!(tokio::time::timeout_at(give_up, changes.changed()).await, Ok(Ok(())))

@@ -64,7 +64,8 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         leader: status.role() == v1::Role::Leader,
         term: status.term,
         activated: status.activated,
-        ready: status.ready,
+        ready: status.ready || lacks_only_room(status),
+        stall: status.stall.as_ref().map(|stall| stall.message.clone()),
         version: status.version.clone(),
         // Versions without feature levels do not report one. They count as level 1.
         feature_level: status.feature_level.max(1),
@@ -93,6 +94,12 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         format_version: status.format_version,
         disk: disk_view(status),
     }
+}
+
+/// Whether a member is stalled because it is full. It counts as up, because the cure may be a restart of its pod.
+fn lacks_only_room(status: &v1::StatusResponse) -> bool {
+    status.stall.as_ref().is_some_and(|stall| stall.cause() == v1::StallCause::NoEntries)
+        && status.append_room.as_ref().is_some_and(|room| !room.full.is_empty())
 }
 
 /// The same node, with the end of its whole log, also of entries that it has not applied.

@@ -301,8 +301,10 @@ pub struct NodeView {
     pub leader: bool,
     pub term: u64,
     pub activated: bool,
-    /// The node has joined, its state is loaded, and it is not fenced.
+    /// The node has joined, its state is loaded, and it is neither fenced nor cut off from a majority that serves.
     pub ready: bool,
+    /// Why the member cannot advance.
+    pub stall: Option<String>,
     pub version: String,
     /// The store's feature level as of the node's last applied log entry; meaningless for a node without identity.
     pub feature_level: u32,

@@ -134,8 +134,9 @@ fn settled_verdict(store: &Store<'_>) -> Verdict {
         let start_problems = start_problems(observed, &unready);
         // Learners are awaited too, so they count as members here.
         let members = store.membership.members.len();
+        let (names, stalls) = (unready.join(", "), stalls(observed));
         let waiting =
-            format!("Waiting for {} of {members} members: {}.", unready.len(), unready.join(", "));
+            format!("Waiting for {} of {members} members: {names}.{stalls}", unready.len());
         return match (rolling, start_problems.is_empty()) {
             // No other pod is replaced until this one is up, so a broken template affects one pod only.
             (true, false) => Verdict::stalled(
@@ -162,7 +163,7 @@ fn settled_verdict(store: &Store<'_>) -> Verdict {
     if !unready.is_empty() {
         return Verdict::working(
             reason::MEMBERS_UNREADY,
-            format!("Waiting for pods to be ready: {}.", unready.join(", ")),
+            format!("Waiting for pods to be ready: {}.{}", unready.join(", "), stalls(observed)),
         );
     }
     if observed.set.as_ref().is_none_or(|set| set.update_revision.is_none()) {
@@ -176,6 +177,14 @@ fn settled_verdict(store: &Store<'_>) -> Verdict {
         );
     }
     Verdict::settled(format!("All {} members are up.", store.membership.members.len()))
+}
+
+/// A sentence for each member that cannot advance, each with a space in front.
+fn stalls(observed: &Observed) -> String {
+    let describe = |pod: &PodView| {
+        Some(format!(" {} cannot advance: {}.", pod.name, pod.node.as_ref()?.stall.as_ref()?))
+    };
+    observed.pods.iter().filter_map(describe).collect()
 }
 
 /// Why these pods do not start, as reported by Kubernetes.

@@ -3,11 +3,8 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 
-const TIMES: KeepAlive = KeepAlive {
-    interval: Duration::from_millis(500),
-    timeout: Duration::from_secs(1),
-    is_mutual: false,
-};
+const TIMES: KeepAlive =
+    KeepAlive { interval: Duration::from_millis(500), timeout: Duration::from_secs(1) };
 
 fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
@@ -70,20 +67,6 @@ async fn silence_fails_reads_and_blocked_writes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_mutual_client_shortens_timeout_of_server() {
-    for is_mutual in [false, true] {
-        let (near, far) = duplex(256);
-        let mut client = KeepAlive { is_mutual, ..TIMES }.client(near);
-        client.write_all(&greeting()).await.unwrap();
-        client.flush().await.unwrap();
-        let long = Duration::from_secs(10);
-        let mut server = KeepAlive { interval: long, timeout: long, ..TIMES }.server(far);
-        let ended = timeout(long, server.read_to_end(&mut Vec::with_capacity(256))).await;
-        assert_eq!(ended.is_ok(), is_mutual);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn ping_splits_no_frame_or_field_block() {
     let (first, block) = (greeting(), [frame(1, 0, b"ab"), frame(9, 4, b"c")].concat());
     let all = [&first[..], &block].concat();
@@ -107,7 +90,7 @@ async fn ping_splits_no_frame_or_field_block() {
 async fn only_answers_to_own_pings_are_hidden() {
     let kept = [settings(), frame(0, 0, PING_ANSWER), frame(6, 1, b"shutdown")].concat();
     let (near, mut far) = duplex(256);
-    far.write_all(&[&kept, PING_ANSWER, b"1"].concat()).await.unwrap();
+    far.write_all(&[&kept, PING_ANSWER].concat()).await.unwrap();
     let mut received = vec![0; kept.len() + PING.len()];
     TIMES.client(near).read_exact(&mut received).await.unwrap();
     assert_eq!(received, [kept, frame(UNKNOWN_TYPE, 1, &PING[9..])].concat());

@@ -60,7 +60,7 @@ impl Status {
         let answers = read_statuses(client).await;
         let has_member = nodes(&answers).any(|node| node.node_id != 0 && node.fence.is_none());
         let agreement =
-            if has_member { read_agreement(client).await } else { Agreement::default() };
+            if has_member { read_agreement(client, &answers).await } else { Agreement::default() };
         print_status(&answers, &agreement, output)?;
         output.flush()?;
         Failure::unless_answered(&answers)?;
@@ -103,12 +103,17 @@ fn nodes(answers: &[Answer]) -> impl Iterator<Item = &v1::StatusResponse> {
 
 /// Requests the reports. Nodes without a store and nodes of older versions do not have them; their answers are left
 /// empty.
-async fn read_agreement(client: &Client) -> Agreement {
-    let (report, health) = tokio::join!(
-        client.consistency(v1::ConsistencyRequest {}),
-        client.health(v1::HealthRequest {})
-    );
-    Agreement { report: report.ok().and_then(|answer| answer.report), health: health.ok() }
+async fn read_agreement(client: &Client, answers: &[Answer]) -> Agreement {
+    let report = async {
+        // The last periodic report can be older than a stall.
+        if nodes(answers).any(|node| node.stall.is_some()) {
+            client.check_now(v1::CheckNowRequest::default()).await.ok()?.report
+        } else {
+            client.consistency(v1::ConsistencyRequest {}).await.ok()?.report
+        }
+    };
+    let (report, health) = tokio::join!(report, client.health(v1::HealthRequest {}));
+    Agreement { report, health: health.ok() }
 }
 
 /// Repeats the checks of all members until they succeed, or until the deadline.
@@ -188,6 +193,8 @@ struct PrintedNode<'a> {
     security: Option<PrintedSecurity<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     fence: Option<PrintedFence<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stall: Option<&'a str>,
 }
 
 #[derive(Debug, Serialize)]
@@ -226,6 +233,7 @@ impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
             feature_level: store_level(status),
             feature_level_max: newest_supported_level(status),
             security: status.security.as_ref().map(PrintedSecurity::from),
+            stall: status.stall.as_ref().map(|stall| stall.message.as_str()),
             fence: status
                 .fence
                 .as_ref()
@@ -313,6 +321,10 @@ fn print_status(
         }
     }
     for node in nodes(answers) {
+        if let Some(stall) = &node.stall {
+            let why = output::escape_control(&stall.message);
+            output.line(&format!("node {} cannot advance: {why}", node.node_id))?;
+        }
         if let Some(fence) = &node.fence {
             let (since, why) = (output::time(fence.at_us), output::escape_control(&fence.reason));
             output.line(&format!("node {} is fenced since {since}: {why}", node.node_id))?;

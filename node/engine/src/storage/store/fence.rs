@@ -20,11 +20,11 @@ impl Store {
     /// Fences a damaged file of the state: it is not merged and not sent until it is replaced. It can still
     /// be read, since every block has its own checksum. Returns whether the file is part of the state.
     pub fn fence(&self, name: &str) -> bool {
-        let mut changes = self.shared.changes.lock();
+        let _no_change = self.shared.changes.lock();
         let checkpoint = self.checkpoint();
         let mut files = checkpoint.iter().flat_map(|checkpoint| checkpoint.files());
         let Some(file) = files.find(|file| file.name == name) else { return false };
-        changes.fenced.insert(name.to_owned(), file.clone());
+        self.shared.fenced.lock().insert(name.to_owned(), file.clone());
         true
     }
 
@@ -57,7 +57,7 @@ impl Store {
 
     /// The fenced files, including those that were missing when the store was opened.
     pub fn fenced(&self) -> Vec<FileMeta> {
-        self.shared.changes.lock().fenced.values().cloned().collect()
+        self.shared.fenced.lock().values().cloned().collect()
     }
 
     /// Replaces the list of files by that of a peer whose checkpoint has the same contents: the peer may have
@@ -83,7 +83,7 @@ impl Store {
             let parts = Parts::of(now.as_deref());
             let mut changes = shared.changes.lock();
             for file in offered.files() {
-                if changes.fenced.contains_key(&file.name) || !parts.has(file) {
+                if shared.is_fenced(&file.name) || !parts.has(file) {
                     move_staged(shared, &mut changes, file)?;
                     moved.insert(file.name.clone());
                 }
@@ -108,6 +108,10 @@ impl Store {
 }
 
 impl Shared {
+    pub(super) fn is_fenced(&self, name: &str) -> bool {
+        self.fenced.lock().contains_key(name)
+    }
+
     /// Finishes the replacement of files after a commit: `received` files are not fenced any more, and cached
     /// blocks of the files in `before` with the same names are removed.
     pub(super) fn finish_received(
@@ -121,7 +125,7 @@ impl Shared {
         }
         for name in received {
             changes.staged.remove(name);
-            if changes.fenced.remove(name).is_some() {
+            if self.fenced.lock().remove(name).is_some() {
                 // The next start removes a file that cannot be removed here.
                 let _ = self.volume.remove(&names::damaged_path(name));
             }

@@ -32,8 +32,7 @@ impl Store {
             }
         }
         let due = &checkpoint.key_runs[first..];
-        let changes = self.shared.changes.lock();
-        let is_fenced = due.iter().any(|run| changes.fenced.contains_key(&run.name));
+        let is_fenced = due.iter().any(|run| self.shared.is_fenced(&run.name));
         Ok(if is_fenced { Vec::new() } else { due.to_vec() })
     }
 

@@ -143,8 +143,7 @@ impl Store {
     ) -> Option<MergePlan> {
         let checkpoint = self.checkpoint()?;
         let plan = MergePlan::find_due(&checkpoint, checkpoint.seal.min(seal_max), may_run)?;
-        let changes = self.shared.changes.lock();
-        let fenced = plan.input_files().any(|file| changes.fenced.contains_key(&file.name));
+        let fenced = plan.input_files().any(|file| self.shared.is_fenced(&file.name));
         (!fenced).then_some(plan)
     }
 

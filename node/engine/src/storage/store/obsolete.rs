@@ -101,7 +101,7 @@ impl Shared {
             if parts.named(obsolete.path()).is_none() {
                 let file = parts_before.named(obsolete.path());
                 obsolete.bytes = file.map_or(0, |file| file.bytes);
-                changes.fenced.remove(obsolete.path());
+                self.fenced.lock().remove(obsolete.path());
                 changes.obsolete.push(obsolete);
             }
         }

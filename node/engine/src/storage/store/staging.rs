@@ -90,7 +90,7 @@ impl Store {
         let files = checkpoint.files();
         let missing = files.filter(|file| {
             !changes.staged.contains(&file.name)
-                && (changes.fenced.contains_key(&file.name) || !parts.has(file))
+                && (self.shared.is_fenced(&file.name) || !parts.has(file))
         });
         missing.cloned().collect()
     }
@@ -162,7 +162,7 @@ impl Store {
                 // A fenced file is repaired if it was received again. A file that was fenced after that stays
                 // fenced.
                 let repaired =
-                    changes.fenced.contains_key(&file.name) && changes.staged.contains(&file.name);
+                    self.shared.is_fenced(&file.name) && changes.staged.contains(&file.name);
                 if repaired || !parts.has(file) {
                     move_staged(shared, &mut changes, file)?;
                     moved.insert(file.name.clone());
@@ -233,7 +233,7 @@ impl Store {
         let kept = changes.obsolete.iter().any(|obsolete| obsolete.path() == wanted.name);
         let now = self.checkpoint();
         let part = now.is_some_and(|now| now.files().any(|part| part == wanted));
-        if changes.fenced.contains_key(&wanted.name) || !(kept || part) {
+        if self.shared.is_fenced(&wanted.name) || !(kept || part) {
             return Ok(None);
         }
         let file = self.shared.volume.open(&wanted.name).map_err(StoreError::io(&wanted.name))?;

@@ -1,0 +1,113 @@
+//! The one judgement of whether this member can advance: it has contact with a quorum or with its leader, it is in the
+//! membership, and its disk answers. Otherwise it is *stalled*. Leadership, streams, readiness and checks follow from it.
+//!
+//! No safety property depends on it: a wrong judgement only refuses requests or withholds messages.
+
+mod judge;
+mod monitor;
+mod polls;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use reckon_api::v1::{self, StallCause};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+pub use self::monitor::monitor;
+
+/// The current judgement of a member, and the inputs that reach it through calls.
+#[derive(Debug, Default)]
+pub struct Advance {
+    stall: watch::Sender<Option<Stall>>,
+    /// The term in which this member is a stalled leader; 0: none.
+    suspended_term: AtomicU64,
+    /// The term in which this member is a muted leader; 0: none.
+    muted_term: AtomicU64,
+    offers_to_lead: AtomicBool,
+    /// For each follower: whether it has offered to lead in its last answer to a heartbeat, and when.
+    heartbeat_answers: Mutex<BTreeMap<u64, (bool, Instant)>>,
+    leader_heard_at: Mutex<Option<Instant>>,
+    majority_report: Mutex<Option<(bool, Instant)>>,
+}
+
+/// The state of a member that cannot advance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stall {
+    pub cause: StallCause,
+    /// A majority serves without this member, as far as the member can tell.
+    pub others_serve: bool,
+}
+
+impl Advance {
+    /// `None`: the member can advance.
+    pub fn stall(&self) -> Option<Stall> {
+        *self.stall.borrow()
+    }
+
+    /// The stall, if clients should use other members because of it.
+    pub fn exclusion(&self) -> Option<Stall> {
+        self.stall().filter(|stall| stall.others_serve)
+    }
+
+    /// Notifies of each change of [`Self::stall`].
+    pub fn watch(&self) -> watch::Receiver<Option<Stall>> {
+        self.stall.subscribe()
+    }
+
+    /// Returns the first stall that `matters` accepts.
+    pub async fn wait_for_stall(&self, matters: impl Fn(Stall) -> bool) -> Stall {
+        let found = self.watch().wait_for(|it| it.is_some_and(&matters)).await.map(|it| *it);
+        found.ok().flatten().expect("the sender is borrowed, and the wait ends only at a stall")
+    }
+
+    /// Records a heartbeat or entries from a current leader.
+    pub fn record_leader_message(&self) {
+        *self.leader_heard_at.lock() = Some(Instant::now());
+    }
+
+    /// Whether the calls of this follower reach a quorum of the voters, but not its leader.
+    pub fn offers_to_lead(&self) -> bool {
+        self.offers_to_lead.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_heartbeat_answer(&self, follower: u64, offers_to_lead: bool) {
+        self.heartbeat_answers.lock().insert(follower, (offers_to_lead, Instant::now()));
+    }
+
+    /// Records whether a majority serves, according to an observer that reaches more members than this one.
+    pub fn record_majority(&self, serves: bool) {
+        *self.majority_report.lock() = Some((serves, Instant::now()));
+    }
+
+    /// Whether the leader of this term takes no requests. Raft has no way to step down within a term.
+    pub(crate) fn is_suspended(&self, term: u64) -> bool {
+        term != 0 && self.suspended_term.load(Ordering::Relaxed) == term
+    }
+
+    /// Whether the leader of this term must send no heartbeats and entries. Each would renew the lease in which its
+    /// receiver refuses to elect another leader.
+    pub(crate) fn is_muted(&self, term: u64) -> bool {
+        term != 0 && self.muted_term.load(Ordering::Relaxed) == term
+    }
+}
+
+impl fmt::Display for Stall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.cause {
+            StallCause::NoQuorum => "it has no contact with a quorum of the voters",
+            StallCause::NoLeader | StallCause::Unspecified => "it has no contact with a leader",
+            StallCause::NoEntries => "it does not receive or accept the log entries of the leader",
+            StallCause::Removed => "it was removed from the store",
+            StallCause::Disk => "its disk does not answer",
+        })
+    }
+}
+
+impl From<Stall> for v1::Stall {
+    fn from(stall: Stall) -> Self {
+        Self { cause: stall.cause.into(), message: stall.to_string() }
+    }
+}

@@ -1,0 +1,203 @@
+use StallCause::{Disk, NoEntries, NoLeader, NoQuorum, Removed};
+
+use super::*;
+
+const PERIOD: Duration = Duration::from_secs(1);
+
+fn follower(at: Instant) -> Answer {
+    Answer {
+        at,
+        term: 3,
+        leads: false,
+        stall: None,
+        has_removed_us: false,
+        committed_index: 9,
+        matched_index: 9,
+    }
+}
+
+fn leader(at: Instant) -> Answer {
+    Answer { leads: true, ..follower(at) }
+}
+
+/// A healthy follower of three voters.
+fn healthy(now: Instant) -> Observation {
+    Observation {
+        now,
+        term: 3,
+        contact: Contact::Follower { heard_at: Some(now), polls_leader: true },
+        quorum: 2,
+        committed_index: 9,
+        disk_work: [None; 3],
+        voters: vec![Voter::Answers(leader(now))],
+        followers: Vec::new(),
+        majority_report: None,
+    }
+}
+
+const UNACKNOWLEDGED: Contact = Contact::Leader { acknowledged_at: None };
+const UNHEARD: Contact = Contact::Follower { heard_at: None, polls_leader: true };
+
+/// `expect` has a character for each second: `.` advances, `s` stalled, `x` stalled while others serve; `M`, `S` and `X`
+/// are the same for a muted leader. `fault` changes a healthy observation in the given second.
+#[track_caller]
+fn check(expect: &str, cause: StallCause, fault: impl Fn(&mut Observation, u32)) {
+    let start = Instant::now();
+    let mut judge = Judge::new(PERIOD, start);
+    let verdicts = (0..expect.len() as u32 * 10).map(|tick| {
+        let mut seen = healthy(start + PERIOD * tick / 10);
+        fault(&mut seen, tick / 10);
+        judge.judge(&seen)
+    });
+    let verdicts: Vec<_> = verdicts.collect();
+    let found = verdicts.iter().step_by(10).map(|verdict| {
+        assert!(verdict.stall.is_none_or(|stall| stall.cause == cause), "{verdict:?}");
+        let signs = if verdict.is_muted { ['M', 'S', 'X'] } else { ['.', 's', 'x'] };
+        signs[verdict.stall.map_or(0, |stall| 1 + usize::from(stall.others_serve))]
+    });
+    assert_eq!(found.collect::<String>(), expect);
+}
+
+#[test]
+fn leader_with_a_minority_stays_muted() {
+    check(".MSSSSSXXXXX", NoQuorum, |seen, _| {
+        (seen.contact, seen.quorum) = (UNACKNOWLEDGED, 3);
+        seen.voters =
+            vec![Voter::Answers(follower(seen.now)), Voter::Silent, Voter::Silent, Voter::Down];
+    });
+}
+
+#[test]
+fn muted_leader_sends_when_quorum_returns() {
+    check(".MSSSSSSSs.", NoQuorum, |seen, second| {
+        seen.contact = Contact::Leader { acknowledged_at: (second >= 10).then_some(seen.now) };
+        let returning = if second < 9 { Voter::Down } else { Voter::Answers(follower(seen.now)) };
+        seen.voters = vec![returning, Voter::Down];
+    });
+}
+
+#[test]
+fn replaced_leader_sends_to_learn_the_term() {
+    check("..xx", NoQuorum, |seen, _| {
+        seen.contact = UNACKNOWLEDGED;
+        seen.voters = vec![Voter::Answers(Answer { term: 4, ..leader(seen.now) })];
+    });
+}
+
+#[test]
+fn answered_leader_without_acknowledgements_alternates() {
+    check(".....SSSSssssS", NoQuorum, |seen, _| {
+        seen.contact = UNACKNOWLEDGED;
+        seen.voters = vec![Voter::Answers(follower(seen.now)), Voter::Down];
+    });
+}
+
+#[test]
+fn voter_with_hanging_disk_gives_no_quorum() {
+    check(".MS", NoQuorum, |seen, _| {
+        seen.contact = UNACKNOWLEDGED;
+        seen.voters = vec![Voter::Answers(Answer { stall: Some(Disk), ..follower(seen.now) })];
+    });
+}
+
+#[test]
+fn slow_disks_neither_stall_nor_mute() {
+    check("....................", Disk, |seen, second| {
+        seen.contact = Contact::Leader { acknowledged_at: (second % 3 == 0).then_some(seen.now) };
+        seen.disk_work = [Some((second / 3).into()); 3];
+        seen.voters = vec![Voter::Answers(follower(seen.now)); 2];
+    });
+}
+
+#[test]
+fn hanging_disk_stalls_then_mutes_the_leader() {
+    for part in 0..3 {
+        check("..........xXX.", Disk, |seen, second| {
+            seen.contact = Contact::Leader { acknowledged_at: Some(seen.now) };
+            seen.disk_work[part] = (second < 13).then_some(7);
+            seen.voters = vec![Voter::Answers(follower(seen.now)); 2];
+        });
+    }
+}
+
+#[test]
+fn paused_process_is_no_hanging_disk() {
+    check("....", Disk, |seen, second| {
+        *seen = healthy(seen.now + Duration::from_mins(second.into()));
+        seen.disk_work = [Some(7); 3];
+    });
+}
+
+#[test]
+fn follower_needs_contact_in_both_directions() {
+    check(".....xxx", NoLeader, |seen, _| seen.contact = UNHEARD);
+    check(".....ssx", NoLeader, |seen, _| seen.voters = vec![Voter::Silent; 2]);
+}
+
+#[test]
+fn follower_is_stalled_only_without_progress() {
+    check(".....xxx", NoEntries, |seen, _| seen.committed_index = 1);
+    check(".....xxx", NoEntries, |seen, _| {
+        seen.voters = vec![Voter::Answers(Answer { matched_index: 1, ..leader(seen.now) })];
+    });
+    check("........", NoEntries, |seen, second| seen.committed_index = (second / 3).into());
+}
+
+#[test]
+fn survivor_without_majority_is_not_excluded() {
+    check(".....sssss", NoLeader, |seen, _| seen.voters = vec![Voter::Down, Voter::Silent]);
+}
+
+#[test]
+fn report_of_operator_replaces_the_assumption() {
+    for (expect, voter, serves, age) in [
+        (".....ssss", Voter::Silent, false, 0),
+        (".....xxxx", Voter::Down, true, 0),
+        // The report is from before this outage.
+        (".....ssxx", Voter::Silent, false, 20),
+    ] {
+        check(expect, NoLeader, |seen, _| {
+            seen.voters = vec![voter; 2];
+            seen.majority_report = Some((serves, seen.now - PERIOD * age));
+        });
+    }
+}
+
+#[test]
+fn removed_member_stays_excluded_without_answers() {
+    check(".xxxxxxx", Removed, |seen, second| {
+        seen.contact = UNHEARD;
+        let leader = Voter::Answers(Answer { has_removed_us: true, ..leader(seen.now) });
+        seen.voters = vec![if second < 3 { leader } else { Voter::Down }];
+    });
+}
+
+#[test]
+fn follower_offers_only_if_it_reaches_quorum() {
+    let start = Instant::now();
+    let other = Voter::Answers(follower(start));
+    for (voters, expect) in [
+        ([Voter::Silent, other], true),
+        ([Voter::Silent, Voter::Silent], false),
+        ([Voter::Answers(leader(start)), other], false),
+    ] {
+        let mut judge = Judge::new(PERIOD, start);
+        let offers = [0, 1, 2].map(|half| {
+            let seen =
+                Observation { voters: voters.to_vec(), ..healthy(start + PERIOD * half / 2) };
+            judge.judge(&seen).offers_to_lead
+        });
+        assert_eq!(offers, [false, false, expect], "{voters:?}");
+    }
+}
+
+#[test]
+fn leader_that_no_quorum_reaches_hands_over() {
+    let now = Instant::now();
+    for (followers, expect) in [([(2, true), (3, true)], Some(2)), ([(2, true), (3, false)], None)]
+    {
+        let seen =
+            Observation { contact: UNACKNOWLEDGED, followers: followers.to_vec(), ..healthy(now) };
+        assert_eq!(Judge::new(PERIOD, now).judge(&seen).successor, expect);
+    }
+}

@@ -1,0 +1,130 @@
+//! Observes a member for the judge, and carries out its verdicts.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures::FutureExt as _;
+use openraft::metrics::RaftMetrics;
+use openraft::{Instant as _, ServerState};
+use reckon_base::limits;
+use reckon_log::types::TypeConfig;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+
+use super::judge::{Contact, Judge, Observation, Verdict, Voter};
+use super::polls::{Polls, Target};
+use crate::{Member, membership};
+
+type Metrics = RaftMetrics<TypeConfig>;
+
+/// Keeps [`Member::advance`] current until Raft stops. Waits neither for Raft's core nor for the disk.
+pub async fn monitor(member: Arc<Member>) {
+    let mut judge = Judge::new(member.stall_period(), Instant::now());
+    let mut polls = Polls::default();
+    // Raft's core waits for the disk when it saves a vote or cuts the log.
+    let ask_core = || Box::pin(member.raft().with_raft_state(|_| ()));
+    let (mut question, mut core_answers) = (ask_core(), 0);
+    let mut transfer = None;
+    loop {
+        match question.as_mut().now_or_never() {
+            Some(Ok(())) => (question, core_answers) = (ask_core(), core_answers + 1),
+            Some(Err(_stopped)) => return,
+            None => {}
+        }
+        let metrics = member.metrics();
+        let verdict = judge.judge(&observe(&member, &metrics, core_answers, polls.results()));
+        polls.set_targets(&member, poll_targets(&metrics, verdict.polls_all));
+        publish(&member, &metrics, verdict);
+        if let Some(to) = verdict.successor
+            && transfer.as_ref().is_none_or(JoinHandle::is_finished)
+        {
+            transfer = Some(tokio::spawn(hand_over(Arc::clone(&member), to)));
+        }
+        sleep(limits::RAFT_LOOK_INTERVAL).await;
+    }
+}
+
+fn observe(
+    member: &Member,
+    metrics: &Metrics,
+    core_answers: u64,
+    voters: Vec<Voter>,
+) -> Observation {
+    let (now, advance) = (Instant::now(), member.advance());
+    let contact = if metrics.state != ServerState::Leader {
+        let polls_leader = !poll_targets(metrics, false).is_empty();
+        Contact::Follower { heard_at: *advance.leader_heard_at.lock(), polls_leader }
+    } else if membership::is_sole_voter(metrics) {
+        Contact::Leader { acknowledged_at: Some(now) }
+    } else {
+        let age = metrics.last_quorum_acked.map(|at| at.elapsed());
+        Contact::Leader { acknowledged_at: age.and_then(|age| now.checked_sub(age)) }
+    };
+    let last_index = member.log().last_log_id().map_or(0, |id| id.index);
+    let durable_index = member.log().durable_up_to(last_index);
+    let committed_index = metrics.local_committed.map_or(0, |id| id.index);
+    let next_applied = member.applied().borrow().next_index;
+    let applies = metrics.last_applied < metrics.local_committed && !member.installer().busy();
+    let disk_work = [
+        (durable_index < last_index).then_some(durable_index),
+        Some(core_answers),
+        applies.then_some(next_applied),
+    ];
+    #[cfg(feature = "planted-bugs")]
+    let disk_work = disk_work.map(|work| {
+        work.filter(|_| {
+            !reckon_base::planted::has(reckon_base::planted::Planted::HangingDiskIgnored)
+        })
+    });
+    let mut answers = advance.heartbeat_answers.lock();
+    answers.retain(|_, (_, at)| now - *at < member.stall_period());
+    let followers =
+        metrics.membership_config.voter_ids().filter_map(|id| Some((id, answers.get(&id)?.0)));
+    Observation {
+        now,
+        followers: followers.collect(),
+        term: metrics.current_term,
+        contact,
+        quorum: metrics.membership_config.voter_ids().count() / 2 + 1,
+        committed_index,
+        disk_work,
+        voters,
+        majority_report: *advance.majority_report.lock(),
+    }
+}
+
+/// All other voters, or only the leader.
+fn poll_targets(metrics: &Metrics, all: bool) -> Vec<Target> {
+    let membership = &metrics.membership_config;
+    let is_target = |id: &u64| *id != metrics.id && (all || metrics.current_leader == Some(*id));
+    let with_address = |id| Some((id, membership.get_node(&id)?.peer_address.clone()));
+    membership.voter_ids().filter(is_target).filter_map(with_address).collect()
+}
+
+fn publish(member: &Member, metrics: &Metrics, verdict: Verdict) {
+    let Verdict { stall, is_muted, offers_to_lead, .. } = verdict;
+    #[cfg(feature = "planted-bugs")]
+    let is_muted = is_muted
+        && !reckon_base::planted::has(reckon_base::planted::Planted::LeaderWithoutQuorumSends);
+    let (advance, leads) = (member.advance(), metrics.state == ServerState::Leader);
+    let term_if = |condition: bool| if leads && condition { metrics.current_term } else { 0 };
+    advance.muted_term.store(term_if(is_muted), Ordering::Relaxed);
+    advance.suspended_term.store(term_if(stall.is_some()), Ordering::Relaxed);
+    advance.offers_to_lead.store(offers_to_lead, Ordering::Relaxed);
+    if advance.stall() == stall {
+        return;
+    }
+    advance.stall.send_replace(stall);
+    let Some(stall) = stall else { return tracing::info!("this member advances again") };
+    tracing::warn!(why = %stall, others_serve = stall.others_serve, "this member cannot advance");
+}
+
+async fn hand_over(member: Arc<Member>, to: u64) {
+    tracing::warn!(
+        to,
+        "transferring the leadership: the disk hangs, or no quorum reaches this member"
+    );
+    // The fault can hide the new leader from this member, so an error says nothing about the result.
+    let _ = member.transfer_leader(to).await;
+    sleep(member.stall_period() / 2).await;
+}

@@ -1,0 +1,99 @@
+//! Polls the status of other voters. Unlike a heartbeat, a poll renews no lease and waits for no disk.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::io;
+use std::sync::Arc;
+
+use reckon_api::v1;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::judge::{Answer, Voter};
+use crate::Member;
+
+/// The node id and the peer address of a voter.
+pub type Target = (u64, String);
+
+/// One task for each polled voter, so that a silent voter does not delay the answers of the others.
+#[derive(Debug, Default)]
+pub struct Polls(BTreeMap<Target, (watch::Receiver<Option<Voter>>, AbortOnDropHandle<()>)>);
+
+impl Polls {
+    /// Polls exactly these voters from now on.
+    pub fn set_targets(&mut self, member: &Arc<Member>, targets: Vec<Target>) {
+        self.0.retain(|target, _| targets.contains(target));
+        for target in targets {
+            self.0.entry(target).or_insert_with_key(|target| {
+                let (sender, result) = watch::channel(None);
+                let polling = poll_repeatedly(Arc::clone(member), target.clone(), sender);
+                (result, AbortOnDropHandle::new(tokio::spawn(polling)))
+            });
+        }
+    }
+
+    /// The last result of each voter that has one.
+    pub fn results(&self) -> Vec<Voter> {
+        self.0.values().filter_map(|(result, _)| *result.borrow()).collect()
+    }
+}
+
+async fn poll_repeatedly(
+    member: Arc<Member>,
+    target: Target,
+    result: watch::Sender<Option<Voter>>,
+) {
+    let period = member.stall_period();
+    loop {
+        let found = timeout(period, poll(&member, &target)).await.unwrap_or(Voter::Silent);
+        result.send_replace(Some(found));
+        sleep(if member.advance().stall().is_some() { period / 4 } else { period / 2 }).await;
+    }
+}
+
+async fn poll(member: &Member, (node_id, address): &Target) -> Voter {
+    let connections = member.raft_connections();
+    let Ok(mut peer) = connections.control(address) else { return Voter::Silent };
+    match peer.status(v1::StatusRequest {}).await {
+        Ok(status) => classify(member, *node_id, status.get_ref()),
+        Err(failure) => {
+            connections.drop_control(address);
+            if is_refused(&failure) { Voter::Down } else { Voter::Silent }
+        }
+    }
+}
+
+fn is_refused(failure: &tonic::Status) -> bool {
+    std::iter::successors(failure.source(), |&error| error.source())
+        .filter_map(<dyn Error>::downcast_ref::<io::Error>)
+        .any(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+}
+
+fn classify(member: &Member, node_id: u64, status: &v1::StatusResponse) -> Voter {
+    let own = member.identity();
+    if status.cluster_id != own.cluster_id || status.fence.is_some() || status.epoch < own.epoch {
+        return Voter::Down;
+    }
+    if status.epoch > own.epoch {
+        return Voter::Recovered;
+    }
+    // A member that has replaced the voter counts for no quorum of this member. But as a leader it can report a removal.
+    let leads = status.role() == v1::Role::Leader;
+    if status.node_id != node_id && !leads {
+        return Voter::Down;
+    }
+    let theirs = status.membership.as_ref();
+    let listed = theirs.and_then(|it| it.members.iter().find(|it| it.node_id == own.node_id));
+    let has_removed_us =
+        listed.is_none() && theirs.is_some_and(|it| it.log_index >= member.membership().log_index);
+    Voter::Answers(Answer {
+        at: Instant::now(),
+        term: status.term,
+        leads,
+        stall: status.stall.as_ref().map(v1::Stall::cause),
+        has_removed_us,
+        matched_index: listed.and_then(|it| it.matched_index).unwrap_or_default(),
+        committed_index: status.committed_index,
+    })
+}

@@ -1,0 +1,58 @@
+//! Ends the waits of requests on a member that cannot advance, so that their callers move to another node.
+
+use std::pin::pin;
+
+use reckon_api::Reason;
+use reckon_base::limits;
+use reckon_raft::Member;
+use reckon_raft::advance::Stall;
+use tokio::time::{Instant, timeout_at};
+use tonic::Status;
+
+/// Why a wait has ended without a result.
+#[derive(Debug, Clone, Copy)]
+pub enum GaveUp {
+    Deadline,
+    Stalled(Stall),
+}
+
+/// The refusal of a stalled member. Clients of all versions retry its reason.
+pub fn refusal(stall: Stall) -> Status {
+    let advice = if stall.others_serve {
+        "use another node"
+    } else {
+        "retry or use another node; stale reads still work"
+    };
+    let message = format!("this node cannot advance: {stall}; {advice}");
+    Reason::NoQuorum.status(message, [("cause", stall.cause.as_str_name())])
+}
+
+/// Waits for work that needs the log to advance.
+pub async fn wait<T>(
+    member: &Member,
+    deadline: Instant,
+    work: impl Future<Output = T>,
+) -> Result<T, GaveUp> {
+    let mut work = pin!(work);
+    let soon = deadline.min(Instant::now() + limits::STALL_WATCH_DELAY);
+    if let Ok(done) = timeout_at(soon, &mut work).await {
+        return Ok(done);
+    }
+    tokio::select! {
+        biased;
+        done = timeout_at(deadline, work) => done.map_err(|_elapsed| GaveUp::Deadline),
+        stall = Box::pin(member.advance().wait_for_stall(|_| true)) => Err(GaveUp::Stalled(stall)),
+    }
+}
+
+impl GaveUp {
+    /// The status of a command that was proposed, and may still be committed.
+    pub fn after_proposal(self) -> Status {
+        match self {
+            Self::Deadline => crate::forward::deadline_exceeded(),
+            Self::Stalled(stall) => Reason::OutcomeUnknown.plain(format!(
+                "the leader cannot advance: {stall}; it is unknown whether the command takes effect"
+            )),
+        }
+    }
+}
