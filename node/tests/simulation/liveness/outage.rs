@@ -1,5 +1,6 @@
 //! The permanent faults of the voters outside the healthy majority.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt as _;
@@ -86,7 +87,7 @@ impl Outage {
             machines.with(from, |machine| machine.losses.lock().insert(to.to_owned(), loss));
         };
         let peers = self.peers.iter().map(String::as_str);
-        let disk = machines.with(node, |machine| machine.disk_delays.clone());
+        let disk = machines.with(node, |machine| Arc::clone(&machine.disk_delays));
         match self.fault {
             PermanentFault::Partition => peers.for_each(|peer| {
                 sim.partition(node, peer);

@@ -198,7 +198,9 @@ impl Probes {
         let mut answers = timeout(ATTEMPT, client.follow(request)).await??.into_inner();
         while let Some(answer) = answers.message().await? {
             if let Some(v1::follow_response::Message::Events(batch)) = answer.message {
-                batch.events.iter().for_each(|event| self.record_event(probe, event));
+                for event in &batch.events {
+                    self.record_event(probe, event);
+                }
             }
         }
         Ok(())
