@@ -106,8 +106,8 @@ where
     let mut is_open = true;
     while is_open {
         let (sender, accepted) = mpsc::unbounded();
-        let router = server.add_routes(routes.clone());
-        servers.spawn(router.serve_with_incoming_shutdown(accepted, std::future::pending()));
+        let next = server.add_routes(routes.clone());
+        servers.spawn(next.serve_with_incoming_shutdown(accepted, std::future::pending()));
         is_open = tokio::select! {
             biased;
             () = stop.cancelled() => false,

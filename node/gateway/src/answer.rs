@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use http::{HeaderMap, Response};
+use http_body_util::BodyExt as _;
 use hyper::body::{Frame, Incoming};
 use reckon_api::Reason;
 use tonic::Status;
@@ -37,6 +38,21 @@ pub fn convert(
 pub fn broken(error: &hyper::Error) -> Status {
     Reason::OutcomeUnknown
         .plain(format!("the connection from the proxy to the store broke: {error}"))
+}
+
+/// Removes the details from the refusals of this proxy. Clients of KurrentDB do not retry a status with unknown details.
+pub fn without_reasons(mut response: Response<Body>) -> Response<Body> {
+    fn strip(headers: &mut HeaderMap) {
+        if Status::from_header_map(headers).is_some_and(|status| Reason::of(&status).is_some()) {
+            headers.remove(Status::GRPC_STATUS_DETAILS);
+        }
+    }
+    strip(response.headers_mut());
+    let strip_trailers = |mut frame: Frame<Bytes>| {
+        frame.trailers_mut().map(strip);
+        frame
+    };
+    response.map(|body| Body::new(body.map_frame(strip_trailers)))
 }
 
 struct Answer {
@@ -123,6 +139,13 @@ mod tests {
         headers.insert(Status::GRPC_STATUS_DETAILS, "?".parse().unwrap());
         adapt_status(&mut headers, TokenOwner::Caller, &AtomicBool::default());
         assert_eq!(Status::from_header_map(&headers).unwrap().code(), tonic::Code::Internal);
+    }
+
+    #[test]
+    fn refusal_for_kurrentdb_has_no_details() {
+        let response = without_reasons(Reason::StoreUnreachable.plain("why").into_http());
+        let status = Status::from_header_map(response.headers()).unwrap();
+        assert_eq!((status.code(), status.details()), (tonic::Code::Unavailable, &[][..]));
     }
 
     #[test]

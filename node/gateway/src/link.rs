@@ -48,6 +48,17 @@ impl Link {
     /// Passes a call to the store, and returns its answer or the refusal of the proxy.
     pub async fn pass(
         self: &Arc<Self>,
+        request: Request<Body>,
+        owner: TokenOwner,
+    ) -> Response<Body> {
+        let path = request.uri().path();
+        let is_kurrentdb = path.starts_with("/event_store.") || path.starts_with("/kurrentdb.");
+        let response = self.send(request, owner).await;
+        if is_kurrentdb { answer::without_reasons(response) } else { response }
+    }
+
+    async fn send(
+        self: &Arc<Self>,
         mut request: Request<Body>,
         owner: TokenOwner,
     ) -> Response<Body> {

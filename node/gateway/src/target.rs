@@ -126,7 +126,9 @@ impl Target {
         let mut attempts = FuturesUnordered::new();
         loop {
             attempts.extend(untried.pop().map(|index| self.connect_to(index)));
-            let has_follower = matches!(best, Some((_, Fitness::Follower)));
+            let suffices = best
+                .as_ref()
+                .is_some_and(|(node, fitness)| *fitness == Fitness::Follower || node.is_closed());
             match timeout(limits::SEARCH_DELAY, attempts.next()).await {
                 Ok(Some(Ok(found @ (_, Fitness::Leader)))) => {
                     self.preferred.store(found.0.index, Ordering::Relaxed);
@@ -136,9 +138,14 @@ impl Target {
                     best = best.filter(|best| best.1 >= found.1).or(Some(found));
                 }
                 Ok(Some(Err(problem))) => problems.push(problem.to_string()),
-                Err(_) if !untried.is_empty() || !has_follower => {}
+                Err(_) if !untried.is_empty() || !suffices => {}
                 Ok(None) | Err(_) => break,
             }
+        }
+        // A stalled node closes its connections each second, but still serves stale reads.
+        if let Some((closed, _)) = best.take_if(|(node, _)| node.is_closed()) {
+            let again = self.connect_to(closed.index).await;
+            best = again.map_err(|problem| problems.push(problem.to_string())).ok();
         }
         problems.dedup();
         best.ok_or_else(|| unreachable(&self.name, &problems.join("; ")))

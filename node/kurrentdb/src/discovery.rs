@@ -12,6 +12,7 @@ use reckon_kurrentdb_api::gossip::{Address, Member, Members, Role};
 use reckon_kurrentdb_api::{self as api, features};
 use reckon_net::discovery::PeerAddress;
 use reckon_requests::routes::ClientRoutes;
+use reckon_requests::stall::check_worth_waiting;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::{Request, Response, Status};
@@ -78,7 +79,9 @@ impl Gossip for Discovery {
     /// Names the address that has worked for the client in every role, because each node serves every call.
     async fn read(&self, request: Request<api::Empty>) -> Result<Response<Members>, Status> {
         let node = self.store.admission.node();
-        let member = node.member().filter(|_| node.takes_calls().is_ok());
+        let member = node
+            .member()
+            .filter(|_| node.takes_calls().is_ok() && check_worth_waiting(node).is_ok());
         let member = member.ok_or_else(|| Status::unavailable("the node is not ready"))?;
         let used = request.extensions().get::<Authority>().map(|it| {
             PeerAddress::new(

@@ -9,7 +9,7 @@ mod polls;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use reckon_api::v1::{self, StallCause};
@@ -26,7 +26,8 @@ pub struct Advance {
     suspended_term: AtomicU64,
     /// The term in which this member is a muted leader; 0: none.
     muted_term: AtomicU64,
-    offers_to_lead: AtomicBool,
+    /// The term whose leader this follower offers to replace; 0: none.
+    offer_term: AtomicU64,
     /// For each follower: whether it has offered to lead in its last answer to a heartbeat, and when.
     heartbeat_answers: Mutex<BTreeMap<u64, (bool, Instant)>>,
     leader_heard_at: Mutex<Option<Instant>>,
@@ -68,9 +69,9 @@ impl Advance {
         *self.leader_heard_at.lock() = Some(Instant::now());
     }
 
-    /// Whether the calls of this follower reach a quorum of the voters, but not its leader.
-    pub fn offers_to_lead(&self) -> bool {
-        self.offers_to_lead.load(Ordering::Relaxed)
+    /// Whether the calls of this follower reach a quorum of the voters, but not the leader of this term.
+    pub fn offers_to_lead(&self, term: u64) -> bool {
+        term != 0 && self.offer_term.load(Ordering::Relaxed) == term
     }
 
     pub(crate) fn record_heartbeat_answer(&self, follower: u64, offers_to_lead: bool) {

@@ -150,7 +150,10 @@ impl Forwarder {
                 return self.connect(node.client_address).map(Decider::Leader);
             }
             let left = give_up.saturating_duration_since(Instant::now());
-            if left.is_zero() || !member.wait_for_leader(left).await {
+            if left.is_zero()
+                || member.advance().exclusion().is_some()
+                || !member.wait_for_leader(left).await
+            {
                 return Err(no_leader_for(member));
             }
             // The leader's id can be known before the membership contains its address.

@@ -3,7 +3,9 @@
 use std::pin::pin;
 
 use reckon_api::Reason;
+use reckon_api::v1::StallCause;
 use reckon_base::limits;
+use reckon_member::node::Node;
 use reckon_raft::Member;
 use reckon_raft::advance::Stall;
 use tokio::time::{Instant, timeout_at};
@@ -25,6 +27,24 @@ pub fn refusal(stall: Stall) -> Status {
     };
     let message = format!("this node cannot advance: {stall}; {advice}");
     Reason::NoQuorum.status(message, [("cause", stall.cause.as_str_name())])
+}
+
+/// Refuses to repeat a request for a client, unless the stall of this node may only be a long election.
+pub fn check_worth_waiting(node: &Node) -> Result<(), Status> {
+    let stall = node.member().and_then(|member| member.advance().stall());
+    let hopeless = stall.filter(|it| it.others_serve || it.cause != StallCause::NoLeader);
+    hopeless.map_or(Ok(()), |stall| Err(refusal(stall)))
+}
+
+/// The status that ends a stream of appends: the node stops, or is stalled while others serve.
+pub async fn end_of_appends(node: &Node) -> Status {
+    let exclusion =
+        async { Some(node.member()?.advance().wait_for_stall(|it| it.others_serve).await) };
+    tokio::select! {
+        biased;
+        () = node.wait_for_drain() => crate::admission::stopping_status(),
+        Some(stall) = exclusion => refusal(stall),
+    }
 }
 
 /// Waits for work that needs the log to advance.

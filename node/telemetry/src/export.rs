@@ -125,6 +125,7 @@ fn build(
     identity: &Identity,
     explicit: Option<&Otlp>,
 ) -> Result<(Option<Traces>, Option<Logs>), Box<dyn Error>> {
+    variables::check_batches(variable)?;
     let spans = match Destination::of(Signal::Traces, explicit, variable)? {
         Some(to) => Some(exporter!(SpanExporter, to)),
         None => None,

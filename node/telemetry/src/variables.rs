@@ -43,6 +43,14 @@ pub fn timeout_ms(value: &str) -> Option<u32> {
     value.trim().parse().ok().filter(|it| *it > 0)
 }
 
+/// Refuses a delay or a size of 0 for batches: the library would use a whole processor, or drop everything.
+pub fn check_batches(variable: impl Fn(&str) -> Option<String>) -> Result<(), String> {
+    let settings = NUMBERS.iter().filter(|it| it.ends_with("_DELAY") || it.ends_with("_SIZE"));
+    let is_zero = |name: &String| variable(name).is_some_and(|it| it.parse() == Ok(0_u64));
+    let zero = settings.map(|it| format!("OTEL_{it}")).find(is_zero);
+    zero.map_or(Ok(()), |name| Err(format!("{name} is 0, must be at least 1")))
+}
+
 /// Whether the library has this sampler. It logs any other value.
 pub fn is_sampler(value: &str) -> bool {
     let root = value.strip_prefix("parentbased_").unwrap_or(value);
@@ -81,6 +89,13 @@ pub fn describe_ignored(name: &str, value: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn batch_delay_of_zero_is_refused() {
+        assert_eq!(check_batches(|_| Some("1".to_owned())), Ok(()));
+        let refusal = check_batches(|_| Some("0".to_owned())).unwrap_err();
+        assert_eq!(refusal, "OTEL_BSP_SCHEDULE_DELAY is 0, must be at least 1");
+    }
 
     #[test]
     fn ignored_variables_are_named_without_secrets() {

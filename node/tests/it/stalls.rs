@@ -86,6 +86,10 @@ async fn removed_member_ends_streams_and_is_unready() {
 
     assert_ends(stream, "removed from the store").await;
     wait_for_readiness(node, "removed from the store").await;
+    let first = ["check", "--output=json", "--endpoint", &node.endpoint()];
+    let report: serde_json::Value =
+        serde_json::from_str(&reckon(&store.nodes[leader], &first)).unwrap();
+    assert_eq!(report["result"], "healthy", "{report}");
     // Each call can meet a GOAWAY.
     let status = eventually("a status", || async { node.status().await.ok() }).await;
     assert_eq!(status.stall.unwrap().cause(), StallCause::Removed);

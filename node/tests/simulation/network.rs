@@ -65,7 +65,7 @@ impl SimulatedDial {
             connected => connected?,
         };
         let filter = losses.map(|losses| LossFilter::new(losses, to.0));
-        Ok(TokioIo::new(Socket { socket, host, filter }))
+        Ok(TokioIo::new(Socket { stream: socket, host, filter }))
     }
 }
 
@@ -94,7 +94,8 @@ pub async fn listen(
     let listener = TcpListener::bind((IpAddr::V4(Ipv4Addr::UNSPECIFIED), port)).await?;
     Ok(futures::stream::unfold((listener, host.to_owned()), |(listener, host)| async move {
         let accepted = listener.accept().await.map(|(socket, _)| socket);
-        let socket = accepted.map(|socket| Socket { socket, host: host.clone(), filter: None });
+        let socket =
+            accepted.map(|socket| Socket { stream: socket, host: host.clone(), filter: None });
         Some((socket, (listener, host)))
     }))
 }
@@ -102,7 +103,7 @@ pub async fn listen(
 /// A connection that records all sent bytes in the trace.
 #[derive(Debug)]
 pub struct Socket {
-    socket: TcpStream,
+    stream: TcpStream,
     host: String,
     filter: Option<LossFilter>,
 }
@@ -119,10 +120,10 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { socket, filter, .. } = &mut *self;
+        let Self { stream, filter, .. } = &mut *self;
         match filter {
-            Some(filter) => filter.poll_read(socket, context, buffer),
-            None => Pin::new(socket).poll_read(context, buffer),
+            Some(filter) => filter.poll_read(stream, context, buffer),
+            None => Pin::new(stream).poll_read(context, buffer),
         }
     }
 }
@@ -138,7 +139,7 @@ impl AsyncWrite for Socket {
         {
             return Poll::Ready(Ok(bytes.len()));
         }
-        let written = Pin::new(&mut self.socket).poll_write(context, bytes);
+        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         if let Poll::Ready(Ok(count)) = &written {
             let at = turmoil::sim_elapsed().unwrap_or_default();
             let checksum = crc32c::crc32c(&bytes[..*count]);
@@ -148,10 +149,10 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(context)
+        Pin::new(&mut self.stream).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_shutdown(context)
+        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

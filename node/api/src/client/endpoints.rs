@@ -236,7 +236,7 @@ impl Endpoints {
     }
 
     /// Switches to the leader that a server named. Returns false if the address is avoided or invalid.
-    fn use_leader_hint(&self, leader: &str) -> bool {
+    pub(super) fn use_leader_hint(&self, leader: &str) -> bool {
         let mut state = self.state();
         if state.is_avoided(leader) {
             return false;

@@ -34,6 +34,20 @@ impl Client {
         futures::future::join_all(asked).await
     }
 
+    /// If one of these [statuses](Self::statuses) has a stall, sends later calls to a member without one: a member that
+    /// is cut off reports the others as failed. Returns whether there is such a member.
+    pub fn leave_stalled(&self, statuses: &[(String, Result<v1::StatusResponse, Error>)]) -> bool {
+        let mut nodes =
+            statuses.iter().filter_map(|(endpoint, it)| Some((endpoint, it.as_ref().ok()?)));
+        let advancing = nodes.clone().filter(|(_, it)| it.ready && it.stall.is_none());
+        let best = advancing.max_by_key(|(_, it)| (it.term, it.role() == v1::Role::Leader));
+        nodes.any(|(_, it)| it.stall.is_some())
+            && best.is_some_and(|(endpoint, _)| {
+                self.shared.endpoints.clear_reported_failures();
+                self.shared.endpoints.use_leader_hint(endpoint)
+            })
+    }
+
     /// Runs `ask` for each of the endpoints, and returns their results in this order. While all of them are still
     /// starting, repeats this until the deadline.
     pub async fn ask_when_up<'a, T, A>(

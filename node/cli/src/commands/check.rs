@@ -49,8 +49,18 @@ impl From<CheckName> for v1::CheckKind {
 impl Check {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let checks = self.only.into_iter().map(|name| v1::CheckKind::from(name).into()).collect();
-        let answer = client.check_now(v1::CheckNowRequest { checks }).await?;
-        print_report(&answer.report.unwrap_or_default(), output)
+        let request = v1::CheckNowRequest { checks };
+        let mut report = client.check_now(request.clone()).await?.report.unwrap_or_default();
+        if report.result() != v1::ConsistencyResult::Healthy
+            && client.leave_stalled(&client.statuses().await)
+        {
+            let other = client.check_now(request).await?.report.unwrap_or_default();
+            // Only the stalled member may be able to see a second history.
+            if report.result() != v1::ConsistencyResult::SplitBrain {
+                report = other;
+            }
+        }
+        print_report(&report, output)
     }
 }
 

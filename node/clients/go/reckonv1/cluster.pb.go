@@ -75,6 +75,64 @@ func (Role) EnumDescriptor() ([]byte, []int) {
 	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
+type StallCause int32
+
+const (
+	StallCause_STALL_CAUSE_UNSPECIFIED StallCause = 0
+	StallCause_STALL_CAUSE_NO_QUORUM   StallCause = 1 // the member was elected, but too few voters answer it
+	StallCause_STALL_CAUSE_NO_LEADER   StallCause = 2 // no leader reaches the member, or the member reaches no leader
+	StallCause_STALL_CAUSE_NO_ENTRIES  StallCause = 3 // the leader commits log entries that the member does not receive or accept
+	StallCause_STALL_CAUSE_REMOVED     StallCause = 4 // the membership of the leader does not contain the member
+	StallCause_STALL_CAUSE_DISK        StallCause = 5 // an operation on the disk does not end
+)
+
+// Enum value maps for StallCause.
+var (
+	StallCause_name = map[int32]string{
+		0: "STALL_CAUSE_UNSPECIFIED",
+		1: "STALL_CAUSE_NO_QUORUM",
+		2: "STALL_CAUSE_NO_LEADER",
+		3: "STALL_CAUSE_NO_ENTRIES",
+		4: "STALL_CAUSE_REMOVED",
+		5: "STALL_CAUSE_DISK",
+	}
+	StallCause_value = map[string]int32{
+		"STALL_CAUSE_UNSPECIFIED": 0,
+		"STALL_CAUSE_NO_QUORUM":   1,
+		"STALL_CAUSE_NO_LEADER":   2,
+		"STALL_CAUSE_NO_ENTRIES":  3,
+		"STALL_CAUSE_REMOVED":     4,
+		"STALL_CAUSE_DISK":        5,
+	}
+)
+
+func (x StallCause) Enum() *StallCause {
+	p := new(StallCause)
+	*p = x
+	return p
+}
+
+func (x StallCause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StallCause) Descriptor() protoreflect.EnumDescriptor {
+	return file_reckon_v1_cluster_proto_enumTypes[1].Descriptor()
+}
+
+func (StallCause) Type() protoreflect.EnumType {
+	return &file_reckon_v1_cluster_proto_enumTypes[1]
+}
+
+func (x StallCause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StallCause.Descriptor instead.
+func (StallCause) EnumDescriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
 type InitialiseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The id of the new store. In Kubernetes: the UID of the EventStore resource.
@@ -561,7 +619,8 @@ type StatusResponse struct {
 	Streams        uint64 `protobuf:"varint,15,opt,name=streams,proto3" json:"streams,omitempty"`
 	// Whether the store is open to clients.
 	Activated bool `protobuf:"varint,16,opt,name=activated,proto3" json:"activated,omitempty"`
-	// The node is a member of a store, is not fenced, and has caught up with the store since it started.
+	// The node is a member of a store, is not fenced, and has caught up with the store since it started. It is not
+	// stalled while other members serve.
 	Ready bool `protobuf:"varint,17,opt,name=ready,proto3" json:"ready,omitempty"`
 	// The latest membership that this node has received.
 	Membership    *Membership `protobuf:"bytes,18,opt,name=membership,proto3" json:"membership,omitempty"`
@@ -608,7 +667,9 @@ type StatusResponse struct {
 	// Absent: the node does not belong to a store yet, or its version does not report this.
 	AppendRoom *AppendRoom `protobuf:"bytes,40,opt,name=append_room,json=appendRoom,proto3,oneof" json:"append_room,omitempty"`
 	// Absent: the node has no security folder, or its version does not support one.
-	Security      *SecurityStatus `protobuf:"bytes,41,opt,name=security,proto3,oneof" json:"security,omitempty"`
+	Security *SecurityStatus `protobuf:"bytes,41,opt,name=security,proto3,oneof" json:"security,omitempty"`
+	// Set while this member cannot advance. Nodes before version 0.2.4 never set it.
+	Stall         *Stall `protobuf:"bytes,42,opt,name=stall,proto3,oneof" json:"stall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -909,6 +970,148 @@ func (x *StatusResponse) GetSecurity() *SecurityStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetStall() *Stall {
+	if x != nil {
+		return x.Stall
+	}
+	return nil
+}
+
+// Why a member cannot advance.
+type Stall struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Cause StallCause             `protobuf:"varint,1,opt,name=cause,proto3,enum=reckon.v1.StallCause" json:"cause,omitempty"`
+	// The cause in words.
+	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stall) Reset() {
+	*x = Stall{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stall) ProtoMessage() {}
+
+func (x *Stall) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stall.ProtoReflect.Descriptor instead.
+func (*Stall) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Stall) GetCause() StallCause {
+	if x != nil {
+		return x.Cause
+	}
+	return StallCause_STALL_CAUSE_UNSPECIFIED
+}
+
+func (x *Stall) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+type ReportMajorityRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether a leader has just confirmed its quorum to the caller.
+	Serves        bool `protobuf:"varint,1,opt,name=serves,proto3" json:"serves,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportMajorityRequest) Reset() {
+	*x = ReportMajorityRequest{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportMajorityRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportMajorityRequest) ProtoMessage() {}
+
+func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportMajorityRequest.ProtoReflect.Descriptor instead.
+func (*ReportMajorityRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReportMajorityRequest) GetServes() bool {
+	if x != nil {
+		return x.Serves
+	}
+	return false
+}
+
+type ReportMajorityResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportMajorityResponse) Reset() {
+	*x = ReportMajorityResponse{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportMajorityResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportMajorityResponse) ProtoMessage() {}
+
+func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportMajorityResponse.ProtoReflect.Descriptor instead.
+func (*ReportMajorityResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
+}
+
 // The security files that a node uses, and its clients without TLS or credentials.
 type SecurityStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -928,7 +1131,7 @@ type SecurityStatus struct {
 
 func (x *SecurityStatus) Reset() {
 	*x = SecurityStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1143,7 @@ func (x *SecurityStatus) String() string {
 func (*SecurityStatus) ProtoMessage() {}
 
 func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1156,7 @@ func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecurityStatus.ProtoReflect.Descriptor instead.
 func (*SecurityStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SecurityStatus) GetDigest() string {
@@ -1004,7 +1207,7 @@ type AppendRoom struct {
 
 func (x *AppendRoom) Reset() {
 	*x = AppendRoom{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1219,7 @@ func (x *AppendRoom) String() string {
 func (*AppendRoom) ProtoMessage() {}
 
 func (x *AppendRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1232,7 @@ func (x *AppendRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendRoom.ProtoReflect.Descriptor instead.
 func (*AppendRoom) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AppendRoom) GetFull() string {
@@ -1068,7 +1271,7 @@ type FenceStatus struct {
 
 func (x *FenceStatus) Reset() {
 	*x = FenceStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1283,7 @@ func (x *FenceStatus) String() string {
 func (*FenceStatus) ProtoMessage() {}
 
 func (x *FenceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1296,7 @@ func (x *FenceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceStatus.ProtoReflect.Descriptor instead.
 func (*FenceStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FenceStatus) GetNonce() string {
@@ -1165,7 +1368,7 @@ type RecoveryStatus struct {
 
 func (x *RecoveryStatus) Reset() {
 	*x = RecoveryStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1380,7 @@ func (x *RecoveryStatus) String() string {
 func (*RecoveryStatus) ProtoMessage() {}
 
 func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1393,7 @@ func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryStatus.ProtoReflect.Descriptor instead.
 func (*RecoveryStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RecoveryStatus) GetNonce() string {
@@ -1250,7 +1453,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1465,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1478,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Seal) GetSeal() uint64 {
@@ -1307,7 +1510,7 @@ type DiscoverRequest struct {
 
 func (x *DiscoverRequest) Reset() {
 	*x = DiscoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1522,7 @@ func (x *DiscoverRequest) String() string {
 func (*DiscoverRequest) ProtoMessage() {}
 
 func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1535,7 @@ func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverRequest.ProtoReflect.Descriptor instead.
 func (*DiscoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 type DiscoverResponse struct {
@@ -1347,7 +1550,7 @@ type DiscoverResponse struct {
 
 func (x *DiscoverResponse) Reset() {
 	*x = DiscoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1562,7 @@ func (x *DiscoverResponse) String() string {
 func (*DiscoverResponse) ProtoMessage() {}
 
 func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1575,7 @@ func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverResponse.ProtoReflect.Descriptor instead.
 func (*DiscoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DiscoverResponse) GetMode() string {
@@ -1397,7 +1600,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1612,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1625,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 type Membership struct {
@@ -1440,7 +1643,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1655,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1668,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Membership) GetLogTerm() uint64 {
@@ -1519,7 +1722,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1734,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1747,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Member) GetNodeId() uint64 {
@@ -1636,7 +1839,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1851,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1864,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MembersResponse) GetMembership() *Membership {
@@ -1704,7 +1907,7 @@ type MembershipToken struct {
 
 func (x *MembershipToken) Reset() {
 	*x = MembershipToken{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1919,7 @@ func (x *MembershipToken) String() string {
 func (*MembershipToken) ProtoMessage() {}
 
 func (x *MembershipToken) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1932,7 @@ func (x *MembershipToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipToken.ProtoReflect.Descriptor instead.
 func (*MembershipToken) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MembershipToken) GetLogTerm() uint64 {
@@ -1765,7 +1968,7 @@ type AddLearnerRequest struct {
 
 func (x *AddLearnerRequest) Reset() {
 	*x = AddLearnerRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +1980,7 @@ func (x *AddLearnerRequest) String() string {
 func (*AddLearnerRequest) ProtoMessage() {}
 
 func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +1993,7 @@ func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddLearnerRequest.ProtoReflect.Descriptor instead.
 func (*AddLearnerRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AddLearnerRequest) GetNodeId() uint64 {
@@ -1859,7 +2062,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +2074,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +2087,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PromoteRequest) GetNodeId() uint64 {
@@ -1911,7 +2114,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2126,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2139,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveRequest) GetNodeId() uint64 {
@@ -1962,7 +2165,7 @@ type MembershipResponse struct {
 
 func (x *MembershipResponse) Reset() {
 	*x = MembershipResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2177,7 @@ func (x *MembershipResponse) String() string {
 func (*MembershipResponse) ProtoMessage() {}
 
 func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2190,7 @@ func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipResponse.ProtoReflect.Descriptor instead.
 func (*MembershipResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MembershipResponse) GetMembership() *Membership {
@@ -2007,7 +2210,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2019,7 +2222,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2032,7 +2235,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TransferLeaderRequest) GetToNodeId() uint64 {
@@ -2052,7 +2255,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2267,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2280,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TransferLeaderResponse) GetLeaderId() uint64 {
@@ -2106,7 +2309,7 @@ type SetLogLevelRequest struct {
 
 func (x *SetLogLevelRequest) Reset() {
 	*x = SetLogLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2321,7 @@ func (x *SetLogLevelRequest) String() string {
 func (*SetLogLevelRequest) ProtoMessage() {}
 
 func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2334,7 @@ func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetLogLevelRequest) GetLevel() string {
@@ -2158,7 +2361,7 @@ type SetLogLevelResponse struct {
 
 func (x *SetLogLevelResponse) Reset() {
 	*x = SetLogLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2373,7 @@ func (x *SetLogLevelResponse) String() string {
 func (*SetLogLevelResponse) ProtoMessage() {}
 
 func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2386,7 @@ func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelResponse.ProtoReflect.Descriptor instead.
 func (*SetLogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetLogLevelResponse) GetLevel() string {
@@ -2201,7 +2404,7 @@ type RaiseFeatureLevelRequest struct {
 
 func (x *RaiseFeatureLevelRequest) Reset() {
 	*x = RaiseFeatureLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2416,7 @@ func (x *RaiseFeatureLevelRequest) String() string {
 func (*RaiseFeatureLevelRequest) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2429,7 @@ func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type RaiseFeatureLevelResponse struct {
@@ -2239,7 +2442,7 @@ type RaiseFeatureLevelResponse struct {
 
 func (x *RaiseFeatureLevelResponse) Reset() {
 	*x = RaiseFeatureLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2251,7 +2454,7 @@ func (x *RaiseFeatureLevelResponse) String() string {
 func (*RaiseFeatureLevelResponse) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2264,7 +2467,7 @@ func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RaiseFeatureLevelResponse) GetFeatureLevel() uint32 {
@@ -2285,7 +2488,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2500,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2513,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CheckpointRequest) GetWait() bool {
@@ -2332,7 +2535,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2547,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2560,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CheckpointResponse) GetSeal() uint64 {
@@ -2390,7 +2593,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2605,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2618,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FenceRequest) GetVolumeId() string {
@@ -2454,7 +2657,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2466,7 +2669,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2479,7 +2682,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 type RecoverRequest struct {
@@ -2497,7 +2700,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2509,7 +2712,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2522,7 +2725,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecoverRequest) GetVolumeId() string {
@@ -2563,7 +2766,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2575,7 +2778,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2588,7 +2791,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RecoverResponse) GetEpoch() uint64 {
@@ -2610,7 +2813,7 @@ type SetAsideRequest struct {
 
 func (x *SetAsideRequest) Reset() {
 	*x = SetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2825,7 @@ func (x *SetAsideRequest) String() string {
 func (*SetAsideRequest) ProtoMessage() {}
 
 func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2838,7 @@ func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideRequest.ProtoReflect.Descriptor instead.
 func (*SetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetAsideRequest) GetVolumeId() string {
@@ -2662,7 +2865,7 @@ type SetAsideResponse struct {
 
 func (x *SetAsideResponse) Reset() {
 	*x = SetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2877,7 @@ func (x *SetAsideResponse) String() string {
 func (*SetAsideResponse) ProtoMessage() {}
 
 func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2890,7 @@ func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideResponse.ProtoReflect.Descriptor instead.
 func (*SetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetAsideResponse) GetFolder() string {
@@ -2705,7 +2908,7 @@ type ListSetAsideRequest struct {
 
 func (x *ListSetAsideRequest) Reset() {
 	*x = ListSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2717,7 +2920,7 @@ func (x *ListSetAsideRequest) String() string {
 func (*ListSetAsideRequest) ProtoMessage() {}
 
 func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2730,7 +2933,7 @@ func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*ListSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 type ListSetAsideResponse struct {
@@ -2744,7 +2947,7 @@ type ListSetAsideResponse struct {
 
 func (x *ListSetAsideResponse) Reset() {
 	*x = ListSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2959,7 @@ func (x *ListSetAsideResponse) String() string {
 func (*ListSetAsideResponse) ProtoMessage() {}
 
 func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2972,7 @@ func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*ListSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListSetAsideResponse) GetVolumeId() string {
@@ -2797,7 +3000,7 @@ type SetAsideFolder struct {
 
 func (x *SetAsideFolder) Reset() {
 	*x = SetAsideFolder{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +3012,7 @@ func (x *SetAsideFolder) String() string {
 func (*SetAsideFolder) ProtoMessage() {}
 
 func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +3025,7 @@ func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideFolder.ProtoReflect.Descriptor instead.
 func (*SetAsideFolder) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetAsideFolder) GetName() string {
@@ -2850,7 +3053,7 @@ type DeleteSetAsideRequest struct {
 
 func (x *DeleteSetAsideRequest) Reset() {
 	*x = DeleteSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2862,7 +3065,7 @@ func (x *DeleteSetAsideRequest) String() string {
 func (*DeleteSetAsideRequest) ProtoMessage() {}
 
 func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2875,7 +3078,7 @@ func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteSetAsideRequest) GetVolumeId() string {
@@ -2902,7 +3105,7 @@ type DeleteSetAsideResponse struct {
 
 func (x *DeleteSetAsideResponse) Reset() {
 	*x = DeleteSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3117,7 @@ func (x *DeleteSetAsideResponse) String() string {
 func (*DeleteSetAsideResponse) ProtoMessage() {}
 
 func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3130,7 @@ func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeleteSetAsideResponse) GetBytes() uint64 {
@@ -2951,7 +3154,7 @@ type HoldsRequest struct {
 
 func (x *HoldsRequest) Reset() {
 	*x = HoldsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2963,7 +3166,7 @@ func (x *HoldsRequest) String() string {
 func (*HoldsRequest) ProtoMessage() {}
 
 func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2976,7 +3179,7 @@ func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsRequest.ProtoReflect.Descriptor instead.
 func (*HoldsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *HoldsRequest) GetClusterId() string {
@@ -3017,7 +3220,7 @@ type HoldsResponse struct {
 
 func (x *HoldsResponse) Reset() {
 	*x = HoldsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3029,7 +3232,7 @@ func (x *HoldsResponse) String() string {
 func (*HoldsResponse) ProtoMessage() {}
 
 func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3042,7 +3245,7 @@ func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsResponse.ProtoReflect.Descriptor instead.
 func (*HoldsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *HoldsResponse) GetHolds() bool {
@@ -3060,7 +3263,7 @@ type HoldingsRequest struct {
 
 func (x *HoldingsRequest) Reset() {
 	*x = HoldingsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3072,7 +3275,7 @@ func (x *HoldingsRequest) String() string {
 func (*HoldingsRequest) ProtoMessage() {}
 
 func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3085,7 +3288,7 @@ func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsRequest.ProtoReflect.Descriptor instead.
 func (*HoldingsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 type HoldingsResponse struct {
@@ -3102,7 +3305,7 @@ type HoldingsResponse struct {
 
 func (x *HoldingsResponse) Reset() {
 	*x = HoldingsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3114,7 +3317,7 @@ func (x *HoldingsResponse) String() string {
 func (*HoldingsResponse) ProtoMessage() {}
 
 func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3127,7 +3330,7 @@ func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsResponse.ProtoReflect.Descriptor instead.
 func (*HoldingsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HoldingsResponse) GetLastLogTerm() uint64 {
@@ -3192,7 +3395,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x16AllocateNodeIdResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
-	"\rStatusRequest\"\xc8\v\n" +
+	"\rStatusRequest\"\xff\v\n" +
 	"\x0eStatusResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -3237,7 +3440,8 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x11feature_level_max\x18& \x01(\rR\x0ffeatureLevelMax\x12;\n" +
 	"\vappend_room\x18( \x01(\v2\x15.reckon.v1.AppendRoomH\x02R\n" +
 	"appendRoom\x88\x01\x01\x12:\n" +
-	"\bsecurity\x18) \x01(\v2\x19.reckon.v1.SecurityStatusH\x03R\bsecurity\x88\x01\x01\x1a8\n" +
+	"\bsecurity\x18) \x01(\v2\x19.reckon.v1.SecurityStatusH\x03R\bsecurity\x88\x01\x01\x12+\n" +
+	"\x05stall\x18* \x01(\v2\x10.reckon.v1.StallH\x04R\x05stall\x88\x01\x01\x1a8\n" +
 	"\n" +
 	"BytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3245,7 +3449,14 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x06_fenceB\v\n" +
 	"\t_recoveryB\x0e\n" +
 	"\f_append_roomB\v\n" +
-	"\t_security\"\xc8\x01\n" +
+	"\t_securityB\b\n" +
+	"\x06_stall\"N\n" +
+	"\x05Stall\x12+\n" +
+	"\x05cause\x18\x01 \x01(\x0e2\x15.reckon.v1.StallCauseR\x05cause\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"/\n" +
+	"\x15ReportMajorityRequest\x12\x16\n" +
+	"\x06serves\x18\x01 \x01(\bR\x06serves\"\x18\n" +
+	"\x16ReportMajorityResponse\"\xc8\x01\n" +
 	"\x0eSecurityStatus\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x122\n" +
@@ -3405,14 +3616,23 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\fROLE_LEARNER\x10\x01\x12\x11\n" +
 	"\rROLE_FOLLOWER\x10\x02\x12\x12\n" +
 	"\x0eROLE_CANDIDATE\x10\x03\x12\x0f\n" +
-	"\vROLE_LEADER\x10\x042\xfc\x10\n" +
+	"\vROLE_LEADER\x10\x04*\xaa\x01\n" +
+	"\n" +
+	"StallCause\x12\x1b\n" +
+	"\x17STALL_CAUSE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15STALL_CAUSE_NO_QUORUM\x10\x01\x12\x19\n" +
+	"\x15STALL_CAUSE_NO_LEADER\x10\x02\x12\x1a\n" +
+	"\x16STALL_CAUSE_NO_ENTRIES\x10\x03\x12\x17\n" +
+	"\x13STALL_CAUSE_REMOVED\x10\x04\x12\x14\n" +
+	"\x10STALL_CAUSE_DISK\x10\x052\xe6\x11\n" +
 	"\aCluster\x12`\n" +
 	"\n" +
 	"Initialise\x12\x1c.reckon.v1.InitialiseRequest\x1a\x1d.reckon.v1.InitialiseResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12Z\n" +
 	"\bActivate\x12\x1a.reckon.v1.ActivateRequest\x1a\x1b.reckon.v1.ActivateResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12N\n" +
 	"\x04Join\x12\x16.reckon.v1.JoinRequest\x1a\x17.reckon.v1.JoinResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12e\n" +
 	"\x0eAllocateNodeId\x12 .reckon.v1.AllocateNodeIdRequest\x1a!.reckon.v1.AllocateNodeIdResponse\"\x0e\xb2\x85\x1c\x06member\xb8\x85\x1c\x01\x12O\n" +
-	"\x06Status\x12\x18.reckon.v1.StatusRequest\x1a\x19.reckon.v1.StatusResponse\"\x10\xb2\x85\x1c\fcluster/read\x12U\n" +
+	"\x06Status\x12\x18.reckon.v1.StatusRequest\x1a\x19.reckon.v1.StatusResponse\"\x10\xb2\x85\x1c\fcluster/read\x12h\n" +
+	"\x0eReportMajority\x12 .reckon.v1.ReportMajorityRequest\x1a!.reckon.v1.ReportMajorityResponse\"\x11\xb2\x85\x1c\rcluster/admin\x12U\n" +
 	"\bDiscover\x12\x1a.reckon.v1.DiscoverRequest\x1a\x1b.reckon.v1.DiscoverResponse\"\x10\xb2\x85\x1c\fcluster/read\x12^\n" +
 	"\vMemoryStats\x12\x1d.reckon.v1.MemoryStatsRequest\x1a\x1e.reckon.v1.MemoryStatsResponse\"\x10\xb2\x85\x1c\fcluster/read\x12^\n" +
 	"\vCheckMemory\x12\x1d.reckon.v1.CheckMemoryRequest\x1a\x1e.reckon.v1.CheckMemoryResponse\"\x10\xb2\x85\x1c\fcluster/read\x12c\n" +
@@ -3447,132 +3667,140 @@ func file_reckon_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_reckon_v1_cluster_proto_rawDescData
 }
 
-var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_reckon_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                         // 0: reckon.v1.Role
-	(*InitialiseRequest)(nil),         // 1: reckon.v1.InitialiseRequest
-	(*InitialiseResponse)(nil),        // 2: reckon.v1.InitialiseResponse
-	(*ActivateRequest)(nil),           // 3: reckon.v1.ActivateRequest
-	(*ActivateResponse)(nil),          // 4: reckon.v1.ActivateResponse
-	(*JoinRequest)(nil),               // 5: reckon.v1.JoinRequest
-	(*JoinResponse)(nil),              // 6: reckon.v1.JoinResponse
-	(*AllocateNodeIdRequest)(nil),     // 7: reckon.v1.AllocateNodeIdRequest
-	(*AllocateNodeIdResponse)(nil),    // 8: reckon.v1.AllocateNodeIdResponse
-	(*StatusRequest)(nil),             // 9: reckon.v1.StatusRequest
-	(*StatusResponse)(nil),            // 10: reckon.v1.StatusResponse
-	(*SecurityStatus)(nil),            // 11: reckon.v1.SecurityStatus
-	(*AppendRoom)(nil),                // 12: reckon.v1.AppendRoom
-	(*FenceStatus)(nil),               // 13: reckon.v1.FenceStatus
-	(*RecoveryStatus)(nil),            // 14: reckon.v1.RecoveryStatus
-	(*Seal)(nil),                      // 15: reckon.v1.Seal
-	(*DiscoverRequest)(nil),           // 16: reckon.v1.DiscoverRequest
-	(*DiscoverResponse)(nil),          // 17: reckon.v1.DiscoverResponse
-	(*MembersRequest)(nil),            // 18: reckon.v1.MembersRequest
-	(*Membership)(nil),                // 19: reckon.v1.Membership
-	(*Member)(nil),                    // 20: reckon.v1.Member
-	(*MembersResponse)(nil),           // 21: reckon.v1.MembersResponse
-	(*MembershipToken)(nil),           // 22: reckon.v1.MembershipToken
-	(*AddLearnerRequest)(nil),         // 23: reckon.v1.AddLearnerRequest
-	(*PromoteRequest)(nil),            // 24: reckon.v1.PromoteRequest
-	(*RemoveRequest)(nil),             // 25: reckon.v1.RemoveRequest
-	(*MembershipResponse)(nil),        // 26: reckon.v1.MembershipResponse
-	(*TransferLeaderRequest)(nil),     // 27: reckon.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),    // 28: reckon.v1.TransferLeaderResponse
-	(*SetLogLevelRequest)(nil),        // 29: reckon.v1.SetLogLevelRequest
-	(*SetLogLevelResponse)(nil),       // 30: reckon.v1.SetLogLevelResponse
-	(*RaiseFeatureLevelRequest)(nil),  // 31: reckon.v1.RaiseFeatureLevelRequest
-	(*RaiseFeatureLevelResponse)(nil), // 32: reckon.v1.RaiseFeatureLevelResponse
-	(*CheckpointRequest)(nil),         // 33: reckon.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),        // 34: reckon.v1.CheckpointResponse
-	(*FenceRequest)(nil),              // 35: reckon.v1.FenceRequest
-	(*FenceResponse)(nil),             // 36: reckon.v1.FenceResponse
-	(*RecoverRequest)(nil),            // 37: reckon.v1.RecoverRequest
-	(*RecoverResponse)(nil),           // 38: reckon.v1.RecoverResponse
-	(*SetAsideRequest)(nil),           // 39: reckon.v1.SetAsideRequest
-	(*SetAsideResponse)(nil),          // 40: reckon.v1.SetAsideResponse
-	(*ListSetAsideRequest)(nil),       // 41: reckon.v1.ListSetAsideRequest
-	(*ListSetAsideResponse)(nil),      // 42: reckon.v1.ListSetAsideResponse
-	(*SetAsideFolder)(nil),            // 43: reckon.v1.SetAsideFolder
-	(*DeleteSetAsideRequest)(nil),     // 44: reckon.v1.DeleteSetAsideRequest
-	(*DeleteSetAsideResponse)(nil),    // 45: reckon.v1.DeleteSetAsideResponse
-	(*HoldsRequest)(nil),              // 46: reckon.v1.HoldsRequest
-	(*HoldsResponse)(nil),             // 47: reckon.v1.HoldsResponse
-	(*HoldingsRequest)(nil),           // 48: reckon.v1.HoldingsRequest
-	(*HoldingsResponse)(nil),          // 49: reckon.v1.HoldingsResponse
-	nil,                               // 50: reckon.v1.StatusResponse.BytesEntry
-	(*MemoryStatsRequest)(nil),        // 51: reckon.v1.MemoryStatsRequest
-	(*CheckMemoryRequest)(nil),        // 52: reckon.v1.CheckMemoryRequest
-	(*MemoryStatsResponse)(nil),       // 53: reckon.v1.MemoryStatsResponse
-	(*CheckMemoryResponse)(nil),       // 54: reckon.v1.CheckMemoryResponse
+	(StallCause)(0),                   // 1: reckon.v1.StallCause
+	(*InitialiseRequest)(nil),         // 2: reckon.v1.InitialiseRequest
+	(*InitialiseResponse)(nil),        // 3: reckon.v1.InitialiseResponse
+	(*ActivateRequest)(nil),           // 4: reckon.v1.ActivateRequest
+	(*ActivateResponse)(nil),          // 5: reckon.v1.ActivateResponse
+	(*JoinRequest)(nil),               // 6: reckon.v1.JoinRequest
+	(*JoinResponse)(nil),              // 7: reckon.v1.JoinResponse
+	(*AllocateNodeIdRequest)(nil),     // 8: reckon.v1.AllocateNodeIdRequest
+	(*AllocateNodeIdResponse)(nil),    // 9: reckon.v1.AllocateNodeIdResponse
+	(*StatusRequest)(nil),             // 10: reckon.v1.StatusRequest
+	(*StatusResponse)(nil),            // 11: reckon.v1.StatusResponse
+	(*Stall)(nil),                     // 12: reckon.v1.Stall
+	(*ReportMajorityRequest)(nil),     // 13: reckon.v1.ReportMajorityRequest
+	(*ReportMajorityResponse)(nil),    // 14: reckon.v1.ReportMajorityResponse
+	(*SecurityStatus)(nil),            // 15: reckon.v1.SecurityStatus
+	(*AppendRoom)(nil),                // 16: reckon.v1.AppendRoom
+	(*FenceStatus)(nil),               // 17: reckon.v1.FenceStatus
+	(*RecoveryStatus)(nil),            // 18: reckon.v1.RecoveryStatus
+	(*Seal)(nil),                      // 19: reckon.v1.Seal
+	(*DiscoverRequest)(nil),           // 20: reckon.v1.DiscoverRequest
+	(*DiscoverResponse)(nil),          // 21: reckon.v1.DiscoverResponse
+	(*MembersRequest)(nil),            // 22: reckon.v1.MembersRequest
+	(*Membership)(nil),                // 23: reckon.v1.Membership
+	(*Member)(nil),                    // 24: reckon.v1.Member
+	(*MembersResponse)(nil),           // 25: reckon.v1.MembersResponse
+	(*MembershipToken)(nil),           // 26: reckon.v1.MembershipToken
+	(*AddLearnerRequest)(nil),         // 27: reckon.v1.AddLearnerRequest
+	(*PromoteRequest)(nil),            // 28: reckon.v1.PromoteRequest
+	(*RemoveRequest)(nil),             // 29: reckon.v1.RemoveRequest
+	(*MembershipResponse)(nil),        // 30: reckon.v1.MembershipResponse
+	(*TransferLeaderRequest)(nil),     // 31: reckon.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),    // 32: reckon.v1.TransferLeaderResponse
+	(*SetLogLevelRequest)(nil),        // 33: reckon.v1.SetLogLevelRequest
+	(*SetLogLevelResponse)(nil),       // 34: reckon.v1.SetLogLevelResponse
+	(*RaiseFeatureLevelRequest)(nil),  // 35: reckon.v1.RaiseFeatureLevelRequest
+	(*RaiseFeatureLevelResponse)(nil), // 36: reckon.v1.RaiseFeatureLevelResponse
+	(*CheckpointRequest)(nil),         // 37: reckon.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),        // 38: reckon.v1.CheckpointResponse
+	(*FenceRequest)(nil),              // 39: reckon.v1.FenceRequest
+	(*FenceResponse)(nil),             // 40: reckon.v1.FenceResponse
+	(*RecoverRequest)(nil),            // 41: reckon.v1.RecoverRequest
+	(*RecoverResponse)(nil),           // 42: reckon.v1.RecoverResponse
+	(*SetAsideRequest)(nil),           // 43: reckon.v1.SetAsideRequest
+	(*SetAsideResponse)(nil),          // 44: reckon.v1.SetAsideResponse
+	(*ListSetAsideRequest)(nil),       // 45: reckon.v1.ListSetAsideRequest
+	(*ListSetAsideResponse)(nil),      // 46: reckon.v1.ListSetAsideResponse
+	(*SetAsideFolder)(nil),            // 47: reckon.v1.SetAsideFolder
+	(*DeleteSetAsideRequest)(nil),     // 48: reckon.v1.DeleteSetAsideRequest
+	(*DeleteSetAsideResponse)(nil),    // 49: reckon.v1.DeleteSetAsideResponse
+	(*HoldsRequest)(nil),              // 50: reckon.v1.HoldsRequest
+	(*HoldsResponse)(nil),             // 51: reckon.v1.HoldsResponse
+	(*HoldingsRequest)(nil),           // 52: reckon.v1.HoldingsRequest
+	(*HoldingsResponse)(nil),          // 53: reckon.v1.HoldingsResponse
+	nil,                               // 54: reckon.v1.StatusResponse.BytesEntry
+	(*MemoryStatsRequest)(nil),        // 55: reckon.v1.MemoryStatsRequest
+	(*CheckMemoryRequest)(nil),        // 56: reckon.v1.CheckMemoryRequest
+	(*MemoryStatsResponse)(nil),       // 57: reckon.v1.MemoryStatsResponse
+	(*CheckMemoryResponse)(nil),       // 58: reckon.v1.CheckMemoryResponse
 }
 var file_reckon_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.StatusResponse.role:type_name -> reckon.v1.Role
-	19, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
-	50, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
-	15, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
-	13, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
-	14, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
-	12, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
-	11, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
-	20, // 8: reckon.v1.Membership.members:type_name -> reckon.v1.Member
-	19, // 9: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
-	22, // 10: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
-	22, // 11: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
-	22, // 12: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
-	19, // 13: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
-	43, // 14: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
-	1,  // 15: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
-	3,  // 16: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
-	5,  // 17: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
-	7,  // 18: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
-	9,  // 19: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
-	16, // 20: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
-	51, // 21: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
-	52, // 22: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
-	29, // 23: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
-	18, // 24: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
-	23, // 25: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
-	24, // 26: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
-	25, // 27: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
-	27, // 28: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
-	31, // 29: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
-	33, // 30: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
-	35, // 31: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
-	37, // 32: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
-	39, // 33: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
-	41, // 34: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
-	44, // 35: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
-	46, // 36: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
-	48, // 37: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
-	2,  // 38: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
-	4,  // 39: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
-	6,  // 40: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
-	8,  // 41: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
-	10, // 42: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
-	17, // 43: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
-	53, // 44: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
-	54, // 45: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
-	30, // 46: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
-	21, // 47: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
-	26, // 48: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
-	26, // 49: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
-	26, // 50: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
-	28, // 51: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
-	32, // 52: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
-	34, // 53: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
-	36, // 54: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
-	38, // 55: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
-	40, // 56: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
-	42, // 57: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
-	45, // 58: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
-	47, // 59: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
-	49, // 60: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
-	38, // [38:61] is the sub-list for method output_type
-	15, // [15:38] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	23, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
+	54, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
+	19, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
+	17, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
+	18, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
+	16, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
+	15, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
+	12, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
+	1,  // 9: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
+	24, // 10: reckon.v1.Membership.members:type_name -> reckon.v1.Member
+	23, // 11: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
+	26, // 12: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
+	26, // 13: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
+	26, // 14: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
+	23, // 15: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
+	47, // 16: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
+	2,  // 17: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
+	4,  // 18: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
+	6,  // 19: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
+	8,  // 20: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
+	10, // 21: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
+	13, // 22: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
+	20, // 23: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
+	55, // 24: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
+	56, // 25: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
+	33, // 26: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
+	22, // 27: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
+	27, // 28: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
+	28, // 29: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
+	29, // 30: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
+	31, // 31: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
+	35, // 32: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
+	37, // 33: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
+	39, // 34: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
+	41, // 35: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
+	43, // 36: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
+	45, // 37: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
+	48, // 38: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
+	50, // 39: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
+	52, // 40: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
+	3,  // 41: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
+	5,  // 42: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
+	7,  // 43: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
+	9,  // 44: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
+	11, // 45: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
+	14, // 46: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
+	21, // 47: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
+	57, // 48: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
+	58, // 49: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
+	34, // 50: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
+	25, // 51: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
+	30, // 52: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
+	30, // 53: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
+	30, // 54: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
+	32, // 55: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
+	36, // 56: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
+	38, // 57: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
+	40, // 58: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
+	42, // 59: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
+	44, // 60: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
+	46, // 61: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
+	49, // 62: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
+	51, // 63: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
+	53, // 64: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
+	41, // [41:65] is the sub-list for method output_type
+	17, // [17:41] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_cluster_proto_init() }
@@ -3583,14 +3811,14 @@ func file_reckon_v1_cluster_proto_init() {
 	file_reckon_v1_memory_proto_init()
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
-	file_reckon_v1_cluster_proto_msgTypes[19].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_cluster_proto_rawDesc), len(file_reckon_v1_cluster_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   50,
+			NumEnums:      2,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	Cluster_Join_FullMethodName              = "/reckon.v1.Cluster/Join"
 	Cluster_AllocateNodeId_FullMethodName    = "/reckon.v1.Cluster/AllocateNodeId"
 	Cluster_Status_FullMethodName            = "/reckon.v1.Cluster/Status"
+	Cluster_ReportMajority_FullMethodName    = "/reckon.v1.Cluster/ReportMajority"
 	Cluster_Discover_FullMethodName          = "/reckon.v1.Cluster/Discover"
 	Cluster_MemoryStats_FullMethodName       = "/reckon.v1.Cluster/MemoryStats"
 	Cluster_CheckMemory_FullMethodName       = "/reckon.v1.Cluster/CheckMemory"
@@ -64,6 +65,9 @@ type ClusterClient interface {
 	// Returns the state of this node and its view of the store. Never forwarded. Also works before the node belongs to a
 	// store.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
+	// Tells this member whether a majority of the voters serves. A member that reaches no other voter cannot find this
+	// out, and its readiness depends on it. The operator calls it. The report is valid for 30 s. Never forwarded.
+	ReportMajority(ctx context.Context, in *ReportMajorityRequest, opts ...grpc.CallOption) (*ReportMajorityResponse, error)
 	// Runs discovery and returns the peer addresses that this node finds. The addresses are not verified: another process
 	// may use them. Never forwarded. Also works before the node belongs to a store.
 	Discover(ctx context.Context, in *DiscoverRequest, opts ...grpc.CallOption) (*DiscoverResponse, error)
@@ -173,6 +177,16 @@ func (c *clusterClient) Status(ctx context.Context, in *StatusRequest, opts ...g
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StatusResponse)
 	err := c.cc.Invoke(ctx, Cluster_Status_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ReportMajority(ctx context.Context, in *ReportMajorityRequest, opts ...grpc.CallOption) (*ReportMajorityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportMajorityResponse)
+	err := c.cc.Invoke(ctx, Cluster_ReportMajority_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -380,6 +394,9 @@ type ClusterServer interface {
 	// Returns the state of this node and its view of the store. Never forwarded. Also works before the node belongs to a
 	// store.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
+	// Tells this member whether a majority of the voters serves. A member that reaches no other voter cannot find this
+	// out, and its readiness depends on it. The operator calls it. The report is valid for 30 s. Never forwarded.
+	ReportMajority(context.Context, *ReportMajorityRequest) (*ReportMajorityResponse, error)
 	// Runs discovery and returns the peer addresses that this node finds. The addresses are not verified: another process
 	// may use them. Never forwarded. Also works before the node belongs to a store.
 	Discover(context.Context, *DiscoverRequest) (*DiscoverResponse, error)
@@ -459,6 +476,9 @@ func (UnimplementedClusterServer) AllocateNodeId(context.Context, *AllocateNodeI
 }
 func (UnimplementedClusterServer) Status(context.Context, *StatusRequest) (*StatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Status not implemented")
+}
+func (UnimplementedClusterServer) ReportMajority(context.Context, *ReportMajorityRequest) (*ReportMajorityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportMajority not implemented")
 }
 func (UnimplementedClusterServer) Discover(context.Context, *DiscoverRequest) (*DiscoverResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Discover not implemented")
@@ -621,6 +641,24 @@ func _Cluster_Status_Handler(srv interface{}, ctx context.Context, dec func(inte
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).Status(ctx, req.(*StatusRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ReportMajority_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportMajorityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ReportMajority(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ReportMajority_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ReportMajority(ctx, req.(*ReportMajorityRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -975,6 +1013,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Status",
 			Handler:    _Cluster_Status_Handler,
+		},
+		{
+			MethodName: "ReportMajority",
+			Handler:    _Cluster_ReportMajority_Handler,
 		},
 		{
 			MethodName: "Discover",

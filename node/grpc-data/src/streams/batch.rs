@@ -18,7 +18,7 @@ use reckon_requests::decide::Arrival;
 use reckon_requests::guard::{Permit, Somewhere};
 use reckon_requests::turn::Turns;
 use reckon_requests::wire::Dialect;
-use reckon_requests::{admission, forward};
+use reckon_requests::{forward, stall};
 use reckon_security::right::Action;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -90,8 +90,7 @@ impl Batch {
         let mut chunks = FuturesOrdered::new();
         let mut turns = Turns::default();
         let node = self.service.admission.node().clone();
-        let drained = node.wait_for_drain();
-        tokio::pin!(drained);
+        let mut ended = std::pin::pin!(stall::end_of_appends(&node));
         let mut renewals: Pages<Permit> = match self.permit.clone() {
             Some(permit) => permit.renewals(Somewhere(Action::StreamAppend)),
             None => Box::pin(stream::pending()),
@@ -124,10 +123,7 @@ impl Batch {
                         }
                     }
                 }
-                () = &mut drained, if self.open => {
-                    self.open = false;
-                    self.end = Err(admission::stopping_status());
-                }
+                status = &mut ended, if self.open => (self.open, self.end) = (false, Err(status)),
             }
         }
         if let Err(status) = std::mem::replace(&mut self.end, Ok(())) {

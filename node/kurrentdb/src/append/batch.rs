@@ -14,10 +14,10 @@ use futures::stream::{self, FuturesUnordered};
 use futures::{FutureExt as _, StreamExt as _};
 use reckon_base::limits;
 use reckon_kurrentdb_api as api;
-use reckon_requests::admission;
 use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
 use reckon_requests::guard::{Permit, Somewhere};
+use reckon_requests::stall;
 use reckon_requests::wire::Dialect;
 use reckon_security::right::Action;
 use tokio::sync::mpsc;
@@ -27,7 +27,7 @@ use tonic::{Request, Status, Streaming};
 
 use self::parts::{Append, Assembled, Parts};
 use super::single::Upload;
-use super::{Appended, Failure, request_of};
+use super::{Appended, Failure, is_leaderless, request_of};
 use crate::Store;
 use crate::refusal::flatten;
 
@@ -104,7 +104,7 @@ impl Batch {
     async fn run(mut self, answers: mpsc::Sender<Answers>) {
         let mut running: FuturesUnordered<BoxFuture<'static, Finished>> = FuturesUnordered::new();
         let node = self.store.admission.node().clone();
-        let mut drained = std::pin::pin!(node.wait_for_drain());
+        let mut ended = std::pin::pin!(stall::end_of_appends(&node));
         let mut renewals: Pages<Permit> = match self.upload.permit.clone() {
             Some(permit) => permit.renewals(Somewhere(Action::StreamAppend)),
             None => stream::pending().boxed(),
@@ -123,7 +123,7 @@ impl Batch {
                     Ok(permit) => self.upload.permit = Some(permit),
                     Err(lapsed) => self.end = Some(Err(lapsed)),
                 },
-                () = &mut drained, if is_open => self.end = Some(Err(admission::stopping_status())),
+                status = &mut ended, if is_open => self.end = Some(Err(status)),
                 received = self.upload.messages.message(), if takes_more => {
                     let checked = match &self.upload.permit {
                         Some(permit) => permit.check_revocations().await,
@@ -195,6 +195,13 @@ impl Batch {
             {
                 self.ready.push(next);
                 self.waiting.insert(stream_id, later);
+            }
+            // Clients move to another node only if the whole call fails.
+            if matches!(&result, Err(Failure::Refused(status)) if is_leaderless(status))
+                && let Err(stalled) = stall::check_worth_waiting(self.store.admission.node())
+            {
+                self.end = Some(Err(stalled));
+                continue;
             }
             self.unsent.push(answer::of(append.correlation_id, append.target, result));
         }

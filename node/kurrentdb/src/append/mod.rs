@@ -18,6 +18,7 @@ use reckon_engine::engine::{FeatureLevel, ReadError, StateReader, StreamState};
 use reckon_kurrentdb_api as api;
 use reckon_requests::decide::Arrival;
 use reckon_requests::level;
+use reckon_requests::stall;
 use reckon_requests::wire::Dialect;
 use tokio::time::Instant;
 use tonic::Status;
@@ -126,7 +127,9 @@ impl Store {
     async fn repeat(&self, proposals: &[Proposal], arrival: Arrival, first: Status) -> Answer {
         let is_unknown = |status: &Status| Reason::of(status) == Some(Reason::OutcomeUnknown);
         let mut told = first;
-        while Instant::now() + limits::KURRENTDB_RETRY_PAUSE < arrival.deadline {
+        while Instant::now() + limits::KURRENTDB_RETRY_PAUSE < arrival.deadline
+            && stall::check_worth_waiting(self.admission.node()).is_ok()
+        {
             tokio::time::sleep(limits::KURRENTDB_RETRY_PAUSE).await;
             match self.streams.append_one(request_of(proposals), arrival, Dialect::KurrentDb).await
             {

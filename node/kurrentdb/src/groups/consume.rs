@@ -14,6 +14,7 @@ use reckon_requests::admission::check_serving;
 use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::deadline_exceeded;
+use reckon_requests::stall::check_worth_waiting;
 use reckon_security::right::Action;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -187,6 +188,7 @@ impl Consumer {
         let give_up = Instant::now() + limits::KURRENTDB_REATTACH_TIMEOUT;
         while Reason::of(&refused).is_some_and(Reason::retryable) && Instant::now() < give_up {
             check_serving(self.store.admission.node())?;
+            check_worth_waiting(self.store.admission.node())?;
             tokio::time::sleep(limits::KURRENTDB_RETRY_PAUSE).await;
             match Attachment::open(&self.store, &self.name, &self.open).await {
                 Ok(attachment) => {

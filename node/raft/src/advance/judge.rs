@@ -130,7 +130,9 @@ impl Judge {
         self.is_removed =
             silence >= period && leader.map_or(self.is_removed, |it| it.has_removed_us);
 
-        let silence_periods = if leads && !seen.has_answers_of_quorum() {
+        let silence_periods = if leads && leader.is_some_and(|it| it.term > seen.term) {
+            0
+        } else if leads && !seen.has_answers_of_quorum() {
             limits::QUORUM_SILENCE_PERIODS
         } else {
             limits::CONTACT_SILENCE_PERIODS

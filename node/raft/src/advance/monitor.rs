@@ -107,10 +107,10 @@ fn publish(member: &Member, metrics: &Metrics, verdict: Verdict) {
     let is_muted = is_muted
         && !reckon_base::planted::has(reckon_base::planted::Planted::LeaderWithoutQuorumSends);
     let (advance, leads) = (member.advance(), metrics.state == ServerState::Leader);
-    let term_if = |condition: bool| if leads && condition { metrics.current_term } else { 0 };
+    let term_if = |condition: bool| if condition { metrics.current_term } else { 0 };
     advance.muted_term.store(term_if(is_muted), Ordering::Relaxed);
-    advance.suspended_term.store(term_if(stall.is_some()), Ordering::Relaxed);
-    advance.offers_to_lead.store(offers_to_lead, Ordering::Relaxed);
+    advance.suspended_term.store(term_if(leads && stall.is_some()), Ordering::Relaxed);
+    advance.offer_term.store(term_if(offers_to_lead), Ordering::Relaxed);
     if advance.stall() == stall {
         return;
     }

@@ -53,6 +53,22 @@ async fn failovers_lose_and_repeat_nothing() {
     assert_eq!(delivered, stored.into_iter().collect());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stalled_leader_fails_the_call_of_appends() {
+    let mut store = Store::start_with(3, &[ENABLED]);
+    let leader = store.at_newest_level().await;
+    store.nodes.swap(0, leader);
+    let (parts, sent) = mpsc::unbounded();
+    let mut streams = Caller::of(&store.nodes[0]).streams();
+    let mut answers = streams.batch_append(sent).await.unwrap().into_inner();
+    store.nodes[1..].iter_mut().for_each(reckon_testkit::NodeProcess::kill);
+
+    parts.unbounded_send(part("order-1", ANY, events(1))).unwrap();
+    let end = answers.message().await.unwrap_err();
+    assert_eq!(end.code(), tonic::Code::Unavailable);
+    assert!(end.message().contains("cannot advance"), "{end}");
+}
+
 fn id_of(event: &api::RecordedEvent) -> uuid::Uuid {
     event.id.as_ref().unwrap().to_uuid().unwrap()
 }

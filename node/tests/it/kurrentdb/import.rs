@@ -163,11 +163,11 @@ async fn unstorable_events_are_passed_on_request() {
         database.add(stream, revision, kind, "{}");
     }
     {
-        let mut log = database.0.lock();
-        log[1].metadata = vec![b'1'; 1 << 20].into();
-        log[2].properties[2] = Property::new(api::CREATED, "90000000000000000");
-        log[5].data = vec![b'1'; 16 << 20].into();
-        log[7].id = log[0].id.clone();
+        let mut stored = database.0.lock();
+        stored[1].metadata = vec![b'1'; 1 << 20].into();
+        stored[2].properties[2] = Property::new(api::CREATED, "90000000000000000");
+        stored[5].data = vec![b'1'; 16 << 20].into();
+        stored[7].id = stored[0].id.clone();
     }
     let import = ["import", "--from", &url, "--skip-unstorable", "--replace-reused-ids"];
     assert!(reckon_fails(node, &import[..3]).contains("--skip-unstorable"));

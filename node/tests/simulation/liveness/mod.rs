@@ -48,8 +48,8 @@ pub struct LivenessPlan {
 impl LivenessPlan {
     /// `revealing`: the first fault, for a planted bug.
     pub fn draw(rng: &mut StdRng, voters: usize, revealing: Option<PermanentFault>) -> Self {
-        let faulty = if rng.random_ratio(1, 4) { 1 } else { voters / 2 };
-        let mut faults: Vec<_> = (0..faulty).map(|_| PermanentFault::draw(rng)).collect();
+        let count = if rng.random_ratio(1, 4) { 1 } else { voters / 2 };
+        let mut faults: Vec<_> = (0..count).map(|_| PermanentFault::draw(rng)).collect();
         faults[0] = revealing.unwrap_or(faults[0]);
         Self {
             faults,

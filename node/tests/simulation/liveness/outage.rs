@@ -83,7 +83,7 @@ impl Outage {
     /// Injects the fault, except a removal, which is a task of the operator. A disk continues at `end`.
     pub fn inject(&self, sim: &Sim<'_>, machines: &Machines, end: Duration) {
         let node = self.node.as_str();
-        let lose = |from: &str, to: &str, loss| {
+        let set_loss = |from: &str, to: &str, loss| {
             machines.with(from, |machine| machine.losses.lock().insert(to.to_owned(), loss));
         };
         let peers = self.peers.iter().map(String::as_str);
@@ -91,11 +91,11 @@ impl Outage {
         match self.fault {
             PermanentFault::Partition => peers.for_each(|peer| {
                 sim.partition(node, peer);
-                lose(node, peer, Loss::Requests);
-                lose(peer, node, Loss::Requests);
+                set_loss(node, peer, Loss::Requests);
+                set_loss(peer, node, Loss::Requests);
             }),
-            PermanentFault::Outgoing(loss) => peers.for_each(|peer| lose(node, peer, loss)),
-            PermanentFault::Incoming(loss) => peers.for_each(|peer| lose(peer, node, loss)),
+            PermanentFault::Outgoing(loss) => peers.for_each(|peer| set_loss(node, peer, loss)),
+            PermanentFault::Incoming(loss) => peers.for_each(|peer| set_loss(peer, node, loss)),
             PermanentFault::Pause => peers.for_each(|peer| sim.hold(node, peer)),
             PermanentFault::HangingLog => disk.lock().log_hangs_until = end,
             PermanentFault::HangingDisk => {

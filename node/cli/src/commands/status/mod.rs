@@ -104,6 +104,7 @@ fn nodes(answers: &[Answer]) -> impl Iterator<Item = &v1::StatusResponse> {
 /// Requests the reports. Nodes without a store and nodes of older versions do not have them; their answers are left
 /// empty.
 async fn read_agreement(client: &Client, answers: &[Answer]) -> Agreement {
+    client.leave_stalled(answers);
     let report = async {
         // The last periodic report can be older than a stall.
         if nodes(answers).any(|node| node.stall.is_some()) {
@@ -140,6 +141,7 @@ async fn wait_until_healthy(client: &Client) -> Result<(), Failure> {
         progress.show(|| format!("waiting for a healthy store: {last}"));
         let next = async {
             tokio::time::sleep(POLL_INTERVAL).await;
+            client.leave_stalled(&client.statuses().await);
             check().await
         };
         let Ok(next) = timeout_at(until, next).await else {

@@ -78,7 +78,7 @@ fn muted_leader_sends_when_quorum_returns() {
 
 #[test]
 fn replaced_leader_sends_to_learn_the_term() {
-    check("..xx", NoQuorum, |seen, _| {
+    check("xxxx", NoQuorum, |seen, _| {
         seen.contact = UNACKNOWLEDGED;
         seen.voters = vec![Voter::Answers(Answer { term: 4, ..leader(seen.now) })];
     });

@@ -16,11 +16,26 @@ class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ROLE_FOLLOWER: _ClassVar[Role]
     ROLE_CANDIDATE: _ClassVar[Role]
     ROLE_LEADER: _ClassVar[Role]
+
+class StallCause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    STALL_CAUSE_UNSPECIFIED: _ClassVar[StallCause]
+    STALL_CAUSE_NO_QUORUM: _ClassVar[StallCause]
+    STALL_CAUSE_NO_LEADER: _ClassVar[StallCause]
+    STALL_CAUSE_NO_ENTRIES: _ClassVar[StallCause]
+    STALL_CAUSE_REMOVED: _ClassVar[StallCause]
+    STALL_CAUSE_DISK: _ClassVar[StallCause]
 ROLE_UNSPECIFIED: Role
 ROLE_LEARNER: Role
 ROLE_FOLLOWER: Role
 ROLE_CANDIDATE: Role
 ROLE_LEADER: Role
+STALL_CAUSE_UNSPECIFIED: StallCause
+STALL_CAUSE_NO_QUORUM: StallCause
+STALL_CAUSE_NO_LEADER: StallCause
+STALL_CAUSE_NO_ENTRIES: StallCause
+STALL_CAUSE_REMOVED: StallCause
+STALL_CAUSE_DISK: StallCause
 
 class InitialiseRequest(_message.Message):
     __slots__ = ("cluster_id", "volume_id", "peer_address", "client_address", "activate")
@@ -91,7 +106,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("volume_id", "node_id", "cluster_id", "epoch", "pod_uid", "pod_name", "version", "role", "term", "leader_id", "last_log_index", "committed_index", "applied_index", "events", "streams", "activated", "ready", "membership", "client_address", "peer_address", "bytes", "start_time_us", "seal", "sealed_position", "digest", "fenced_files", "seals", "format_version", "last_log_term", "next_position", "last_us", "fence", "recovery", "held_index", "feature_level", "feature_level_max", "append_room", "security")
+    __slots__ = ("volume_id", "node_id", "cluster_id", "epoch", "pod_uid", "pod_name", "version", "role", "term", "leader_id", "last_log_index", "committed_index", "applied_index", "events", "streams", "activated", "ready", "membership", "client_address", "peer_address", "bytes", "start_time_us", "seal", "sealed_position", "digest", "fenced_files", "seals", "format_version", "last_log_term", "next_position", "last_us", "fence", "recovery", "held_index", "feature_level", "feature_level_max", "append_room", "security", "stall")
     class BytesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -137,6 +152,7 @@ class StatusResponse(_message.Message):
     FEATURE_LEVEL_MAX_FIELD_NUMBER: _ClassVar[int]
     APPEND_ROOM_FIELD_NUMBER: _ClassVar[int]
     SECURITY_FIELD_NUMBER: _ClassVar[int]
+    STALL_FIELD_NUMBER: _ClassVar[int]
     volume_id: str
     node_id: int
     cluster_id: str
@@ -175,7 +191,26 @@ class StatusResponse(_message.Message):
     feature_level_max: int
     append_room: AppendRoom
     security: SecurityStatus
-    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: _Optional[bool] = ..., ready: _Optional[bool] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ...) -> None: ...
+    stall: Stall
+    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: _Optional[bool] = ..., ready: _Optional[bool] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ...) -> None: ...
+
+class Stall(_message.Message):
+    __slots__ = ("cause", "message")
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    cause: StallCause
+    message: str
+    def __init__(self, cause: _Optional[_Union[StallCause, str]] = ..., message: _Optional[str] = ...) -> None: ...
+
+class ReportMajorityRequest(_message.Message):
+    __slots__ = ("serves",)
+    SERVES_FIELD_NUMBER: _ClassVar[int]
+    serves: bool
+    def __init__(self, serves: _Optional[bool] = ...) -> None: ...
+
+class ReportMajorityResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class SecurityStatus(_message.Message):
     __slots__ = ("digest", "error", "certificate_expiry_us", "plain_connections", "anonymous_calls")

@@ -62,6 +62,11 @@ class ClusterStub:
                 request_serializer=reckon_dot_v1_dot_cluster__pb2.StatusRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_cluster__pb2.StatusResponse.FromString,
                 _registered_method=True)
+        self.ReportMajority = channel.unary_unary(
+                '/reckon.v1.Cluster/ReportMajority',
+                request_serializer=reckon_dot_v1_dot_cluster__pb2.ReportMajorityRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_cluster__pb2.ReportMajorityResponse.FromString,
+                _registered_method=True)
         self.Discover = channel.unary_unary(
                 '/reckon.v1.Cluster/Discover',
                 request_serializer=reckon_dot_v1_dot_cluster__pb2.DiscoverRequest.SerializeToString,
@@ -193,6 +198,14 @@ class ClusterServicer:
     def Status(self, request, context):
         """Returns the state of this node and its view of the store. Never forwarded. Also works before the node belongs to a
         store.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportMajority(self, request, context):
+        """Tells this member whether a majority of the voters serves. A member that reaches no other voter cannot find this
+        out, and its readiness depends on it. The operator calls it. The report is valid for 30 s. Never forwarded.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -370,6 +383,11 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.Status,
                     request_deserializer=reckon_dot_v1_dot_cluster__pb2.StatusRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_cluster__pb2.StatusResponse.SerializeToString,
+            ),
+            'ReportMajority': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportMajority,
+                    request_deserializer=reckon_dot_v1_dot_cluster__pb2.ReportMajorityRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_cluster__pb2.ReportMajorityResponse.SerializeToString,
             ),
             'Discover': grpc.unary_unary_rpc_method_handler(
                     servicer.Discover,
@@ -599,6 +617,33 @@ class Cluster:
             '/reckon.v1.Cluster/Status',
             reckon_dot_v1_dot_cluster__pb2.StatusRequest.SerializeToString,
             reckon_dot_v1_dot_cluster__pb2.StatusResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportMajority(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Cluster/ReportMajority',
+            reckon_dot_v1_dot_cluster__pb2.ReportMajorityRequest.SerializeToString,
+            reckon_dot_v1_dot_cluster__pb2.ReportMajorityResponse.FromString,
             options,
             channel_credentials,
             insecure,

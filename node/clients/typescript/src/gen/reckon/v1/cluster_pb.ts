@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/cluster.proto.
  */
 export const file_reckon_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZWNrb24vdjEvY2x1c3Rlci5wcm90bxIJcmVja29uLnYxInoKEUluaXRpYWxpc2VSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJdm9sdW1lX2lkGAIgASgJEhQKDHBlZXJfYWRkcmVzcxgDIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgEIAEoCRIQCghhY3RpdmF0ZRgFIAEoCCI5ChJJbml0aWFsaXNlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJIiUKD0FjdGl2YXRlUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgJIhIKEEFjdGl2YXRlUmVzcG9uc2UiRQoLSm9pblJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkSDwoHbWVtYmVycxgDIAMoCSIfCgxKb2luUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBCI+ChVBbGxvY2F0ZU5vZGVJZFJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkiOAoWQWxsb2NhdGVOb2RlSWRSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEg0KBWVwb2NoGAIgASgEIg8KDVN0YXR1c1JlcXVlc3QiqAgKDlN0YXR1c1Jlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHcG9kX3VpZBgFIAEoCRIQCghwb2RfbmFtZRgGIAEoCRIPCgd2ZXJzaW9uGAcgASgJEh0KBHJvbGUYCCABKA4yDy5yZWNrb24udjEuUm9sZRIMCgR0ZXJtGAkgASgEEhEKCWxlYWRlcl9pZBgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIOCgZldmVudHMYDiABKAQSDwoHc3RyZWFtcxgPIAEoBBIRCglhY3RpdmF0ZWQYECABKAgSDQoFcmVhZHkYESABKAgSKQoKbWVtYmVyc2hpcBgSIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhYKDmNsaWVudF9hZGRyZXNzGBMgASgJEhQKDHBlZXJfYWRkcmVzcxgUIAEoCRIzCgVieXRlcxgVIAMoCzIkLnJlY2tvbi52MS5TdGF0dXNSZXNwb25zZS5CeXRlc0VudHJ5EhUKDXN0YXJ0X3RpbWVfdXMYFiABKAQSDAoEc2VhbBgXIAEoBBIXCg9zZWFsZWRfcG9zaXRpb24YGCABKAQSDgoGZGlnZXN0GBkgASgJEhQKDGZlbmNlZF9maWxlcxgaIAMoCRIeCgVzZWFscxgbIAMoCzIPLnJlY2tvbi52MS5TZWFsEhYKDmZvcm1hdF92ZXJzaW9uGBwgASgNEhUKDWxhc3RfbG9nX3Rlcm0YHyABKAQSFQoNbmV4dF9wb3NpdGlvbhggIAEoBBIPCgdsYXN0X3VzGCEgASgEEioKBWZlbmNlGCIgASgLMhYucmVja29uLnYxLkZlbmNlU3RhdHVzSACIAQESMAoIcmVjb3ZlcnkYIyABKAsyGS5yZWNrb24udjEuUmVjb3ZlcnlTdGF0dXNIAYgBARISCgpoZWxkX2luZGV4GCQgASgEEhUKDWZlYXR1cmVfbGV2ZWwYJSABKA0SGQoRZmVhdHVyZV9sZXZlbF9tYXgYJiABKA0SLwoLYXBwZW5kX3Jvb20YKCABKAsyFS5yZWNrb24udjEuQXBwZW5kUm9vbUgCiAEBEjAKCHNlY3VyaXR5GCkgASgLMhkucmVja29uLnYxLlNlY3VyaXR5U3RhdHVzSAOIAQEaLAoKQnl0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAQ6AjgBQggKBl9mZW5jZUILCglfcmVjb3ZlcnlCDgoMX2FwcGVuZF9yb29tQgsKCV9zZWN1cml0eSKCAQoOU2VjdXJpdHlTdGF0dXMSDgoGZGlnZXN0GAEgASgJEg0KBWVycm9yGAIgASgJEh0KFWNlcnRpZmljYXRlX2V4cGlyeV91cxgDIAEoBBIZChFwbGFpbl9jb25uZWN0aW9ucxgEIAEoBBIXCg9hbm9ueW1vdXNfY2FsbHMYBSABKAQiMgoKQXBwZW5kUm9vbRIMCgRmdWxsGAEgASgJEhYKDmZ1bGxfZm9sbG93ZXJzGAIgAygEIp0BCgtGZW5jZVN0YXR1cxINCgVub25jZRgBIAEoCRIOCgZyZWFzb24YAiABKAkSDQoFYXRfdXMYAyABKAQSFwoPbGFzdF9ncm91cF90ZXJtGAQgASgEEhgKEGxhc3RfZ3JvdXBfaW5kZXgYBSABKAQSGQoRbGFzdF9ncm91cF9kaWdlc3QYByABKAwSEgoKb2xkZXJfY29weRgGIAEoCCKIAQoOUmVjb3ZlcnlTdGF0dXMSDQoFbm9uY2UYASABKAkSEgoKZnJvbV9lcG9jaBgCIAEoBBIVCg1sYXN0X2xvZ190ZXJtGAMgASgEEhYKDmxhc3RfbG9nX2luZGV4GAQgASgEEhUKDW5leHRfcG9zaXRpb24YBSABKAQSDQoFYXRfdXMYBiABKAQiNgoEU2VhbBIMCgRzZWFsGAEgASgEEhAKCHBvc2l0aW9uGAIgASgEEg4KBmRpZ2VzdBgDIAEoCSIRCg9EaXNjb3ZlclJlcXVlc3QiOAoQRGlzY292ZXJSZXNwb25zZRIMCgRtb2RlGAEgASgJEhYKDnBlZXJfYWRkcmVzc2VzGAIgAygJIhAKDk1lbWJlcnNSZXF1ZXN0ImQKCk1lbWJlcnNoaXASEAoIbG9nX3Rlcm0YASABKAQSEQoJbG9nX2luZGV4GAIgASgEEiIKB21lbWJlcnMYAyADKAsyES5yZWNrb24udjEuTWVtYmVyEg0KBWpvaW50GAQgASgIIqMCCgZNZW1iZXISDwoHbm9kZV9pZBgBIAEoBBINCgV2b3RlchgCIAEoCBIOCgZsZWFkZXIYAyABKAgSFAoMcGVlcl9hZGRyZXNzGAQgASgJEhYKDmNsaWVudF9hZGRyZXNzGAUgASgJEgwKBG5hbWUYBiABKAkSEQoJdm9sdW1lX2lkGAcgASgJEhoKDW1hdGNoZWRfaW5kZXgYCCABKARIAIgBARIWCglsYWdfYnl0ZXMYCSABKARIAYgBARIcCg9sYXN0X2Fja19hZ2VfbXMYCiABKARIAogBARIUCgxyZWFkX3JlcGxpY2EYCyABKAhCEAoOX21hdGNoZWRfaW5kZXhCDAoKX2xhZ19ieXRlc0ISChBfbGFzdF9hY2tfYWdlX21zInEKD01lbWJlcnNSZXNwb25zZRIpCgptZW1iZXJzaGlwGAEgASgLMhUucmVja29uLnYxLk1lbWJlcnNoaXASEQoJbGVhZGVyX2lkGAIgASgEEgwKBHRlcm0YAyABKAQSEgoKY2x1c3Rlcl9pZBgEIAEoCSI2Cg9NZW1iZXJzaGlwVG9rZW4SEAoIbG9nX3Rlcm0YASABKAQSEQoJbG9nX2luZGV4GAIgASgEIsIBChFBZGRMZWFybmVyUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEEigKBHNlZW4YAiABKAsyGi5yZWNrb24udjEuTWVtYmVyc2hpcFRva2VuEhQKDHBlZXJfYWRkcmVzcxgDIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgEIAEoCRIMCgRuYW1lGAUgASgJEhEKCXZvbHVtZV9pZBgGIAEoCRINCgVlcG9jaBgHIAEoBBIUCgxyZWFkX3JlcGxpY2EYCCABKAgiSwoOUHJvbW90ZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIoCgRzZWVuGAIgASgLMhoucmVja29uLnYxLk1lbWJlcnNoaXBUb2tlbiJKCg1SZW1vdmVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSKAoEc2VlbhgCIAEoCzIaLnJlY2tvbi52MS5NZW1iZXJzaGlwVG9rZW4iPwoSTWVtYmVyc2hpcFJlc3BvbnNlEikKCm1lbWJlcnNoaXAYASABKAsyFS5yZWNrb24udjEuTWVtYmVyc2hpcCIrChVUcmFuc2ZlckxlYWRlclJlcXVlc3QSEgoKdG9fbm9kZV9pZBgBIAEoBCI5ChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoBBIMCgR0ZXJtGAIgASgEIjgKElNldExvZ0xldmVsUmVxdWVzdBINCgVsZXZlbBgBIAEoCRITCgtkdXJhdGlvbl9tcxgCIAEoBCIkChNTZXRMb2dMZXZlbFJlc3BvbnNlEg0KBWxldmVsGAEgASgJIhoKGFJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdCIyChlSYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlEhUKDWZlYXR1cmVfbGV2ZWwYASABKA0iIQoRQ2hlY2twb2ludFJlcXVlc3QSDAoEd2FpdBgBIAEoCCI7ChJDaGVja3BvaW50UmVzcG9uc2USDAoEc2VhbBgBIAEoBBIXCg9zZWFsZWRfcG9zaXRpb24YAiABKAQiVAoMRmVuY2VSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRINCgVub25jZRgCIAEoCRIOCgZyZWFzb24YAyABKAkSEgoKb2xkZXJfY29weRgEIAEoCCIPCg1GZW5jZVJlc3BvbnNlImEKDlJlY292ZXJSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRINCgVub25jZRgCIAEoCRIVCg1sYXN0X2xvZ190ZXJtGAMgASgEEhYKDmxhc3RfbG9nX2luZGV4GAQgASgEIiAKD1JlY292ZXJSZXNwb25zZRINCgVlcG9jaBgBIAEoBCIzCg9TZXRBc2lkZVJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEg0KBW5vbmNlGAIgASgJIiIKEFNldEFzaWRlUmVzcG9uc2USDgoGZm9sZGVyGAEgASgJIhUKE0xpc3RTZXRBc2lkZVJlcXVlc3QiVQoUTGlzdFNldEFzaWRlUmVzcG9uc2USEQoJdm9sdW1lX2lkGAEgASgJEioKB2ZvbGRlcnMYAiADKAsyGS5yZWNrb24udjEuU2V0QXNpZGVGb2xkZXIiLQoOU2V0QXNpZGVGb2xkZXISDAoEbmFtZRgBIAEoCRINCgVieXRlcxgCIAEoBCI4ChVEZWxldGVTZXRBc2lkZVJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEgwKBG5hbWUYAiABKAkiJwoWRGVsZXRlU2V0QXNpZGVSZXNwb25zZRINCgVieXRlcxgBIAEoBCJXCgxIb2xkc1JlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIQCghsb2dfdGVybRgCIAEoBBIRCglsb2dfaW5kZXgYAyABKAQSDgoGZGlnZXN0GAQgASgMIh4KDUhvbGRzUmVzcG9uc2USDQoFaG9sZHMYASABKAgiEQoPSG9sZGluZ3NSZXF1ZXN0ImkKEEhvbGRpbmdzUmVzcG9uc2USFQoNbGFzdF9sb2dfdGVybRgBIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgCIAEoBBIVCg1uZXh0X3Bvc2l0aW9uGAMgASgEEg8KB2xhc3RfdXMYBCABKAQqZgoEUm9sZRIUChBST0xFX1VOU1BFQ0lGSUVEEAASEAoMUk9MRV9MRUFSTkVSEAESEQoNUk9MRV9GT0xMT1dFUhACEhIKDlJPTEVfQ0FORElEQVRFEAMSDwoLUk9MRV9MRUFERVIQBDL8EAoHQ2x1c3RlchJgCgpJbml0aWFsaXNlEhwucmVja29uLnYxLkluaXRpYWxpc2VSZXF1ZXN0Gh0ucmVja29uLnYxLkluaXRpYWxpc2VSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEloKCEFjdGl2YXRlEhoucmVja29uLnYxLkFjdGl2YXRlUmVxdWVzdBobLnJlY2tvbi52MS5BY3RpdmF0ZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESTgoESm9pbhIWLnJlY2tvbi52MS5Kb2luUmVxdWVzdBoXLnJlY2tvbi52MS5Kb2luUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJlCg5BbGxvY2F0ZU5vZGVJZBIgLnJlY2tvbi52MS5BbGxvY2F0ZU5vZGVJZFJlcXVlc3QaIS5yZWNrb24udjEuQWxsb2NhdGVOb2RlSWRSZXNwb25zZSIOsoUcBm1lbWJlcriFHAESTwoGU3RhdHVzEhgucmVja29uLnYxLlN0YXR1c1JlcXVlc3QaGS5yZWNrb24udjEuU3RhdHVzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSVQoIRGlzY292ZXISGi5yZWNrb24udjEuRGlzY292ZXJSZXF1ZXN0GhsucmVja29uLnYxLkRpc2NvdmVyUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSXgoLTWVtb3J5U3RhdHMSHS5yZWNrb24udjEuTWVtb3J5U3RhdHNSZXF1ZXN0Gh4ucmVja29uLnYxLk1lbW9yeVN0YXRzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSXgoLQ2hlY2tNZW1vcnkSHS5yZWNrb24udjEuQ2hlY2tNZW1vcnlSZXF1ZXN0Gh4ucmVja29uLnYxLkNoZWNrTWVtb3J5UmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSYwoLU2V0TG9nTGV2ZWwSHS5yZWNrb24udjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh4ucmVja29uLnYxLlNldExvZ0xldmVsUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJSCgdNZW1iZXJzEhkucmVja29uLnYxLk1lbWJlcnNSZXF1ZXN0GhoucmVja29uLnYxLk1lbWJlcnNSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJgCgpBZGRMZWFybmVyEhwucmVja29uLnYxLkFkZExlYXJuZXJSZXF1ZXN0Gh0ucmVja29uLnYxLk1lbWJlcnNoaXBSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEloKB1Byb21vdGUSGS5yZWNrb24udjEuUHJvbW90ZVJlcXVlc3QaHS5yZWNrb24udjEuTWVtYmVyc2hpcFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESWAoGUmVtb3ZlEhgucmVja29uLnYxLlJlbW92ZVJlcXVlc3QaHS5yZWNrb24udjEuTWVtYmVyc2hpcFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESbAoOVHJhbnNmZXJMZWFkZXISIC5yZWNrb24udjEuVHJhbnNmZXJMZWFkZXJSZXF1ZXN0GiEucmVja29uLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJ1ChFSYWlzZUZlYXR1cmVMZXZlbBIjLnJlY2tvbi52MS5SYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QaJC5yZWNrb24udjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEmAKCkNoZWNrcG9pbnQSHC5yZWNrb24udjEuQ2hlY2twb2ludFJlcXVlc3QaHS5yZWNrb24udjEuQ2hlY2twb2ludFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESUQoFRmVuY2USFy5yZWNrb24udjEuRmVuY2VSZXF1ZXN0GhgucmVja29uLnYxLkZlbmNlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJXCgdSZWNvdmVyEhkucmVja29uLnYxLlJlY292ZXJSZXF1ZXN0GhoucmVja29uLnYxLlJlY292ZXJSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEloKCFNldEFzaWRlEhoucmVja29uLnYxLlNldEFzaWRlUmVxdWVzdBobLnJlY2tvbi52MS5TZXRBc2lkZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESYQoMTGlzdFNldEFzaWRlEh4ucmVja29uLnYxLkxpc3RTZXRBc2lkZVJlcXVlc3QaHy5yZWNrb24udjEuTGlzdFNldEFzaWRlUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSbAoORGVsZXRlU2V0QXNpZGUSIC5yZWNrb24udjEuRGVsZXRlU2V0QXNpZGVSZXF1ZXN0GiEucmVja29uLnYxLkRlbGV0ZVNldEFzaWRlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJMCgVIb2xkcxIXLnJlY2tvbi52MS5Ib2xkc1JlcXVlc3QaGC5yZWNrb24udjEuSG9sZHNSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJVCghIb2xkaW5ncxIaLnJlY2tvbi52MS5Ib2xkaW5nc1JlcXVlc3QaGy5yZWNrb24udjEuSG9sZGluZ3NSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZEI+Cg1kZXYucmVja29uLnYxQgxDbHVzdGVyUHJvdG9QAVodcmVja29uLmRldi9yZWNrb24vdjE7cmVja29udjFiBnByb3RvMw", [file_reckon_v1_memory, file_reckon_v1_rights]);
+  fileDesc("ChdyZWNrb24vdjEvY2x1c3Rlci5wcm90bxIJcmVja29uLnYxInoKEUluaXRpYWxpc2VSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJdm9sdW1lX2lkGAIgASgJEhQKDHBlZXJfYWRkcmVzcxgDIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgEIAEoCRIQCghhY3RpdmF0ZRgFIAEoCCI5ChJJbml0aWFsaXNlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJIiUKD0FjdGl2YXRlUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgJIhIKEEFjdGl2YXRlUmVzcG9uc2UiRQoLSm9pblJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkSDwoHbWVtYmVycxgDIAMoCSIfCgxKb2luUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBCI+ChVBbGxvY2F0ZU5vZGVJZFJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkiOAoWQWxsb2NhdGVOb2RlSWRSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEg0KBWVwb2NoGAIgASgEIg8KDVN0YXR1c1JlcXVlc3Qi2AgKDlN0YXR1c1Jlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHcG9kX3VpZBgFIAEoCRIQCghwb2RfbmFtZRgGIAEoCRIPCgd2ZXJzaW9uGAcgASgJEh0KBHJvbGUYCCABKA4yDy5yZWNrb24udjEuUm9sZRIMCgR0ZXJtGAkgASgEEhEKCWxlYWRlcl9pZBgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIOCgZldmVudHMYDiABKAQSDwoHc3RyZWFtcxgPIAEoBBIRCglhY3RpdmF0ZWQYECABKAgSDQoFcmVhZHkYESABKAgSKQoKbWVtYmVyc2hpcBgSIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhYKDmNsaWVudF9hZGRyZXNzGBMgASgJEhQKDHBlZXJfYWRkcmVzcxgUIAEoCRIzCgVieXRlcxgVIAMoCzIkLnJlY2tvbi52MS5TdGF0dXNSZXNwb25zZS5CeXRlc0VudHJ5EhUKDXN0YXJ0X3RpbWVfdXMYFiABKAQSDAoEc2VhbBgXIAEoBBIXCg9zZWFsZWRfcG9zaXRpb24YGCABKAQSDgoGZGlnZXN0GBkgASgJEhQKDGZlbmNlZF9maWxlcxgaIAMoCRIeCgVzZWFscxgbIAMoCzIPLnJlY2tvbi52MS5TZWFsEhYKDmZvcm1hdF92ZXJzaW9uGBwgASgNEhUKDWxhc3RfbG9nX3Rlcm0YHyABKAQSFQoNbmV4dF9wb3NpdGlvbhggIAEoBBIPCgdsYXN0X3VzGCEgASgEEioKBWZlbmNlGCIgASgLMhYucmVja29uLnYxLkZlbmNlU3RhdHVzSACIAQESMAoIcmVjb3ZlcnkYIyABKAsyGS5yZWNrb24udjEuUmVjb3ZlcnlTdGF0dXNIAYgBARISCgpoZWxkX2luZGV4GCQgASgEEhUKDWZlYXR1cmVfbGV2ZWwYJSABKA0SGQoRZmVhdHVyZV9sZXZlbF9tYXgYJiABKA0SLwoLYXBwZW5kX3Jvb20YKCABKAsyFS5yZWNrb24udjEuQXBwZW5kUm9vbUgCiAEBEjAKCHNlY3VyaXR5GCkgASgLMhkucmVja29uLnYxLlNlY3VyaXR5U3RhdHVzSAOIAQESJAoFc3RhbGwYKiABKAsyEC5yZWNrb24udjEuU3RhbGxIBIgBARosCgpCeXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAFCCAoGX2ZlbmNlQgsKCV9yZWNvdmVyeUIOCgxfYXBwZW5kX3Jvb21CCwoJX3NlY3VyaXR5QggKBl9zdGFsbCI+CgVTdGFsbBIkCgVjYXVzZRgBIAEoDjIVLnJlY2tvbi52MS5TdGFsbENhdXNlEg8KB21lc3NhZ2UYAiABKAkiJwoVUmVwb3J0TWFqb3JpdHlSZXF1ZXN0Eg4KBnNlcnZlcxgBIAEoCCIYChZSZXBvcnRNYWpvcml0eVJlc3BvbnNlIoIBCg5TZWN1cml0eVN0YXR1cxIOCgZkaWdlc3QYASABKAkSDQoFZXJyb3IYAiABKAkSHQoVY2VydGlmaWNhdGVfZXhwaXJ5X3VzGAMgASgEEhkKEXBsYWluX2Nvbm5lY3Rpb25zGAQgASgEEhcKD2Fub255bW91c19jYWxscxgFIAEoBCIyCgpBcHBlbmRSb29tEgwKBGZ1bGwYASABKAkSFgoOZnVsbF9mb2xsb3dlcnMYAiADKAQinQEKC0ZlbmNlU3RhdHVzEg0KBW5vbmNlGAEgASgJEg4KBnJlYXNvbhgCIAEoCRINCgVhdF91cxgDIAEoBBIXCg9sYXN0X2dyb3VwX3Rlcm0YBCABKAQSGAoQbGFzdF9ncm91cF9pbmRleBgFIAEoBBIZChFsYXN0X2dyb3VwX2RpZ2VzdBgHIAEoDBISCgpvbGRlcl9jb3B5GAYgASgIIogBCg5SZWNvdmVyeVN0YXR1cxINCgVub25jZRgBIAEoCRISCgpmcm9tX2Vwb2NoGAIgASgEEhUKDWxhc3RfbG9nX3Rlcm0YAyABKAQSFgoObGFzdF9sb2dfaW5kZXgYBCABKAQSFQoNbmV4dF9wb3NpdGlvbhgFIAEoBBINCgVhdF91cxgGIAEoBCI2CgRTZWFsEgwKBHNlYWwYASABKAQSEAoIcG9zaXRpb24YAiABKAQSDgoGZGlnZXN0GAMgASgJIhEKD0Rpc2NvdmVyUmVxdWVzdCI4ChBEaXNjb3ZlclJlc3BvbnNlEgwKBG1vZGUYASABKAkSFgoOcGVlcl9hZGRyZXNzZXMYAiADKAkiEAoOTWVtYmVyc1JlcXVlc3QiZAoKTWVtYmVyc2hpcBIQCghsb2dfdGVybRgBIAEoBBIRCglsb2dfaW5kZXgYAiABKAQSIgoHbWVtYmVycxgDIAMoCzIRLnJlY2tvbi52MS5NZW1iZXISDQoFam9pbnQYBCABKAgiowIKBk1lbWJlchIPCgdub2RlX2lkGAEgASgEEg0KBXZvdGVyGAIgASgIEg4KBmxlYWRlchgDIAEoCBIUCgxwZWVyX2FkZHJlc3MYBCABKAkSFgoOY2xpZW50X2FkZHJlc3MYBSABKAkSDAoEbmFtZRgGIAEoCRIRCgl2b2x1bWVfaWQYByABKAkSGgoNbWF0Y2hlZF9pbmRleBgIIAEoBEgAiAEBEhYKCWxhZ19ieXRlcxgJIAEoBEgBiAEBEhwKD2xhc3RfYWNrX2FnZV9tcxgKIAEoBEgCiAEBEhQKDHJlYWRfcmVwbGljYRgLIAEoCEIQCg5fbWF0Y2hlZF9pbmRleEIMCgpfbGFnX2J5dGVzQhIKEF9sYXN0X2Fja19hZ2VfbXMicQoPTWVtYmVyc1Jlc3BvbnNlEikKCm1lbWJlcnNoaXAYASABKAsyFS5yZWNrb24udjEuTWVtYmVyc2hpcBIRCglsZWFkZXJfaWQYAiABKAQSDAoEdGVybRgDIAEoBBISCgpjbHVzdGVyX2lkGAQgASgJIjYKD01lbWJlcnNoaXBUb2tlbhIQCghsb2dfdGVybRgBIAEoBBIRCglsb2dfaW5kZXgYAiABKAQiwgEKEUFkZExlYXJuZXJSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSKAoEc2VlbhgCIAEoCzIaLnJlY2tvbi52MS5NZW1iZXJzaGlwVG9rZW4SFAoMcGVlcl9hZGRyZXNzGAMgASgJEhYKDmNsaWVudF9hZGRyZXNzGAQgASgJEgwKBG5hbWUYBSABKAkSEQoJdm9sdW1lX2lkGAYgASgJEg0KBWVwb2NoGAcgASgEEhQKDHJlYWRfcmVwbGljYRgIIAEoCCJLCg5Qcm9tb3RlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEEigKBHNlZW4YAiABKAsyGi5yZWNrb24udjEuTWVtYmVyc2hpcFRva2VuIkoKDVJlbW92ZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIoCgRzZWVuGAIgASgLMhoucmVja29uLnYxLk1lbWJlcnNoaXBUb2tlbiI/ChJNZW1iZXJzaGlwUmVzcG9uc2USKQoKbWVtYmVyc2hpcBgBIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwIisKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBISCgp0b19ub2RlX2lkGAEgASgEIjkKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USEQoJbGVhZGVyX2lkGAEgASgEEgwKBHRlcm0YAiABKAQiOAoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJEhMKC2R1cmF0aW9uX21zGAIgASgEIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiGgoYUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0IjIKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USFQoNZmVhdHVyZV9sZXZlbBgBIAEoDSIhChFDaGVja3BvaW50UmVxdWVzdBIMCgR3YWl0GAEgASgIIjsKEkNoZWNrcG9pbnRSZXNwb25zZRIMCgRzZWFsGAEgASgEEhcKD3NlYWxlZF9wb3NpdGlvbhgCIAEoBCJUCgxGZW5jZVJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEg0KBW5vbmNlGAIgASgJEg4KBnJlYXNvbhgDIAEoCRISCgpvbGRlcl9jb3B5GAQgASgIIg8KDUZlbmNlUmVzcG9uc2UiYQoOUmVjb3ZlclJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEg0KBW5vbmNlGAIgASgJEhUKDWxhc3RfbG9nX3Rlcm0YAyABKAQSFgoObGFzdF9sb2dfaW5kZXgYBCABKAQiIAoPUmVjb3ZlclJlc3BvbnNlEg0KBWVwb2NoGAEgASgEIjMKD1NldEFzaWRlUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDQoFbm9uY2UYAiABKAkiIgoQU2V0QXNpZGVSZXNwb25zZRIOCgZmb2xkZXIYASABKAkiFQoTTGlzdFNldEFzaWRlUmVxdWVzdCJVChRMaXN0U2V0QXNpZGVSZXNwb25zZRIRCgl2b2x1bWVfaWQYASABKAkSKgoHZm9sZGVycxgCIAMoCzIZLnJlY2tvbi52MS5TZXRBc2lkZUZvbGRlciItCg5TZXRBc2lkZUZvbGRlchIMCgRuYW1lGAEgASgJEg0KBWJ5dGVzGAIgASgEIjgKFURlbGV0ZVNldEFzaWRlUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDAoEbmFtZRgCIAEoCSInChZEZWxldGVTZXRBc2lkZVJlc3BvbnNlEg0KBWJ5dGVzGAEgASgEIlcKDEhvbGRzUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgJEhAKCGxvZ190ZXJtGAIgASgEEhEKCWxvZ19pbmRleBgDIAEoBBIOCgZkaWdlc3QYBCABKAwiHgoNSG9sZHNSZXNwb25zZRINCgVob2xkcxgBIAEoCCIRCg9Ib2xkaW5nc1JlcXVlc3QiaQoQSG9sZGluZ3NSZXNwb25zZRIVCg1sYXN0X2xvZ190ZXJtGAEgASgEEhYKDmxhc3RfbG9nX2luZGV4GAIgASgEEhUKDW5leHRfcG9zaXRpb24YAyABKAQSDwoHbGFzdF91cxgEIAEoBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIQCgxST0xFX0xFQVJORVIQARIRCg1ST0xFX0ZPTExPV0VSEAISEgoOUk9MRV9DQU5ESURBVEUQAxIPCgtST0xFX0xFQURFUhAEKqoBCgpTdGFsbENhdXNlEhsKF1NUQUxMX0NBVVNFX1VOU1BFQ0lGSUVEEAASGQoVU1RBTExfQ0FVU0VfTk9fUVVPUlVNEAESGQoVU1RBTExfQ0FVU0VfTk9fTEVBREVSEAISGgoWU1RBTExfQ0FVU0VfTk9fRU5UUklFUxADEhcKE1NUQUxMX0NBVVNFX1JFTU9WRUQQBBIUChBTVEFMTF9DQVVTRV9ESVNLEAUy5hEKB0NsdXN0ZXISYAoKSW5pdGlhbGlzZRIcLnJlY2tvbi52MS5Jbml0aWFsaXNlUmVxdWVzdBodLnJlY2tvbi52MS5Jbml0aWFsaXNlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJaCghBY3RpdmF0ZRIaLnJlY2tvbi52MS5BY3RpdmF0ZVJlcXVlc3QaGy5yZWNrb24udjEuQWN0aXZhdGVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEk4KBEpvaW4SFi5yZWNrb24udjEuSm9pblJlcXVlc3QaFy5yZWNrb24udjEuSm9pblJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESZQoOQWxsb2NhdGVOb2RlSWQSIC5yZWNrb24udjEuQWxsb2NhdGVOb2RlSWRSZXF1ZXN0GiEucmVja29uLnYxLkFsbG9jYXRlTm9kZUlkUmVzcG9uc2UiDrKFHAZtZW1iZXK4hRwBEk8KBlN0YXR1cxIYLnJlY2tvbi52MS5TdGF0dXNSZXF1ZXN0GhkucmVja29uLnYxLlN0YXR1c1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEmgKDlJlcG9ydE1ham9yaXR5EiAucmVja29uLnYxLlJlcG9ydE1ham9yaXR5UmVxdWVzdBohLnJlY2tvbi52MS5SZXBvcnRNYWpvcml0eVJlc3BvbnNlIhGyhRwNY2x1c3Rlci9hZG1pbhJVCghEaXNjb3ZlchIaLnJlY2tvbi52MS5EaXNjb3ZlclJlcXVlc3QaGy5yZWNrb24udjEuRGlzY292ZXJSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJeCgtNZW1vcnlTdGF0cxIdLnJlY2tvbi52MS5NZW1vcnlTdGF0c1JlcXVlc3QaHi5yZWNrb24udjEuTWVtb3J5U3RhdHNSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJeCgtDaGVja01lbW9yeRIdLnJlY2tvbi52MS5DaGVja01lbW9yeVJlcXVlc3QaHi5yZWNrb24udjEuQ2hlY2tNZW1vcnlSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJjCgtTZXRMb2dMZXZlbBIdLnJlY2tvbi52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHi5yZWNrb24udjEuU2V0TG9nTGV2ZWxSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBElIKB01lbWJlcnMSGS5yZWNrb24udjEuTWVtYmVyc1JlcXVlc3QaGi5yZWNrb24udjEuTWVtYmVyc1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEmAKCkFkZExlYXJuZXISHC5yZWNrb24udjEuQWRkTGVhcm5lclJlcXVlc3QaHS5yZWNrb24udjEuTWVtYmVyc2hpcFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESWgoHUHJvbW90ZRIZLnJlY2tvbi52MS5Qcm9tb3RlUmVxdWVzdBodLnJlY2tvbi52MS5NZW1iZXJzaGlwUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJYCgZSZW1vdmUSGC5yZWNrb24udjEuUmVtb3ZlUmVxdWVzdBodLnJlY2tvbi52MS5NZW1iZXJzaGlwUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJsCg5UcmFuc2ZlckxlYWRlchIgLnJlY2tvbi52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIS5yZWNrb24udjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEnUKEVJhaXNlRmVhdHVyZUxldmVsEiMucmVja29uLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBokLnJlY2tvbi52MS5SYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESYAoKQ2hlY2twb2ludBIcLnJlY2tvbi52MS5DaGVja3BvaW50UmVxdWVzdBodLnJlY2tvbi52MS5DaGVja3BvaW50UmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJRCgVGZW5jZRIXLnJlY2tvbi52MS5GZW5jZVJlcXVlc3QaGC5yZWNrb24udjEuRmVuY2VSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBElcKB1JlY292ZXISGS5yZWNrb24udjEuUmVjb3ZlclJlcXVlc3QaGi5yZWNrb24udjEuUmVjb3ZlclJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESWgoIU2V0QXNpZGUSGi5yZWNrb24udjEuU2V0QXNpZGVSZXF1ZXN0GhsucmVja29uLnYxLlNldEFzaWRlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJhCgxMaXN0U2V0QXNpZGUSHi5yZWNrb24udjEuTGlzdFNldEFzaWRlUmVxdWVzdBofLnJlY2tvbi52MS5MaXN0U2V0QXNpZGVSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJsCg5EZWxldGVTZXRBc2lkZRIgLnJlY2tvbi52MS5EZWxldGVTZXRBc2lkZVJlcXVlc3QaIS5yZWNrb24udjEuRGVsZXRlU2V0QXNpZGVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEkwKBUhvbGRzEhcucmVja29uLnYxLkhvbGRzUmVxdWVzdBoYLnJlY2tvbi52MS5Ib2xkc1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkElUKCEhvbGRpbmdzEhoucmVja29uLnYxLkhvbGRpbmdzUmVxdWVzdBobLnJlY2tvbi52MS5Ib2xkaW5nc1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkQj4KDWRldi5yZWNrb24udjFCDENsdXN0ZXJQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_memory, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.InitialiseRequest
@@ -320,7 +320,8 @@ export type StatusResponse = Message<"reckon.v1.StatusResponse"> & {
   activated: boolean;
 
   /**
-   * The node is a member of a store, is not fenced, and has caught up with the store since it started.
+   * The node is a member of a store, is not fenced, and has caught up with the store since it started. It is not
+   * stalled while other members serve.
    *
    * @generated from field: bool ready = 17;
    */
@@ -474,6 +475,13 @@ export type StatusResponse = Message<"reckon.v1.StatusResponse"> & {
    * @generated from field: optional reckon.v1.SecurityStatus security = 41;
    */
   security?: SecurityStatus | undefined;
+
+  /**
+   * Set while this member cannot advance. Nodes before version 0.2.4 never set it.
+   *
+   * @generated from field: optional reckon.v1.Stall stall = 42;
+   */
+  stall?: Stall | undefined;
 };
 
 /**
@@ -482,6 +490,64 @@ export type StatusResponse = Message<"reckon.v1.StatusResponse"> & {
  */
 export const StatusResponseSchema: GenMessage<StatusResponse> = /*@__PURE__*/
   messageDesc(file_reckon_v1_cluster, 9);
+
+/**
+ * Why a member cannot advance.
+ *
+ * @generated from message reckon.v1.Stall
+ */
+export type Stall = Message<"reckon.v1.Stall"> & {
+  /**
+   * @generated from field: reckon.v1.StallCause cause = 1;
+   */
+  cause: StallCause;
+
+  /**
+   * The cause in words.
+   *
+   * @generated from field: string message = 2;
+   */
+  message: string;
+};
+
+/**
+ * Describes the message reckon.v1.Stall.
+ * Use `create(StallSchema)` to create a new message.
+ */
+export const StallSchema: GenMessage<Stall> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_cluster, 10);
+
+/**
+ * @generated from message reckon.v1.ReportMajorityRequest
+ */
+export type ReportMajorityRequest = Message<"reckon.v1.ReportMajorityRequest"> & {
+  /**
+   * Whether a leader has just confirmed its quorum to the caller.
+   *
+   * @generated from field: bool serves = 1;
+   */
+  serves: boolean;
+};
+
+/**
+ * Describes the message reckon.v1.ReportMajorityRequest.
+ * Use `create(ReportMajorityRequestSchema)` to create a new message.
+ */
+export const ReportMajorityRequestSchema: GenMessage<ReportMajorityRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_cluster, 11);
+
+/**
+ * @generated from message reckon.v1.ReportMajorityResponse
+ */
+export type ReportMajorityResponse = Message<"reckon.v1.ReportMajorityResponse"> & {
+};
+
+/**
+ * Describes the message reckon.v1.ReportMajorityResponse.
+ * Use `create(ReportMajorityResponseSchema)` to create a new message.
+ */
+export const ReportMajorityResponseSchema: GenMessage<ReportMajorityResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_cluster, 12);
 
 /**
  * The security files that a node uses, and its clients without TLS or credentials.
@@ -530,7 +596,7 @@ export type SecurityStatus = Message<"reckon.v1.SecurityStatus"> & {
  * Use `create(SecurityStatusSchema)` to create a new message.
  */
 export const SecurityStatusSchema: GenMessage<SecurityStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 10);
+  messageDesc(file_reckon_v1_cluster, 13);
 
 /**
  * Whether a member has enough free memory and disk space for appends.
@@ -558,7 +624,7 @@ export type AppendRoom = Message<"reckon.v1.AppendRoom"> & {
  * Use `create(AppendRoomSchema)` to create a new message.
  */
 export const AppendRoomSchema: GenMessage<AppendRoom> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 11);
+  messageDesc(file_reckon_v1_cluster, 14);
 
 /**
  * The fence of a member.
@@ -618,7 +684,7 @@ export type FenceStatus = Message<"reckon.v1.FenceStatus"> & {
  * Use `create(FenceStatusSchema)` to create a new message.
  */
 export const FenceStatusSchema: GenMessage<FenceStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 12);
+  messageDesc(file_reckon_v1_cluster, 15);
 
 /**
  * Describes how a store continued after the loss of its quorum.
@@ -672,7 +738,7 @@ export type RecoveryStatus = Message<"reckon.v1.RecoveryStatus"> & {
  * Use `create(RecoveryStatusSchema)` to create a new message.
  */
 export const RecoveryStatusSchema: GenMessage<RecoveryStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 13);
+  messageDesc(file_reckon_v1_cluster, 16);
 
 /**
  * One seal of a replica.
@@ -707,7 +773,7 @@ export type Seal = Message<"reckon.v1.Seal"> & {
  * Use `create(SealSchema)` to create a new message.
  */
 export const SealSchema: GenMessage<Seal> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 14);
+  messageDesc(file_reckon_v1_cluster, 17);
 
 /**
  * @generated from message reckon.v1.DiscoverRequest
@@ -720,7 +786,7 @@ export type DiscoverRequest = Message<"reckon.v1.DiscoverRequest"> & {
  * Use `create(DiscoverRequestSchema)` to create a new message.
  */
 export const DiscoverRequestSchema: GenMessage<DiscoverRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 15);
+  messageDesc(file_reckon_v1_cluster, 18);
 
 /**
  * @generated from message reckon.v1.DiscoverResponse
@@ -746,7 +812,7 @@ export type DiscoverResponse = Message<"reckon.v1.DiscoverResponse"> & {
  * Use `create(DiscoverResponseSchema)` to create a new message.
  */
 export const DiscoverResponseSchema: GenMessage<DiscoverResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 16);
+  messageDesc(file_reckon_v1_cluster, 19);
 
 /**
  * @generated from message reckon.v1.MembersRequest
@@ -759,7 +825,7 @@ export type MembersRequest = Message<"reckon.v1.MembersRequest"> & {
  * Use `create(MembersRequestSchema)` to create a new message.
  */
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 17);
+  messageDesc(file_reckon_v1_cluster, 20);
 
 /**
  * @generated from message reckon.v1.Membership
@@ -796,7 +862,7 @@ export type Membership = Message<"reckon.v1.Membership"> & {
  * Use `create(MembershipSchema)` to create a new message.
  */
 export const MembershipSchema: GenMessage<Membership> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 18);
+  messageDesc(file_reckon_v1_cluster, 21);
 
 /**
  * @generated from message reckon.v1.Member
@@ -871,7 +937,7 @@ export type Member = Message<"reckon.v1.Member"> & {
  * Use `create(MemberSchema)` to create a new message.
  */
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 19);
+  messageDesc(file_reckon_v1_cluster, 22);
 
 /**
  * @generated from message reckon.v1.MembersResponse
@@ -903,7 +969,7 @@ export type MembersResponse = Message<"reckon.v1.MembersResponse"> & {
  * Use `create(MembersResponseSchema)` to create a new message.
  */
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 20);
+  messageDesc(file_reckon_v1_cluster, 23);
 
 /**
  * The membership on which the caller based a change. If another membership is committed, the change is refused with
@@ -928,7 +994,7 @@ export type MembershipToken = Message<"reckon.v1.MembershipToken"> & {
  * Use `create(MembershipTokenSchema)` to create a new message.
  */
 export const MembershipTokenSchema: GenMessage<MembershipToken> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 21);
+  messageDesc(file_reckon_v1_cluster, 24);
 
 /**
  * @generated from message reckon.v1.AddLearnerRequest
@@ -985,7 +1051,7 @@ export type AddLearnerRequest = Message<"reckon.v1.AddLearnerRequest"> & {
  * Use `create(AddLearnerRequestSchema)` to create a new message.
  */
 export const AddLearnerRequestSchema: GenMessage<AddLearnerRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 22);
+  messageDesc(file_reckon_v1_cluster, 25);
 
 /**
  * @generated from message reckon.v1.PromoteRequest
@@ -1007,7 +1073,7 @@ export type PromoteRequest = Message<"reckon.v1.PromoteRequest"> & {
  * Use `create(PromoteRequestSchema)` to create a new message.
  */
 export const PromoteRequestSchema: GenMessage<PromoteRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 23);
+  messageDesc(file_reckon_v1_cluster, 26);
 
 /**
  * @generated from message reckon.v1.RemoveRequest
@@ -1029,7 +1095,7 @@ export type RemoveRequest = Message<"reckon.v1.RemoveRequest"> & {
  * Use `create(RemoveRequestSchema)` to create a new message.
  */
 export const RemoveRequestSchema: GenMessage<RemoveRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 24);
+  messageDesc(file_reckon_v1_cluster, 27);
 
 /**
  * @generated from message reckon.v1.MembershipResponse
@@ -1046,7 +1112,7 @@ export type MembershipResponse = Message<"reckon.v1.MembershipResponse"> & {
  * Use `create(MembershipResponseSchema)` to create a new message.
  */
 export const MembershipResponseSchema: GenMessage<MembershipResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 25);
+  messageDesc(file_reckon_v1_cluster, 28);
 
 /**
  * @generated from message reckon.v1.TransferLeaderRequest
@@ -1065,7 +1131,7 @@ export type TransferLeaderRequest = Message<"reckon.v1.TransferLeaderRequest"> &
  * Use `create(TransferLeaderRequestSchema)` to create a new message.
  */
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 26);
+  messageDesc(file_reckon_v1_cluster, 29);
 
 /**
  * @generated from message reckon.v1.TransferLeaderResponse
@@ -1087,7 +1153,7 @@ export type TransferLeaderResponse = Message<"reckon.v1.TransferLeaderResponse">
  * Use `create(TransferLeaderResponseSchema)` to create a new message.
  */
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 27);
+  messageDesc(file_reckon_v1_cluster, 30);
 
 /**
  * @generated from message reckon.v1.SetLogLevelRequest
@@ -1113,7 +1179,7 @@ export type SetLogLevelRequest = Message<"reckon.v1.SetLogLevelRequest"> & {
  * Use `create(SetLogLevelRequestSchema)` to create a new message.
  */
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 28);
+  messageDesc(file_reckon_v1_cluster, 31);
 
 /**
  * @generated from message reckon.v1.SetLogLevelResponse
@@ -1132,7 +1198,7 @@ export type SetLogLevelResponse = Message<"reckon.v1.SetLogLevelResponse"> & {
  * Use `create(SetLogLevelResponseSchema)` to create a new message.
  */
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 29);
+  messageDesc(file_reckon_v1_cluster, 32);
 
 /**
  * @generated from message reckon.v1.RaiseFeatureLevelRequest
@@ -1145,7 +1211,7 @@ export type RaiseFeatureLevelRequest = Message<"reckon.v1.RaiseFeatureLevelReque
  * Use `create(RaiseFeatureLevelRequestSchema)` to create a new message.
  */
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 30);
+  messageDesc(file_reckon_v1_cluster, 33);
 
 /**
  * @generated from message reckon.v1.RaiseFeatureLevelResponse
@@ -1164,7 +1230,7 @@ export type RaiseFeatureLevelResponse = Message<"reckon.v1.RaiseFeatureLevelResp
  * Use `create(RaiseFeatureLevelResponseSchema)` to create a new message.
  */
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 31);
+  messageDesc(file_reckon_v1_cluster, 34);
 
 /**
  * @generated from message reckon.v1.CheckpointRequest
@@ -1184,7 +1250,7 @@ export type CheckpointRequest = Message<"reckon.v1.CheckpointRequest"> & {
  * Use `create(CheckpointRequestSchema)` to create a new message.
  */
 export const CheckpointRequestSchema: GenMessage<CheckpointRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 32);
+  messageDesc(file_reckon_v1_cluster, 35);
 
 /**
  * @generated from message reckon.v1.CheckpointResponse
@@ -1210,7 +1276,7 @@ export type CheckpointResponse = Message<"reckon.v1.CheckpointResponse"> & {
  * Use `create(CheckpointResponseSchema)` to create a new message.
  */
 export const CheckpointResponseSchema: GenMessage<CheckpointResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 33);
+  messageDesc(file_reckon_v1_cluster, 36);
 
 /**
  * @generated from message reckon.v1.FenceRequest
@@ -1250,7 +1316,7 @@ export type FenceRequest = Message<"reckon.v1.FenceRequest"> & {
  * Use `create(FenceRequestSchema)` to create a new message.
  */
 export const FenceRequestSchema: GenMessage<FenceRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 34);
+  messageDesc(file_reckon_v1_cluster, 37);
 
 /**
  * @generated from message reckon.v1.FenceResponse
@@ -1263,7 +1329,7 @@ export type FenceResponse = Message<"reckon.v1.FenceResponse"> & {
  * Use `create(FenceResponseSchema)` to create a new message.
  */
 export const FenceResponseSchema: GenMessage<FenceResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 35);
+  messageDesc(file_reckon_v1_cluster, 38);
 
 /**
  * @generated from message reckon.v1.RecoverRequest
@@ -1301,7 +1367,7 @@ export type RecoverRequest = Message<"reckon.v1.RecoverRequest"> & {
  * Use `create(RecoverRequestSchema)` to create a new message.
  */
 export const RecoverRequestSchema: GenMessage<RecoverRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 36);
+  messageDesc(file_reckon_v1_cluster, 39);
 
 /**
  * @generated from message reckon.v1.RecoverResponse
@@ -1320,7 +1386,7 @@ export type RecoverResponse = Message<"reckon.v1.RecoverResponse"> & {
  * Use `create(RecoverResponseSchema)` to create a new message.
  */
 export const RecoverResponseSchema: GenMessage<RecoverResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 37);
+  messageDesc(file_reckon_v1_cluster, 40);
 
 /**
  * @generated from message reckon.v1.SetAsideRequest
@@ -1346,7 +1412,7 @@ export type SetAsideRequest = Message<"reckon.v1.SetAsideRequest"> & {
  * Use `create(SetAsideRequestSchema)` to create a new message.
  */
 export const SetAsideRequestSchema: GenMessage<SetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 38);
+  messageDesc(file_reckon_v1_cluster, 41);
 
 /**
  * @generated from message reckon.v1.SetAsideResponse
@@ -1365,7 +1431,7 @@ export type SetAsideResponse = Message<"reckon.v1.SetAsideResponse"> & {
  * Use `create(SetAsideResponseSchema)` to create a new message.
  */
 export const SetAsideResponseSchema: GenMessage<SetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 39);
+  messageDesc(file_reckon_v1_cluster, 42);
 
 /**
  * @generated from message reckon.v1.ListSetAsideRequest
@@ -1378,7 +1444,7 @@ export type ListSetAsideRequest = Message<"reckon.v1.ListSetAsideRequest"> & {
  * Use `create(ListSetAsideRequestSchema)` to create a new message.
  */
 export const ListSetAsideRequestSchema: GenMessage<ListSetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 40);
+  messageDesc(file_reckon_v1_cluster, 43);
 
 /**
  * @generated from message reckon.v1.ListSetAsideResponse
@@ -1402,7 +1468,7 @@ export type ListSetAsideResponse = Message<"reckon.v1.ListSetAsideResponse"> & {
  * Use `create(ListSetAsideResponseSchema)` to create a new message.
  */
 export const ListSetAsideResponseSchema: GenMessage<ListSetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 41);
+  messageDesc(file_reckon_v1_cluster, 44);
 
 /**
  * @generated from message reckon.v1.SetAsideFolder
@@ -1426,7 +1492,7 @@ export type SetAsideFolder = Message<"reckon.v1.SetAsideFolder"> & {
  * Use `create(SetAsideFolderSchema)` to create a new message.
  */
 export const SetAsideFolderSchema: GenMessage<SetAsideFolder> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 42);
+  messageDesc(file_reckon_v1_cluster, 45);
 
 /**
  * @generated from message reckon.v1.DeleteSetAsideRequest
@@ -1450,7 +1516,7 @@ export type DeleteSetAsideRequest = Message<"reckon.v1.DeleteSetAsideRequest"> &
  * Use `create(DeleteSetAsideRequestSchema)` to create a new message.
  */
 export const DeleteSetAsideRequestSchema: GenMessage<DeleteSetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 43);
+  messageDesc(file_reckon_v1_cluster, 46);
 
 /**
  * @generated from message reckon.v1.DeleteSetAsideResponse
@@ -1469,7 +1535,7 @@ export type DeleteSetAsideResponse = Message<"reckon.v1.DeleteSetAsideResponse">
  * Use `create(DeleteSetAsideResponseSchema)` to create a new message.
  */
 export const DeleteSetAsideResponseSchema: GenMessage<DeleteSetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 44);
+  messageDesc(file_reckon_v1_cluster, 47);
 
 /**
  * @generated from message reckon.v1.HoldsRequest
@@ -1504,7 +1570,7 @@ export type HoldsRequest = Message<"reckon.v1.HoldsRequest"> & {
  * Use `create(HoldsRequestSchema)` to create a new message.
  */
 export const HoldsRequestSchema: GenMessage<HoldsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 45);
+  messageDesc(file_reckon_v1_cluster, 48);
 
 /**
  * @generated from message reckon.v1.HoldsResponse
@@ -1523,7 +1589,7 @@ export type HoldsResponse = Message<"reckon.v1.HoldsResponse"> & {
  * Use `create(HoldsResponseSchema)` to create a new message.
  */
 export const HoldsResponseSchema: GenMessage<HoldsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 46);
+  messageDesc(file_reckon_v1_cluster, 49);
 
 /**
  * @generated from message reckon.v1.HoldingsRequest
@@ -1536,7 +1602,7 @@ export type HoldingsRequest = Message<"reckon.v1.HoldingsRequest"> & {
  * Use `create(HoldingsRequestSchema)` to create a new message.
  */
 export const HoldingsRequestSchema: GenMessage<HoldingsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 47);
+  messageDesc(file_reckon_v1_cluster, 50);
 
 /**
  * @generated from message reckon.v1.HoldingsResponse
@@ -1572,7 +1638,7 @@ export type HoldingsResponse = Message<"reckon.v1.HoldingsResponse"> & {
  * Use `create(HoldingsResponseSchema)` to create a new message.
  */
 export const HoldingsResponseSchema: GenMessage<HoldingsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 48);
+  messageDesc(file_reckon_v1_cluster, 51);
 
 /**
  * @generated from enum reckon.v1.Role
@@ -1611,6 +1677,57 @@ export enum Role {
  */
 export const RoleSchema: GenEnum<Role> = /*@__PURE__*/
   enumDesc(file_reckon_v1_cluster, 0);
+
+/**
+ * @generated from enum reckon.v1.StallCause
+ */
+export enum StallCause {
+  /**
+   * @generated from enum value: STALL_CAUSE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * the member was elected, but too few voters answer it
+   *
+   * @generated from enum value: STALL_CAUSE_NO_QUORUM = 1;
+   */
+  NO_QUORUM = 1,
+
+  /**
+   * no leader reaches the member, or the member reaches no leader
+   *
+   * @generated from enum value: STALL_CAUSE_NO_LEADER = 2;
+   */
+  NO_LEADER = 2,
+
+  /**
+   * the leader commits log entries that the member does not receive or accept
+   *
+   * @generated from enum value: STALL_CAUSE_NO_ENTRIES = 3;
+   */
+  NO_ENTRIES = 3,
+
+  /**
+   * the membership of the leader does not contain the member
+   *
+   * @generated from enum value: STALL_CAUSE_REMOVED = 4;
+   */
+  REMOVED = 4,
+
+  /**
+   * an operation on the disk does not end
+   *
+   * @generated from enum value: STALL_CAUSE_DISK = 5;
+   */
+  DISK = 5,
+}
+
+/**
+ * Describes the enum reckon.v1.StallCause.
+ */
+export const StallCauseSchema: GenEnum<StallCause> = /*@__PURE__*/
+  enumDesc(file_reckon_v1_cluster, 1);
 
 /**
  * Forms a store, changes its membership, and describes its state. Any node accepts every call. A call that only the
@@ -1672,6 +1789,17 @@ export const Cluster: GenService<{
     methodKind: "unary";
     input: typeof StatusRequestSchema;
     output: typeof StatusResponseSchema;
+  },
+  /**
+   * Tells this member whether a majority of the voters serves. A member that reaches no other voter cannot find this
+   * out, and its readiness depends on it. The operator calls it. The report is valid for 30 s. Never forwarded.
+   *
+   * @generated from rpc reckon.v1.Cluster.ReportMajority
+   */
+  reportMajority: {
+    methodKind: "unary";
+    input: typeof ReportMajorityRequestSchema;
+    output: typeof ReportMajorityResponseSchema;
   },
   /**
    * Runs discovery and returns the peer addresses that this node finds. The addresses are not verified: another process
