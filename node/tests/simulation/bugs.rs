@@ -18,8 +18,8 @@
 //! | `page-cache-trusted` | a restarted log counts what a failed sync had lost | `nodes-live`, `all-is-delivered` |
 //! | `seal-refused` | followers at their memory limit also refuse the log entry that seals and frees memory | `serves-again` |
 //! | `leader-without-quorum-sends` | a leader without a quorum keeps sending heartbeats, which prevent an election | `appends-advance` |
-//! | `hanging-disk-ignored` | a node whose disk hangs keeps its leadership and its streams | `appends-advance`, `followers-advance` |
-//! | `streams-stay-open` | a node that cannot advance does not end its streams | `followers-advance`, `consumers-advance` |
+//! | `hanging-disk-ignored` | a node whose disk hangs keeps its leadership and its streams | `links-advance` |
+//! | `streams-stay-open` | a node that cannot advance does not end its streams | `followers-advance` |
 //! | `node-id-reused` | a node with an emptied volume keeps its old node id | `serves-again`, `linearizable`, `real-time-order`; in a debug build also `no-panic`, `nodes-live` |
 
 use std::str::FromStr;
