@@ -69,9 +69,11 @@ fn describe_member(member: &Member, status: &mut v1::StatusResponse) {
     }
     .into();
     status.term = metrics.current_term;
-    status.leader_id = metrics.current_leader.unwrap_or_default();
     let last = new_epoch::last_entry(member.store(), member.log());
     (status.last_log_term, status.last_log_index) = (last.term, last.index);
+    // A new leader can cut the log before the metrics show its term. The old one would take that for a stale volume.
+    let is_current = member.log().vote_term() <= metrics.current_term;
+    status.leader_id = metrics.current_leader.filter(|_| is_current).unwrap_or_default();
     status.committed_index =
         metrics.local_committed.as_ref().map(openraft::LogId::index).unwrap_or_default();
     status.applied_index =
