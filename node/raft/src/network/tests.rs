@@ -3,8 +3,10 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::future::BoxFuture;
+use reckon_base::environment::Dial;
 use reckon_base::offload::Offload;
 use reckon_engine::storage::Options;
+use tonic::transport::Endpoint;
 use uuid::Uuid;
 
 use super::*;
