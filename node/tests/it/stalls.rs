@@ -3,7 +3,10 @@
 use futures::{StreamExt as _, stream};
 use reckon_api::Reason;
 use reckon_api::v1::{self, StallCause};
-use reckon_testkit::{DEADLINE, NodeProcess, Store, append, eventually, reckon};
+use reckon_engine::storage::{Checkpoint, LogPosition};
+use reckon_log::entry;
+use reckon_log::types::{Entry, Payload};
+use reckon_testkit::{DEADLINE, NodeProcess, Store, append, envelope, eventually, reckon};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::{Status, Streaming};
@@ -116,4 +119,55 @@ async fn founder_takes_calls_once_it_is_ready() {
     let status = node.status().await.unwrap();
     assert!(status.activated && status.feature_level == status.feature_level_max, "{status:?}");
     node.streams().append(append("s", &Uuid::new_v4().to_string(), "1")).await.unwrap();
+}
+
+/// A leader offers such a checkpoint after the acknowledgements of the follower were lost. The test acts as the leader.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entries_behind_an_offered_checkpoint_are_applied() {
+    let mut store = Store::start(3);
+    let leader = store.at_newest_level().await;
+    let leader_id = store.nodes[leader].status().await.unwrap().node_id;
+    store.nodes.swap(0, (leader + 1) % 3);
+    let (node, others) = store.nodes.split_first_mut().unwrap();
+    node.write_checkpoint().await;
+    others.iter_mut().for_each(NodeProcess::kill);
+    let is_stalled = || async { node.status().await.ok().filter(|it| it.stall.is_some()) };
+    let own = eventually("no entry is in flight", is_stalled).await;
+    let (term, last, envelope) =
+        (own.term + 1, own.last_log_index, Some(envelope(leader_id, &own)));
+    let vote = Some(v1::Vote { term, node_id: leader_id, committed: true });
+
+    let blank = |index| {
+        entry::encode(&Entry { log_id: entry::log_id(term, index), payload: Payload::Blank })
+    };
+    let mut entries = v1::ReplicateRequest {
+        envelope: envelope.clone(),
+        vote,
+        prev_log_id: Some(v1::LogId { term: own.last_log_term, index: last }),
+        leader_commit: None,
+        entries: vec![blank(last + 1), blank(last + 2)],
+    };
+    node.peers().heartbeat(entries.clone()).await.unwrap();
+
+    let request = v1::GetCheckpointRequest { envelope: envelope.clone() };
+    let sealed = node.peers().get_checkpoint(request).await.unwrap().into_inner();
+    let sealed = Checkpoint::decode(&sealed.checkpoint).unwrap();
+    let applied = LogPosition { term, index: last + 1 };
+    let checkpoint = Checkpoint { seal: sealed.seal + 1, applied, ..sealed }.encode();
+    let sender_address = others[0].endpoint();
+    let offer = v1::InstallSnapshotRequest {
+        envelope,
+        vote,
+        checkpoint,
+        sender_address,
+        checkpoint_file: None,
+    };
+    let mut progress = node.peers().install_snapshot(offer).await.unwrap().into_inner();
+    while progress.message().await.unwrap().is_some() {}
+
+    entries.leader_commit = Some(v1::LogId { term, index: last + 2 });
+    node.peers().heartbeat(entries).await.unwrap();
+    let has_applied =
+        || async { node.status().await.ok().filter(|it| it.applied_index == last + 2) };
+    eventually("both entries are applied", has_applied).await;
 }
