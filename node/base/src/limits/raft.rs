@@ -72,6 +72,8 @@ pub const CONTACT_SILENCE_PERIODS: u32 = 5;
 pub const ASSUMED_MAJORITY_PERIODS: u32 = 7;
 /// Periods after which an operation on the disk hangs. Network disks pause for some seconds without a failure.
 pub const DISK_HANG_PERIODS: u32 = 10;
+/// The lowest rate of a disk that does not hang. A sync of sealed files also has the time for their bytes at this rate.
+pub const DISK_BYTES_PER_SECOND_MIN: u64 = 2 << 20;
 /// Periods for which a leader in turn sends and is muted, while voters answer it but acknowledge nothing.
 pub const MUTE_PHASE_PERIODS: u32 = 4;
 /// Time for which a report of the operator about the majority is valid. It covers a change of the operator's pod.

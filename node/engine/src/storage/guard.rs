@@ -12,6 +12,7 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use super::activity::{FileActivity, RunningWrites, VolumeActivity};
 use super::error::is_full;
 use super::volume::{Volume, VolumeFile};
 use crate::open_files;
@@ -35,6 +36,7 @@ pub struct Poison {
 pub(super) struct GuardedVolume {
     inner: Arc<dyn Volume>,
     poison: Arc<OnceLock<Poison>>,
+    activity: Arc<VolumeActivity>,
     /// Free space that new data must leave, in bytes; 0 for no reserve.
     reserved_bytes: u64,
 }
@@ -44,13 +46,14 @@ struct GuardedFile {
     inner: Arc<dyn VolumeFile>,
     path: String,
     poison: Arc<OnceLock<Poison>>,
+    activity: FileActivity,
     volume: Arc<dyn Volume>,
     reserved_bytes: u64,
 }
 
 impl GuardedVolume {
     pub fn new(inner: Arc<dyn Volume>) -> Self {
-        Self { inner, poison: Arc::default(), reserved_bytes: 0 }
+        Self { inner, poison: Arc::default(), activity: Arc::default(), reserved_bytes: 0 }
     }
 
     /// The same volume, with a reserve of `bytes` of free space.
@@ -63,11 +66,16 @@ impl GuardedVolume {
         self.poison.get()
     }
 
+    pub fn running_writes(&self) -> Option<RunningWrites> {
+        self.activity.running()
+    }
+
     fn guard_file(&self, path: &str, file: Arc<dyn VolumeFile>) -> Arc<dyn VolumeFile> {
         Arc::new(GuardedFile {
             inner: file,
             path: self.inner.name(path),
             poison: Arc::clone(&self.poison),
+            activity: self.activity.open_file(),
             volume: Arc::clone(&self.inner),
             reserved_bytes: self.reserved_bytes,
         })
@@ -92,7 +100,7 @@ fn stop_writes(
 impl Volume for GuardedVolume {
     fn create(&self, path: &str) -> io::Result<Arc<dyn VolumeFile>> {
         check_poison(&self.poison)?;
-        Ok(self.guard_file(path, self.inner.create(path)?))
+        Ok(self.guard_file(path, self.activity.count(|| self.inner.create(path))?))
     }
 
     fn open(&self, path: &str) -> io::Result<Arc<dyn VolumeFile>> {
@@ -105,7 +113,7 @@ impl Volume for GuardedVolume {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         check_poison(&self.poison)?;
-        self.inner.rename(from, to)
+        self.activity.count(|| self.inner.rename(from, to))
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
@@ -125,7 +133,7 @@ impl Volume for GuardedVolume {
 
     fn sync_folder(&self, path: &str) -> io::Result<()> {
         check_poison(&self.poison)?;
-        self.inner.sync_folder(path).map_err(|error| {
+        self.activity.count(|| self.inner.sync_folder(path)).map_err(|error| {
             // The folder could not be opened for lack of a file descriptor. Nothing was synced, so nothing is
             // lost.
             if open_files::none_left(&error) {
@@ -191,7 +199,8 @@ impl VolumeFile for GuardedFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         check_poison(&self.poison)?;
         self.check_free_space(bytes.len())?;
-        self.stop_writes_on_error(self.inner.write_at(offset, bytes))
+        let written = self.activity.count_write(bytes.len(), || self.inner.write_at(offset, bytes));
+        self.stop_writes_on_error(written)
     }
 
     fn set_bytes(&self, bytes: u64) -> io::Result<()> {
@@ -201,7 +210,7 @@ impl VolumeFile for GuardedFile {
 
     fn sync_data(&self) -> io::Result<()> {
         check_poison(&self.poison)?;
-        let synced = self.inner.sync_data();
+        let synced = self.activity.count_sync(|| self.inner.sync_data());
         synced.map_err(|error| stop_writes(&self.poison, &self.path, "synced", &error))
     }
 }

@@ -4,6 +4,7 @@
 //! This module does not depend on Raft, the network, the clock or the meaning of a stream's head: it handles
 //! bytes and positions.
 
+mod activity;
 mod aside;
 mod backend;
 mod block;
@@ -33,6 +34,7 @@ mod tests;
 pub mod volume;
 mod waiting;
 
+pub use activity::RunningWrites;
 pub use aside::{FOLDER as ASIDE_FOLDER, SetAside};
 pub use cache::BlockCache;
 pub use catalogue::{CatalogueError, FILE_NAME as CATALOGUE_FILE};

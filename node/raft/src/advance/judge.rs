@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use reckon_api::v1::StallCause;
 use reckon_base::limits;
+use reckon_engine::storage::RunningWrites;
 use tokio::time::Instant;
 
 use super::Stall;
@@ -19,6 +20,8 @@ pub struct Observation {
     pub committed_index: u64,
     /// For the log's writer, Raft's core and apply: a number that changes with their progress. `None`: no work waits.
     pub disk_work: [Option<u64>; 3],
+    /// The writes of seals and merges; `None`: none is running.
+    pub file_writes: Option<RunningWrites>,
     /// The result of the last poll of each other voter that is being polled.
     pub voters: Vec<Voter>,
     /// The voters that have answered a heartbeat in the last period, and whether each offers to lead.
@@ -87,6 +90,7 @@ pub struct Judge {
     answered_since: Option<Instant>,
     is_removed: bool,
     disk: [Wait; 3],
+    files: Wait,
     entries: Wait,
     unreachable_leader: Wait,
 }
@@ -109,6 +113,7 @@ impl Judge {
             answered_since: None,
             is_removed: false,
             disk: Default::default(),
+            files: Wait::default(),
             entries: Wait::default(),
             unreachable_leader: Wait::default(),
         }
@@ -118,8 +123,7 @@ impl Judge {
         let (period, leads) = (self.period, matches!(seen.contact, Contact::Leader { .. }));
         // No work can progress while the process does not run, so a long step counts as a short one.
         let step = (seen.now - std::mem::replace(&mut self.observed_at, seen.now)).min(period / 2);
-        let waits = self.disk.iter_mut().zip(seen.disk_work);
-        let disk_wait = waits.map(|(wait, work)| wait.update(work, step)).max().unwrap_or_default();
+        let disk_wait = self.update_disk(seen, step);
         let leader = seen.serving_leader();
         // Without acknowledgements the leader sends only an occasional checkpoint, which is no progress.
         let lagging_index = leader.and_then(|it| {
@@ -162,6 +166,17 @@ impl Judge {
             is_muted,
             polls_all: trouble >= if leads { period / 2 } else { period },
         }
+    }
+
+    /// Returns the longest time for which work has waited for the disk. A sync of large files has more time.
+    fn update_disk(&mut self, seen: &Observation, step: Duration) -> Duration {
+        let bytes = seen.file_writes.map_or(0, |it| it.unsynced_bytes);
+        let transfer = Duration::from_secs(bytes / limits::DISK_BYTES_PER_SECOND_MIN);
+        let files = self.files.update(seen.file_writes.map(|it| it.ended), step);
+        let waits = self.disk.iter_mut().zip(seen.disk_work);
+        waits
+            .map(|(wait, work)| wait.update(work, step))
+            .fold(files.saturating_sub(transfer), Duration::max)
     }
 
     /// Returns the time since the last contact. A follower needs it in both directions, because it forwards requests.

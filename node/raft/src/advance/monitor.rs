@@ -88,6 +88,7 @@ fn observe(
         quorum: metrics.membership_config.voter_ids().count() / 2 + 1,
         committed_index,
         disk_work,
+        file_writes: member.store().running_writes(),
         voters,
         majority_report: *advance.majority_report.lock(),
     }

@@ -30,6 +30,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 use uuid::Uuid;
 
+use super::activity::RunningWrites;
 use super::aside::{self, SetAside};
 use super::catalogue::{Catalogue, CatalogueError, FILE_NAME};
 use super::checkpoint::{Checkpoint, FileMeta};
@@ -352,6 +353,11 @@ impl Store {
     /// Why writing has stopped, after a failed sync or write. The node must then stop.
     pub fn poison(&self) -> Option<Poison> {
         self.shared.volume.poison().cloned()
+    }
+
+    /// The progress of writes and syncs; `None`: none is running. Never waits.
+    pub fn running_writes(&self) -> Option<RunningWrites> {
+        self.shared.volume.running_writes()
     }
 
     /// Stops the store: long operations end early with [`StoreError::Stopped`].

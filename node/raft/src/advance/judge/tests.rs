@@ -29,6 +29,7 @@ fn healthy(now: Instant) -> Observation {
         quorum: 2,
         committed_index: 9,
         disk_work: [None; 3],
+        file_writes: None,
         voters: vec![Voter::Answers(leader(now))],
         followers: Vec::new(),
         majority_report: None,
@@ -115,6 +116,18 @@ fn hanging_disk_stalls_then_mutes_the_leader() {
         check("..........xXX.", Disk, |seen, second| {
             seen.contact = Contact::Leader { acknowledged_at: Some(seen.now) };
             seen.disk_work[part] = (second < 13).then_some(7);
+            seen.voters = vec![Voter::Answers(follower(seen.now)); 2];
+        });
+    }
+}
+
+#[test]
+fn hanging_seal_stalls_after_time_for_its_bytes() {
+    for (expected, seconds) in [("..........xXXX", 0), ("............xX", 2)] {
+        check(expected, Disk, |seen, _| {
+            let unsynced_bytes = seconds * limits::DISK_BYTES_PER_SECOND_MIN;
+            seen.contact = Contact::Leader { acknowledged_at: Some(seen.now) };
+            seen.file_writes = Some(RunningWrites { ended: 7, unsynced_bytes });
             seen.voters = vec![Voter::Answers(follower(seen.now)); 2];
         });
     }
