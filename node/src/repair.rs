@@ -1,6 +1,7 @@
 //! A damaged data folder: the remedy that the refusal names, and `reckon-node repair`.
 
 use std::fs::File;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -59,15 +60,26 @@ pub fn repair_log(folder: &Path) -> anyhow::Result<String> {
     let options = Options { file_bytes: limits::LOG_FILE_BYTES_MIN, ..Options::default() };
     let existing = Options { must_exist: true, ..options.clone() };
     let damage = match LogStore::open_driven(disk.clone(), existing) {
-        Ok(_) => return Ok("The log is intact, and needs no repair.".to_owned()),
+        Ok((log, _driver)) => {
+            node::check_continuity(&store, &log)
+                .map_err(|error| with_remedy(error.into(), folder, "NAME"))?;
+            return Ok("The log is intact, and needs no repair.".to_owned());
+        }
         Err(error) if error.is_damage() => error,
         Err(error) => return Err(error.into()),
     };
+    let place = log_folder.symlink_metadata()?;
+    ensure!(
+        place.is_dir() && place.dev() == folder.metadata()?.dev(),
+        "{} is a link or a mount: copy the log into the data folder for the repair, and back afterwards",
+        log_folder.display()
+    );
     let checkpoint = store.checkpoint().map(|it| snapshot::log_id(it.applied));
     let salvage = Salvage::read(&*disk, checkpoint)?;
     let Some(last) = salvage.last_log_id() else {
         bail!("the data folder has neither a checkpoint nor the start of its log: {RESTORE}");
     };
+    let highest = salvage.highest_index().max(last.index);
 
     let at_us = (Environment::system().clock)();
     let nonce = format!("damaged-log-{at_us}");
@@ -85,7 +97,7 @@ pub fn repair_log(folder: &Path) -> anyhow::Result<String> {
         File::open(changed)?.sync_all()?;
     }
     Ok(format!(
-        "The log now ends at index {}. The damaged log is in {}.\n\
+        "The log now ends at index {}. The damaged log has readable entries up to index {highest}, and is in {}.\n\
          The member is fenced. Start the node. If the other voters have a quorum, replace the member:\n  \
          reckon aside set -e ADDRESS    # then start the node again\n  \
          reckon members replace id={}\n\

@@ -21,6 +21,7 @@ use crate::{LogStore, OpenError, entry};
 pub struct Salvage {
     checkpoint: Option<LogId>,
     entries: Vec<Entry>,
+    highest_index: u64,
     last_sequence: u64,
     /// Whether frames are lost since the last entry. One of them may have been a truncation.
     has_gap: bool,
@@ -29,8 +30,13 @@ pub struct Salvage {
 impl Salvage {
     /// Reads the log of `disk`, and changes nothing. `checkpoint` is the last entry that the sealed state covers.
     pub fn read(disk: &dyn Disk, checkpoint: Option<LogId>) -> Result<Self, OpenError> {
-        let mut salvage =
-            Self { checkpoint, entries: Vec::new(), last_sequence: 0, has_gap: false };
+        let mut salvage = Self {
+            checkpoint,
+            entries: Vec::new(),
+            highest_index: 0,
+            last_sequence: 0,
+            has_gap: false,
+        };
         for number in disk.list().map_err(OpenError::io("listing the files of the log"))? {
             salvage.read_file(&open_file(disk, number)?)?;
         }
@@ -40,6 +46,11 @@ impl Salvage {
     /// The last entry, or the checkpoint if no entry follows it.
     pub fn last_log_id(&self) -> Option<LogId> {
         self.entries.last().map(|entry| entry.log_id).or(self.checkpoint)
+    }
+
+    /// The highest index of an intact entry, also behind a gap.
+    pub const fn highest_index(&self) -> u64 {
+        self.highest_index
     }
 
     /// Writes the entries durably to the empty log of a member.
@@ -83,7 +94,14 @@ impl Salvage {
         self.has_gap |= frame.sequence != self.last_sequence + 1;
         self.last_sequence = frame.sequence;
         match (frame.kind.map_err(|what| format!("the frame {what}"))?, frame.log_id) {
-            (Kind::Entry, Some(log_id)) if self.is_next(log_id) => {
+            (Kind::Entry, Some(log_id)) => {
+                self.highest_index = self.highest_index.max(log_id.index);
+                // An index that repeats proves a truncation, also if the frame of that is lost.
+                self.entries
+                    .truncate(self.entries.partition_point(|it| it.log_id.index < log_id.index));
+                if !self.is_next(log_id) {
+                    return Ok(());
+                }
                 let entry = entry::decode(Bytes::copy_from_slice(body));
                 self.entries.push(entry.map_err(|error| error.to_string())?);
                 self.has_gap = false;

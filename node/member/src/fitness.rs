@@ -35,6 +35,8 @@ enum Obstacle {
     OtherNode(&'static str, String),
     #[error("is a read replica, which never becomes a voter")]
     ReadReplica,
+    #[error("cannot advance: {0}")]
+    Stalled(String),
     #[error("does not report its master keys ({0})")]
     KeysUnknown(String),
     #[error("lacks the master key {0}: copy it to its encryption.master_keys_dir first")]
@@ -53,7 +55,7 @@ impl Fitness<'_> {
         if peer.read_replica || id == self.leader.identity().node_id {
             return Ok(());
         }
-        match self.check(id, peer).await {
+        match self.check(id, peer).await.map(drop) {
             Err(Obstacle::KeyMissing(_) | Obstacle::KeysUnknown(_)) if !is_planned => Ok(()),
             // The name of a new pod may not resolve yet. The promotion repeats the checks.
             Err(Obstacle::PeerSilent(..))
@@ -79,7 +81,10 @@ impl Fitness<'_> {
             let own_id = self.leader.identity().node_id;
             checked.map_err(|it| MembershipError::Unsafe(it.describe(own_id, &own)))?;
         }
-        self.check(id, peer).await.map_err(|it| MembershipError::Unsafe(it.describe(id, peer)))
+        self.check(id, peer)
+            .await
+            .map(drop)
+            .map_err(|it| MembershipError::Unsafe(it.describe(id, peer)))
     }
 
     /// Returns the voter `to` if it can lead; with 0, the most up-to-date other voter that can.
@@ -92,32 +97,37 @@ impl Fitness<'_> {
         loop {
             let id = self.leader.next_leader(to, &unfit).map_err(|it| refusal.unwrap_or(it))?;
             let peer = membership.get_node(&id).ok_or(MembershipError::Changed)?;
-            let Err(obstacle) = self.check(id, peer).await else { return Ok(id) };
+            let obstacle = match self.check(id, peer).await {
+                Ok(Some(stall)) => Obstacle::Stalled(stall.message),
+                Ok(None) => return Ok(id),
+                Err(obstacle) => obstacle,
+            };
             refusal = Some(MembershipError::TransferFailed(obstacle.describe(id, peer)));
             unfit.push(id);
         }
     }
 
-    /// The calls run at the same time, because the refusal must arrive within the attempt of a client.
-    async fn check(self, id: u64, peer: &PeerNode) -> Result<(), Obstacle> {
+    /// Returns the stall of the node. The calls run at the same time, because the refusal must arrive within the attempt
+    /// of a client.
+    async fn check(self, id: u64, peer: &PeerNode) -> Result<Option<v1::Stall>, Obstacle> {
         let (addresses, keys) =
             futures::join!(self.check_addresses(peer), self.check_keys(id, peer));
-        addresses.and(keys)
+        addresses.and_then(|stall| keys.map(|()| stall))
     }
 
-    async fn check_addresses(self, peer: &PeerNode) -> Result<(), Obstacle> {
+    async fn check_addresses(self, peer: &PeerNode) -> Result<Option<v1::Stall>, Obstacle> {
         let (for_peers, for_clients) =
             futures::join!(self.check_peer_port(peer), self.check_client_port(peer));
-        for_peers.and(for_clients)
+        for_peers.and_then(|stall| for_clients.map(|()| stall))
     }
 
-    async fn check_peer_port(self, peer: &PeerNode) -> Result<(), Obstacle> {
+    async fn check_peer_port(self, peer: &PeerNode) -> Result<Option<v1::Stall>, Obstacle> {
         let address = peer.peer_address.clone();
         let probe = |it| async { client(it).probe(v1::ProbeRequest { store: false }).await };
         match self.call(&address, probe).await {
             Ok(it) if it.volume_id != peer.volume_id => Err(Obstacle::OtherNode("peer", address)),
             Ok(it) if it.read_replica => Err(Obstacle::ReadReplica),
-            Ok(_) => Ok(()),
+            Ok(it) => Ok(it.stall),
             Err(status) => Err(Obstacle::PeerSilent(address, status.message().to_owned())),
         }
     }

@@ -287,7 +287,8 @@ pub(crate) async fn request_addition(
     };
     send_to_first(connections, addresses, |mut client| {
         let mut request = Request::new(request.clone());
-        request.set_timeout(limits::PEER_CALL_TIMEOUT);
+        // The leader calls this node before it answers, and its refusal names the cause.
+        request.set_timeout(3 * limits::PEER_CALL_TIMEOUT);
         async move { client.add_learner(request).await }
     })
     .await

@@ -80,6 +80,8 @@ pub(crate) struct Shared {
     pub(crate) forming: Mutex<()>,
     /// Held while a set-aside folder is deleted. That may take long, so it has a lock of its own.
     pub(crate) deleting: Mutex<()>,
+    /// Held while the sizes of files are read, so that a hanging disk blocks only one thread.
+    measuring: Arc<Mutex<()>>,
     /// The last result of [`Node::holdings`] for the running member.
     pub(crate) last_holdings: Mutex<Option<Holdings>>,
     pub(crate) recovered: AtomicBool,
@@ -114,6 +116,16 @@ pub enum OpenError {
     Holdings(#[from] HoldingsError),
     #[error("store.redb is older than the log, which no longer has the next entry {0}")]
     Gap(u64),
+    #[error(transparent)]
+    Files(#[from] reckon_engine::storage::OpenError),
+}
+
+/// Refuses a log that is purged beyond the checkpoint.
+pub fn check_continuity(store: &Store, log: &LogStore) -> Result<(), OpenError> {
+    let next = store.checkpoint().map_or(0, |it| it.applied.index + 1);
+    let has_gap =
+        log.log_id_at(next).is_none() && log.last_log_id().is_some_and(|last| last.index >= next);
+    if has_gap { Err(OpenError::Gap(next)) } else { Ok(()) }
 }
 
 impl Node {
@@ -135,6 +147,7 @@ impl Node {
                 restart: watch::Sender::new(None),
                 forming: Mutex::new(()),
                 deleting: Mutex::new(()),
+                measuring: Arc::default(),
                 last_holdings: Mutex::default(),
                 recovered: AtomicBool::new(false),
                 caught_up: AtomicBool::new(false),
@@ -144,21 +157,24 @@ impl Node {
                 keys: LocalKeys::default(),
             }),
         };
-        if let Some(identity) = known {
-            let log = node.open_log(true).await?;
-            if let Some(fence) = node.store().member_fence() {
-                tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
-                node.shared.fenced.store(true, Ordering::SeqCst);
-                let holdings = Holdings::replay(node.store(), &log).await?;
-                let fenced_member = FencedMember { identity, fence, log, holdings };
-                *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
-            } else {
-                let next = node.store().checkpoint().map_or(0, |it| it.applied.index + 1);
-                let has_gap = log.log_id_at(next).is_none()
-                    && log.last_log_id().is_some_and(|last| last.index >= next);
-                let started = node.start_member(identity, log).await;
-                started.map_err(|it| if has_gap { OpenError::Gap(next) } else { it.into() })?;
-            }
+        let Some(identity) = known else {
+            node.store().remove_unlisted_files()?;
+            return Ok(node);
+        };
+        let log = node.open_log(true).await?;
+        let continuity = check_continuity(node.store(), &log);
+        if continuity.is_ok() {
+            node.store().remove_unlisted_files()?;
+        }
+        if let Some(fence) = node.store().member_fence() {
+            tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
+            node.shared.fenced.store(true, Ordering::SeqCst);
+            let holdings = Holdings::replay(node.store(), &log).await?;
+            let fenced_member = FencedMember { identity, fence, log, holdings };
+            *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
+        } else if let Err(error) = node.start_member(identity, log).await {
+            // A start can close a gap with the checkpoint of another member.
+            return continuity.and(Err(error.into()));
         }
         Ok(node)
     }

@@ -10,6 +10,7 @@ use reckon_base::limits;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
+use crate::fitness::Fitness;
 use crate::node::Node;
 use reckon_raft::{Member, checkpointer};
 
@@ -108,7 +109,7 @@ pub async fn drain(node: &Node, until: Instant, clients: impl Future<Output = ()
                 "the store was not sealed in time: the next start replays more of the log"
             );
         }
-        transfer_leadership(&member).await;
+        transfer_leadership(node, &member).await;
     }
     node.drain();
     if tokio::time::timeout_at(until, clients).await.is_err() {
@@ -143,11 +144,13 @@ async fn seal(member: &Member) {
     }
 }
 
-async fn transfer_leadership(member: &Member) {
+async fn transfer_leadership(node: &Node, member: &Member) {
     if !member.leads() || member.metrics().membership_config.voter_ids().count() < 2 {
         return;
     }
-    match member.transfer_leader(0).await {
+    // Without a fit voter, any voter is better than the wait for an election.
+    let to = Fitness { node, leader: member }.choose_leader(0).await.unwrap_or(0);
+    match member.transfer_leader(to).await {
         Ok((leader, term)) => tracing::info!(leader, term, "transferred the leadership"),
         Err(error) => {
             tracing::warn!(%error, "the leadership was not transferred: an election follows");

@@ -8,6 +8,7 @@ use std::time::Duration;
 use reckon_api::trace::TRACE_HEADER;
 use reckon_api::{Reason, v1};
 use reckon_base::environment::Dial;
+use reckon_base::limits;
 use reckon_raft::Member;
 use reckon_raft::network::Connections;
 use tokio::time::Instant;
@@ -127,7 +128,7 @@ impl<'a> Route<'a> {
 impl Forwarder {
     /// Creates a forwarder without connections.
     pub fn new(dial: Arc<dyn Dial>) -> Self {
-        Self { connections: Connections::new(dial) }
+        Self { connections: Connections::new(dial).with_window(limits::FORWARD_WINDOW_BYTES) }
     }
 
     /// Finds the leader. During an election it waits at most `LEADER_WAIT`, and not longer than the deadline.

@@ -50,3 +50,26 @@ async fn log_without_catalogue_is_refused() {
     fs::remove_file(node.data.join("store.redb")).unwrap();
     assert_start_is_refused(node, &["reckon members replace node-0", "reckon restore"]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_catalogue_is_refused_and_removes_nothing() {
+    let (mut store, client) = one_node(&["log.retain_bytes=0"]).await;
+    let catalogue = store.nodes[0].data.join("store.redb");
+    let mut copies = Vec::new();
+    for _ in 0..2 {
+        for _ in 0..3 {
+            client.append(append("s", &Uuid::now_v7().to_string(), "{}")).await.unwrap();
+            store.nodes[0].write_checkpoint().await;
+        }
+        assert!(store.nodes[0].terminate());
+        copies.push(fs::read(&catalogue).unwrap());
+        if let [older, current] = &copies[..] {
+            fs::write(&catalogue, older).unwrap();
+            assert_start_is_refused(&mut store.nodes[0], &["store.redb is older"]).await;
+            fs::write(&catalogue, current).unwrap();
+        }
+        store.nodes[0].start();
+        store.ready().await;
+    }
+    assert_eq!(read_all(&store.nodes[0]).await.unwrap().len(), 6);
+}

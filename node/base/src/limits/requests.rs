@@ -66,6 +66,8 @@ const _: () = assert!(
 /// Unread bytes of requests on one client connection: the windows of four calls, so that a call that the node has
 /// stopped reading blocks no other.
 pub const CLIENT_WINDOW_BYTES: u32 = 4 << 20;
+/// Unread bytes of the answers to one forwarded call. Each slow consumer on a follower takes this much memory.
+pub const FORWARD_WINDOW_BYTES: u32 = 512 << 10;
 /// Time that a client has to receive a page of a read. After it, the read is cancelled and its slot is
 /// released.
 pub const READ_STALL_MAX: Duration = Duration::from_secs(30);

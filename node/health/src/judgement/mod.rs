@@ -365,12 +365,13 @@ fn quorum(views: &Views<'_>, membership: &v1::Membership) -> Verdict {
     Verdict { status, message, data: Some(Data::Quorum(data)) }
 }
 
-/// The client address that the store has for one of several voters, if that voter advertises another. Pods keep their
-/// names.
+/// The client address that the store has for one of several voters, if that voter advertises another port.
+/// Another host may be an alias, and the probes find one that is not.
 fn former_client_address(view: &v1::StatusResponse) -> Option<&str> {
     let voters = view.membership.as_ref()?.members.iter().filter(|it| it.voter);
     let listed = voters.clone().find(|it| it.node_id == view.node_id)?.client_address.as_str();
-    let has_moved = !listed.is_empty() && listed != view.client_address;
+    let has_moved =
+        !listed.is_empty() && listed.rsplit(':').next() != view.client_address.rsplit(':').next();
     (has_moved && view.pod_uid.is_empty() && voters.count() > 1).then_some(listed)
 }
 

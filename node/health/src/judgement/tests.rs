@@ -646,3 +646,12 @@ fn stalled_voter_is_named_and_gives_no_margin() {
     assert_eq!(report.checks[0].message, "member 3 cannot advance: the cause");
     assert!(report.checks[3].message.starts_with("2 of 3 voters"), "{report:?}");
 }
+
+#[test]
+fn moved_client_port_is_reported_unlike_alias() {
+    for (advertised, expected) in [("alias:7430", None), ("10.0.0.5:9000", Some("10.0.0.5:7430"))] {
+        let mut view = v1::StatusResponse { client_address: advertised.to_owned(), ..status(1) };
+        view.membership.as_mut().unwrap().members[0].client_address = "10.0.0.5:7430".to_owned();
+        assert_eq!(super::former_client_address(&view), expected);
+    }
+}

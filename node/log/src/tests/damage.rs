@@ -96,10 +96,24 @@ fn salvage_keeps_entries_from_checkpoint_to_gap() {
     disk.damage(1, FILE_HEADER_BYTES as usize + 1000, 1);
     let salvage = |index| Salvage::read(&disk, Some(log_id(1, index))).unwrap();
     assert_eq!(salvage(3).last_log_id(), Some(log_id(1, 7)));
+    assert_eq!(salvage(3).highest_index(), 61);
 
     let (copy, mut driver) = open(&ForgetfulDisk::default()).unwrap();
     drive(&mut driver, salvage(20).write(copy.clone(), 1)).unwrap();
     assert_eq!(entries(&copy), expected[17..]);
+}
+
+#[test]
+fn salvage_revives_no_truncated_entry() {
+    let (disk, expected) = closed_log();
+    for (number, size) in disk.files() {
+        for offset in (FILE_HEADER_BYTES as usize..size).step_by(FRAME_HEADER_BYTES) {
+            let damaged = disk.crash(Survival::Nothing);
+            damaged.damage(number, offset, 1);
+            let last = Salvage::read(&damaged, Some(log_id(1, 3))).unwrap().last_log_id().unwrap();
+            assert!(last.index == 3 || expected.iter().any(|it| it.log_id == last), "{last}");
+        }
+    }
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The status of a node.
 
+use std::sync::Arc;
+
 use openraft::ServerState;
 use reckon_api::v1;
 use reckon_base::limits;
@@ -16,7 +18,7 @@ impl Node {
     pub async fn status(&self) -> v1::StatusResponse {
         let mut status = self.brief_status();
         if let Some(member) = self.member() {
-            describe_bytes(&member, &mut status).await;
+            describe_bytes(self, &member, &mut status).await;
         }
         status
     }
@@ -146,12 +148,15 @@ fn hexadecimal(bytes: &[u8]) -> String {
 }
 
 /// Adds the size of each part of the state, in bytes.
-async fn describe_bytes(member: &Member, status: &mut v1::StatusResponse) {
+async fn describe_bytes(node: &Node, member: &Member, status: &mut v1::StatusResponse) {
     let (log, store, intake) = (member.log(), member.store(), member.intake());
     status.bytes.insert("overlay".to_owned(), member.engine_summary().overlay_bytes);
     // If the volume cannot be read or does not answer, the sizes of its parts are left out.
     let measured = store.clone();
-    let measuring = member.offload().run(move || measured.bytes().unwrap_or_default());
+    let measuring = async {
+        let turn = Arc::clone(&node.shared.measuring).lock_owned().await;
+        member.offload().run(move || (measured.bytes().unwrap_or_default(), turn)).await.0
+    };
     let parts =
         tokio::time::timeout(limits::STATUS_SIZES_TIMEOUT, measuring).await.unwrap_or_default();
     let parts = parts.into_iter().map(|(part, bytes)| (part.to_owned(), bytes));

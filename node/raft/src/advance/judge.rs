@@ -17,6 +17,7 @@ pub struct Observation {
     pub contact: Contact,
     /// The number of voters that form a quorum.
     pub quorum: usize,
+    pub is_read_replica: bool,
     pub committed_index: u64,
     /// For the log's writer, Raft's core and apply: a number that changes with their progress. `None`: no work waits.
     pub disk_work: [Option<u64>; 3],
@@ -219,7 +220,9 @@ impl Judge {
         }
         let silent = seen.voters.iter().filter(|voter| **voter == Voter::Silent).count();
         let advancing = seen.answers().filter(|answer| answer.stall.is_none()).count();
-        trouble >= self.period * limits::ASSUMED_MAJORITY_PERIODS
+        // The operator does not report to read replicas, and their limit of lag ends their reads.
+        !seen.is_read_replica
+            && trouble >= self.period * limits::ASSUMED_MAJORITY_PERIODS
             && silent + advancing >= seen.quorum
     }
 }

@@ -86,6 +86,10 @@ fn observe(
         term: metrics.current_term,
         contact,
         quorum: metrics.membership_config.voter_ids().count() / 2 + 1,
+        is_read_replica: metrics
+            .membership_config
+            .get_node(&metrics.id)
+            .is_some_and(|it| it.read_replica),
         committed_index,
         disk_work,
         file_writes: member.store().running_writes(),

@@ -22,17 +22,24 @@ pub struct InvalidAddress {
 pub struct Connections {
     pub(super) dial: Arc<dyn Dial>,
     shared: Channels,
+    window_bytes: u32,
 }
 
 impl Connections {
     /// Starts without connections.
     pub fn new(dial: Arc<dyn Dial>) -> Self {
-        Self { dial, shared: Channels::default() }
+        Self { dial, shared: Channels::default(), window_bytes: limits::PEER_WINDOW_BYTES }
+    }
+
+    /// Sets the number of bytes that a peer may send ahead in each call.
+    #[must_use]
+    pub fn with_window(self, window_bytes: u32) -> Self {
+        Self { window_bytes, ..self }
     }
 
     /// Returns a separate connection, which is made when first used. Keep-alives detect a peer that stopped answering.
     pub fn open(&self, address: &str) -> Result<Channel, InvalidAddress> {
-        self.open_with_window(address, limits::PEER_WINDOW_BYTES)
+        self.open_with_window(address, self.window_bytes)
     }
 
     /// Like [`Connections::open`], with the number of bytes that the peer may send ahead in each call.

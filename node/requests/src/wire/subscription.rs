@@ -158,7 +158,7 @@ fn check_sink(sink: &v1::Sink) -> Result<(), Status> {
     // A refusal shortens its value, after which a client cannot recognise a password in it.
     let shown_url = if sink.url.contains(['@', '?']) { HIDDEN } else { &sink.url };
     // These checks would quote a text with a control character. The later ones refuse it.
-    let plain = |text: &str| text.replace(|it: char| it.is_ascii_control(), " ");
+    let plain = |text: &str| text.replace(char::is_control, " ");
     check_name(|| field("sink.url"), &plain(&sink.url), URL)?;
     let uri = sink.url.parse::<http::Uri>().ok();
     let is_http = uri.as_ref().is_some_and(|uri| {

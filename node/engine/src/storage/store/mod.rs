@@ -125,6 +125,34 @@ impl Store {
         options: &Options,
         new_volume_id: impl FnOnce() -> Uuid,
     ) -> Result<Self, OpenError> {
+        let store = Self::open_with_all_files(volume, options, new_volume_id)?;
+        store.remove_unlisted_files()?;
+        Ok(store)
+    }
+
+    /// Removes the files of an interrupted change. Call it before the first change, and only if the catalogue is
+    /// current: an older one lacks files with acknowledged events.
+    pub fn remove_unlisted_files(&self) -> Result<(), OpenError> {
+        let (volume, checkpoint) = (&self.shared.volume, self.checkpoint());
+        let listed: BTreeSet<_> =
+            checkpoint.iter().flat_map(|it| it.files()).map(|it| &it.name).collect();
+        let failed = |path: &str, source| OpenError::Io { path: volume.name(path), source };
+        for folder in [RECORDS_FOLDER, RUNS_FOLDER] {
+            for name in volume.list(folder).map_err(|it| failed(folder, it))? {
+                let path = format!("{folder}/{name}");
+                if !listed.contains(&path) {
+                    volume.remove(&path).map_err(|it| failed(&path, it))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn open_with_all_files(
+        volume: Arc<dyn Volume>,
+        options: &Options,
+        new_volume_id: impl FnOnce() -> Uuid,
+    ) -> Result<Self, OpenError> {
         let aside = aside::execute_request(&*volume)
             .map_err(|source| OpenError::Io { path: volume.name(""), source })?;
         if let Some(folder) = aside {
@@ -156,10 +184,7 @@ impl Store {
         for folder in [RECORDS_FOLDER, RUNS_FOLDER] {
             for name in volume.list(folder).map_err(io(folder))? {
                 let path = format!("{folder}/{name}");
-                let Some(listed) = missing.get(&path) else {
-                    volume.remove(&path).map_err(io(&path))?;
-                    continue;
-                };
+                let Some(listed) = missing.get(&path) else { continue };
                 let bytes = volume.open(&path).and_then(|file| file.bytes());
                 if !bytes.is_ok_and(|bytes| bytes < listed.bytes) {
                     missing.remove(&path);
@@ -214,12 +239,13 @@ impl Store {
     }
 
     /// Opens the store in a folder. Creates the folder if needed, and locks it.
+    /// Keeps all files until [`Self::remove_unlisted_files`].
     pub fn open_folder(
         path: &Path,
         options: &Options,
         new_volume_id: impl FnOnce() -> Uuid,
     ) -> Result<Self, OpenError> {
-        Self::open(Arc::new(DirectoryVolume::open(path)?), options, new_volume_id)
+        Self::open_with_all_files(Arc::new(DirectoryVolume::open(path)?), options, new_volume_id)
     }
 
     /// The full path of the volume's folder, for messages.

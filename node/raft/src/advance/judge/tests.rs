@@ -27,6 +27,7 @@ fn healthy(now: Instant) -> Observation {
         term: 3,
         contact: Contact::Follower { heard_at: Some(now), polls_leader: true },
         quorum: 2,
+        is_read_replica: false,
         committed_index: 9,
         disk_work: [None; 3],
         file_writes: None,
@@ -159,6 +160,13 @@ fn follower_is_stalled_only_without_progress() {
 #[test]
 fn survivor_without_majority_is_not_excluded() {
     check(".....sssss", NoLeader, |seen, _| seen.voters = vec![Voter::Down, Voter::Silent]);
+}
+
+#[test]
+fn read_replica_assumes_no_majority() {
+    check(".....sssss", NoLeader, |seen, _| {
+        (seen.is_read_replica, seen.voters) = (true, vec![Voter::Silent; 3]);
+    });
 }
 
 #[test]
