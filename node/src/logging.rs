@@ -12,7 +12,7 @@ use tracing_subscriber::{EnvFilter, Layer as _, fmt, reload};
 use crate::config::{LogFormat, LoggingConfig};
 
 /// Libraries that log details at `info`. A setting for the same library in `logging.level` overrides this one.
-const QUIET: &str = "openraft=warn,opentelemetry=warn,hickory_resolver=warn,hickory_net=warn,hickory_proto=warn,h2=info,hyper=info,tower=info";
+const QUIET: &str = "openraft=warn,opentelemetry=warn,hickory_resolver=warn,hickory_net=warn,hickory_proto=warn,h2=info,h2::proto::ping_pong=error,hyper=info,tower=info";
 
 /// The name under which `logging.level` addresses all crates of the node.
 const NODE: &str = "reckon_node";

@@ -268,6 +268,8 @@ impl ClusterService {
     ) -> Result<v1::MembershipResponse, Status> {
         decide!(self, request, remove, |member, message| async {
             let seen = membership_log_id(message.seen).map(wire::log_id_from_wire);
+            let checked = self.fitness(&member).check_removal(message.node_id);
+            Box::pin(checked).await.map_err(membership_refused)?;
             membership_response(member.remove(message.node_id, seen).await)
         })
     }

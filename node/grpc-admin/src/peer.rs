@@ -20,6 +20,7 @@ use reckon_member::keys;
 use reckon_member::node::Node;
 use reckon_member::recovery::{contradiction, stale_volume};
 use reckon_net::security::{Connection, Peer};
+use reckon_raft::intake::DiskLevel;
 use reckon_raft::offers::Offer;
 use reckon_raft::{Member, wire};
 use reckon_requests::refusals::OrStatus as _;
@@ -283,6 +284,7 @@ impl v1::peer_server::Peer for PeerService {
             takes_entries,
             memory_pressure,
             offers_to_lead,
+            has_ample_space: !full && *intake.disk_level().borrow() == DiskLevel::Enough,
             ..answer
         }))
     }
@@ -356,10 +358,15 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::ProbeRequest>,
     ) -> Result<Response<v1::ProbeResponse>, Status> {
-        if request.into_inner().store {
+        if request.get_ref().store {
             self.read_newest_event().await?;
         }
-        Ok(Response::new(self.node.probe()))
+        let mut answer = self.node.probe();
+        if let Some(member) = self.node.member().filter(|_| request.get_ref().voters) {
+            let voters = reckon_member::fitness::probe_voters(&member).await.into_iter();
+            answer.silent_voters.extend(voters.filter(|(_, it)| it.is_none()).map(|(id, _)| id));
+        }
+        Ok(Response::new(answer))
     }
 
     async fn status(

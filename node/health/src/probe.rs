@@ -61,7 +61,7 @@ impl Probes {
             v1::ProbeType::Store => true,
         };
         let mut peer = self.connections.control(address).map_err(|error| error.to_string())?;
-        let answer = peer.probe(v1::ProbeRequest { store }).await;
+        let answer = peer.probe(v1::ProbeRequest { store, voters: false }).await;
         let answer = answer.map_err(|status| status.message().to_owned())?.into_inner();
         verify_identity(own, member, &answer)?;
         answer.stall.map_or(Ok(()), |stall| Err(stall.message))

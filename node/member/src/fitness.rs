@@ -1,5 +1,8 @@
 //! The leader checks a node before it becomes a learner, a voter or the leader: its addresses, its role and its master
-//! keys. [`reckon_raft::membership`] checks the quorum, the lag and the feature level.
+//! keys. Before a change of the voters, it checks that a quorum of them can work.
+//! [`reckon_raft::membership`] checks the quorum, the lag and the feature level.
+
+use std::collections::BTreeMap;
 
 use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::{Reason, v1};
@@ -37,6 +40,12 @@ enum Obstacle {
     ReadReplica,
     #[error("cannot advance: {0}")]
     Stalled(String),
+    #[error("has no free disk space or memory for appends: see `reckon status`")]
+    Full,
+    #[error(
+        "reaches no quorum, because the voters {0:?} do not answer it: check the network to their peer ports"
+    )]
+    CutOff(Vec<u64>),
     #[error("does not report its master keys ({0})")]
     KeysUnknown(String),
     #[error("lacks the master key {0}: copy it to its encryption.master_keys_dir first")]
@@ -81,10 +90,55 @@ impl Fitness<'_> {
             let own_id = self.leader.identity().node_id;
             checked.map_err(|it| MembershipError::Unsafe(it.describe(own_id, &own)))?;
         }
-        self.check(id, peer)
-            .await
-            .map(drop)
-            .map_err(|it| MembershipError::Unsafe(it.describe(id, peer)))
+        let probe =
+            |it| async { client(it).probe(v1::ProbeRequest { store: false, voters: true }).await };
+        let (checked, own, mut voters) = futures::join!(
+            self.check(id, peer),
+            self.call(&peer.peer_address, probe),
+            probe_voters(self.leader)
+        );
+        checked.map_err(|it| MembershipError::Unsafe(it.describe(id, peer)))?;
+        let silent = own.map(|it| it.silent_voters).unwrap_or_default();
+        // A learner that has just caught up may still count as stalled.
+        voters.insert(id, Some(v1::ProbeResponse::default()));
+        let is_cut_off = silent.iter().any(|it| voters.get(it).is_none_or(Option::is_some));
+        if is_cut_off && silent.len() > voters.len() / 2 {
+            return Err(MembershipError::Silent(Obstacle::CutOff(silent).describe(id, peer)));
+        }
+        self.check_workers(&voters)
+    }
+
+    /// Refuses to remove a voter if the others would need a stalled or full one for their quorum.
+    pub async fn check_removal(self, id: u64) -> Result<(), MembershipError> {
+        let mut voters = probe_voters(self.leader).await;
+        voters.remove(&id).map_or(Ok(()), |_| self.check_workers(&voters))
+    }
+
+    /// `others`: the future voters besides the leader. If the only failures are silent ones, Raft's heartbeats decide.
+    fn check_workers(
+        self,
+        others: &BTreeMap<u64, Option<v1::ProbeResponse>>,
+    ) -> Result<(), MembershipError> {
+        let obstacles = others.iter().filter_map(|(id, answer)| {
+            let stall = answer.as_ref()?.stall.clone().map(|it| Obstacle::Stalled(it.message));
+            let obstacle = self.is_full(*id).then_some(Obstacle::Full).or(stall)?;
+            Some(format!("node {id} {obstacle}"))
+        });
+        let obstacles: Vec<_> = obstacles.collect();
+        let silent = others.values().filter(|it| it.is_none()).count();
+        if obstacles.is_empty() || obstacles.len() + silent <= others.len() / 2 {
+            return Ok(());
+        }
+        Err(MembershipError::Unsafe(format!(
+            "no quorum of the resulting voters could work: {}",
+            obstacles.join("; ")
+        )))
+    }
+
+    /// Whether a follower could stop the appends that the store accepts now.
+    fn is_full(self, id: u64) -> bool {
+        self.leader.intake().full_followers().contains(&id)
+            && self.leader.proposer().refusal().is_none()
     }
 
     /// Returns the voter `to` if it can lead; with 0, the most up-to-date other voter that can.
@@ -99,6 +153,7 @@ impl Fitness<'_> {
             let peer = membership.get_node(&id).ok_or(MembershipError::Changed)?;
             let obstacle = match self.check(id, peer).await {
                 Ok(Some(stall)) => Obstacle::Stalled(stall.message),
+                Ok(None) if self.is_full(id) => Obstacle::Full,
                 Ok(None) => return Ok(id),
                 Err(obstacle) => obstacle,
             };
@@ -123,7 +178,7 @@ impl Fitness<'_> {
 
     async fn check_peer_port(self, peer: &PeerNode) -> Result<Option<v1::Stall>, Obstacle> {
         let address = peer.peer_address.clone();
-        let probe = |it| async { client(it).probe(v1::ProbeRequest { store: false }).await };
+        let probe = |it| async { client(it).probe(v1::ProbeRequest::default()).await };
         match self.call(&address, probe).await {
             Ok(it) if it.volume_id != peer.volume_id => Err(Obstacle::OtherNode("peer", address)),
             Ok(it) if it.read_replica => Err(Obstacle::ReadReplica),
@@ -186,6 +241,26 @@ impl Obstacle {
     fn describe(&self, id: u64, peer: &PeerNode) -> String {
         format!("node {id} ({}) {self}", peer.name)
     }
+}
+
+/// Probes the other voters at the same time. `None`: no answer.
+pub async fn probe_voters(member: &Member) -> BTreeMap<u64, Option<v1::ProbeResponse>> {
+    let (membership, connections) = (&member.metrics().membership_config, member.connections());
+    let probe = |id| async move {
+        let address = &membership.get_node(&id)?.peer_address;
+        let mut peer = connections.control(address).ok()?;
+        let answer = tokio::time::timeout(
+            limits::VOTER_PROBE_TIMEOUT,
+            peer.probe(v1::ProbeRequest::default()),
+        )
+        .await
+        .ok()?;
+        answer.inspect_err(|_| connections.drop_control(address)).ok().map(Response::into_inner)
+    };
+    let others: Vec<_> =
+        membership.voter_ids().filter(|id| *id != member.identity().node_id).collect();
+    let answers = futures::future::join_all(others.iter().copied().map(probe)).await;
+    others.into_iter().zip(answers).collect()
 }
 
 /// Logs the addresses that the store has for this node, if the node advertises others.

@@ -282,6 +282,7 @@ impl Node {
         // A fenced member reports its identity too: no store may be founded on its volume.
         let identity = identity.or(fenced.as_ref().map(|fenced| &fenced.identity));
         v1::ProbeResponse {
+            silent_voters: Vec::new(),
             volume_id: self.volume_id(),
             cluster_id: identity.map(|identity| identity.cluster_id.clone()).unwrap_or_default(),
             node_id: identity.map(|identity| identity.node_id).unwrap_or_default(),

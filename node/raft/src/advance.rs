@@ -28,8 +28,8 @@ pub struct Advance {
     muted_term: AtomicU64,
     /// The term whose leader this follower offers to replace; 0: none.
     offer_term: AtomicU64,
-    /// For each follower: whether it has offered to lead in its last answer to a heartbeat, and when.
-    heartbeat_answers: Mutex<BTreeMap<u64, (bool, Instant)>>,
+    /// For each follower: its last answer to a heartbeat, and the time of that.
+    heartbeat_answers: Mutex<BTreeMap<u64, (v1::ReplicateResponse, Instant)>>,
     leader_heard_at: Mutex<Option<Instant>>,
     majority_report: Mutex<Option<(bool, Instant)>>,
 }
@@ -74,8 +74,8 @@ impl Advance {
         term != 0 && self.offer_term.load(Ordering::Relaxed) == term
     }
 
-    pub(crate) fn record_heartbeat_answer(&self, follower: u64, offers_to_lead: bool) {
-        self.heartbeat_answers.lock().insert(follower, (offers_to_lead, Instant::now()));
+    pub(crate) fn record_heartbeat_answer(&self, follower: u64, answer: &v1::ReplicateResponse) {
+        self.heartbeat_answers.lock().insert(follower, (*answer, Instant::now()));
     }
 
     /// Records whether a majority serves, according to an observer that reaches more members than this one.

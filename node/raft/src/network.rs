@@ -199,7 +199,7 @@ impl PeerLink {
                         // A peer without this field refuses all entries while it is full.
                         let takes_entries = answer.takes_entries.unwrap_or(!answer.full);
                         let follower = link.envelope.to_node_id;
-                        link.advance.record_heartbeat_answer(follower, answer.offers_to_lead);
+                        link.advance.record_heartbeat_answer(follower, &answer);
                         link.intake.set_follower(follower, answer.full, takes_entries);
                         let pressure = wire::pressure_from_wire(answer.memory_pressure());
                         link.intake.memory().set_follower(follower, pressure);

@@ -120,7 +120,7 @@ fn hide_in_url(word: &str) -> String {
         _ => rest.to_owned(),
     };
     if let Some((path, query)) = rest.split_once('?')
-        && !scheme.is_empty()
+        && (!scheme.is_empty() || has_port(path))
         && query.contains('=')
     {
         rest = format!("{path}?{HIDDEN}");
@@ -166,6 +166,7 @@ mod tests {
         let token = capability::create(&key, &draft).unwrap();
         assert_eq!(hide(&format!("`{token}`: not found")), "`<hidden>`: not found");
         assert_eq!(hide(&format!("stream/{token:.100}")), "stream/<hidden>");
+        assert_eq!(hide("host:7430?token=a"), "host:7430?<hidden>");
         let pem = key.to_pem();
         let body = pem.lines().nth(1).unwrap();
         for text in [pem.clone(), pem.replace('\n', " "), format!("{pem:?}"), body.to_owned()] {

@@ -18,6 +18,9 @@ const NUMBERS: [&str; 11] = [
     "SPAN_LINK_COUNT_LIMIT",
 ];
 
+/// The library allocates a whole queue at the start.
+const QUEUE_SIZE_MAX: u64 = 1 << 20;
+
 /// The entries of a list such as `a=1,b=x%20y`. `None`: an invalid entry.
 pub fn pairs(list: &str) -> impl Iterator<Item = Option<(String, String)>> {
     let decode =
@@ -46,9 +49,16 @@ pub fn timeout_ms(value: &str) -> Option<u32> {
 /// Refuses a delay or a size of 0 for batches: the library would use a whole processor, or drop everything.
 pub fn check_batches(variable: impl Fn(&str) -> Option<String>) -> Result<(), String> {
     let settings = NUMBERS.iter().filter(|it| it.ends_with("_DELAY") || it.ends_with("_SIZE"));
-    let is_zero = |name: &String| variable(name).is_some_and(|it| it.parse() == Ok(0_u64));
-    let zero = settings.map(|it| format!("OTEL_{it}")).find(is_zero);
-    zero.map_or(Ok(()), |name| Err(format!("{name} is 0, must be at least 1")))
+    for name in settings.map(|it| format!("OTEL_{it}")) {
+        match variable(&name).and_then(|it| it.parse::<u64>().ok()) {
+            Some(0) => return Err(format!("{name} is 0, must be at least 1")),
+            Some(size) if size > QUEUE_SIZE_MAX && name.ends_with("_SIZE") => {
+                return Err(format!("{name} is {size}, must be at most {QUEUE_SIZE_MAX}"));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Whether the library has this sampler. It logs any other value.
@@ -91,10 +101,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batch_delay_of_zero_is_refused() {
+    fn zero_delay_and_huge_queue_are_refused() {
         assert_eq!(check_batches(|_| Some("1".to_owned())), Ok(()));
         let refusal = check_batches(|_| Some("0".to_owned())).unwrap_err();
         assert_eq!(refusal, "OTEL_BSP_SCHEDULE_DELAY is 0, must be at least 1");
+        let refusal = check_batches(|_| Some("9999999".to_owned())).unwrap_err();
+        assert_eq!(refusal, "OTEL_BSP_MAX_QUEUE_SIZE is 9999999, must be at most 1048576");
     }
 
     #[test]

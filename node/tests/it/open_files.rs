@@ -55,7 +55,10 @@ async fn idle_connections_do_not_exhaust_open_files() {
     append_one(node).await.expect("an append");
     let sealed = node.cluster().checkpoint(v1::CheckpointRequest { wait: true }).await;
     assert!(sealed.expect("a checkpoint").into_inner().seal > 0);
-    node.peers().probe(v1::ProbeRequest { store: true }).await.expect("a probe of another member");
+    node.peers()
+        .probe(v1::ProbeRequest { store: true, voters: false })
+        .await
+        .expect("a probe of another member");
     assert!(http_get(node, "/readyz").starts_with("HTTP/1.1 200"));
     assert!(store.nodes[0].terminate(), "the node exits without an error");
 }

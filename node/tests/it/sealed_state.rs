@@ -377,7 +377,8 @@ async fn full_disk_refuses_appends_but_serves_reads() {
         let full: Vec<usize> = if followers_only {
             (0..3).filter(|index| *index != leader).collect()
         } else {
-            vec![leader]
+            // The leader would hand over if both followers had space.
+            vec![(leader + 1) % 3, leader]
         };
         let ballast: Vec<PathBuf> =
             full.iter().map(|&index| fill_disk(&store.nodes[index], left)).collect();
@@ -446,6 +447,35 @@ async fn appends_resume_after_memory_pressure_and_restarts() {
     }
     let leader = store.ready().await;
     append(&store.nodes[leader], "small").await.expect("an idle store accepts appends");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_leader_hands_over_and_stays_dispensable() {
+    let mut store = Store::prepare(3, 3, &[]);
+    let Some(_disks) = SmallDisks::mount(&store, 400 << 20) else { return };
+    store.nodes.iter_mut().for_each(NodeProcess::start);
+    let full = store.ready().await;
+    let full_id = store.nodes[full].status().await.unwrap().node_id;
+    fill_disk(&store.nodes[full], FREE_FOR_PROGRESS);
+    let leader_id = eventually("another voter leads, and has heard from the full one", || async {
+        for node in &store.nodes {
+            let status = node.status().await.ok()?;
+            if status.append_room.is_some_and(|it| it.full_followers == [full_id]) {
+                return Some(status.node_id);
+            }
+        }
+        None
+    })
+    .await;
+    let client = store.connect();
+    client.append(reckon_testkit::append("s", &Uuid::new_v4().to_string(), "1")).await.unwrap();
+
+    let node_id = (1..=3).find(|id| ![full_id, leader_id].contains(id)).unwrap();
+    let removal = client.remove_member(v1::RemoveRequest { node_id, seen: None }).await;
+    let transfer = client.transfer_leader(full_id).await;
+    for refusal in [removal.unwrap_err(), transfer.unwrap_err()] {
+        assert!(refusal.to_string().contains("no free disk space"), "{refusal}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -18,6 +18,8 @@ pub const PEER_KEEP_ALIVE: KeepAlive =
 pub const PEER_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Timeout of calls between members for which openraft sets none.
 pub const PEER_CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout of the probes before a change of the voters. A learner makes them within one such call.
+pub const VOTER_PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 /// Largest message between peers: one entry with the largest append, and its frame.
 pub const PEER_MESSAGE_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
 /// HTTP/2 window of peer connections. It is large enough that pipelined requests do not wait for window
@@ -72,6 +74,8 @@ pub const CONTACT_SILENCE_PERIODS: u32 = 5;
 pub const ASSUMED_MAJORITY_PERIODS: u32 = 7;
 /// Periods after which an operation on the disk hangs. Network disks pause for some seconds without a failure.
 pub const DISK_HANG_PERIODS: u32 = 10;
+/// Periods after which a leader with a full disk hands over. A seal may free space before.
+pub const FULL_LEADER_PERIODS: u32 = 2;
 /// The lowest rate of a disk that does not hang. A sync of sealed files also has the time for their bytes at this rate.
 pub const DISK_BYTES_PER_SECOND_MIN: u64 = 2 << 20;
 /// Periods for which a leader in turn sends and is muted, while voters answer it but acknowledge nothing.

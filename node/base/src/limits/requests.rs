@@ -80,8 +80,9 @@ pub const SCAN_SLICE_TIME: Duration = Duration::from_millis(25);
 /// A count by type may end a part after this many positions for which the index has no tallies.
 pub const SCAN_UNBROKEN_POSITIONS: u64 = 1 << 20;
 /// Slowest supported link to a peer, in bytes per second. The timeout of a replication request grows with its
-/// size accordingly.
-pub const PEER_LINK_BYTES_PER_SECOND_MIN: u64 = connection::LINE_BYTES_PER_SECOND_MIN;
+/// size accordingly. It is only a share of the slowest line: after a timeout, the data of the old connection still
+/// compete with their repetition, which would time out too.
+pub const PEER_LINK_BYTES_PER_SECOND_MIN: u64 = connection::LINE_BYTES_PER_SECOND_MIN / 4;
 /// Time for which a command is held during an election or a leadership transfer before it is refused.
 pub const PROPOSAL_HOLD: Duration = Duration::from_secs(1);
 /// Time that a request waits until there is a leader.

@@ -15,7 +15,7 @@ Examples:
   reckon checkpoint
   reckon checkpoint --wait --timeout 1m")]
 pub struct Checkpoint {
-    /// Wait until the checkpoint of the node that answers is durable.
+    /// Wait until the checkpoint of the leader is durable.
     #[arg(long)]
     wait: bool,
 }

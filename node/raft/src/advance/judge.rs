@@ -27,6 +27,8 @@ pub struct Observation {
     pub voters: Vec<Voter>,
     /// The voters that have answered a heartbeat in the last period, and whether each offers to lead.
     pub followers: Vec<(u64, bool)>,
+    /// While the disk of this member is full: those of these voters whose disks are far from full.
+    pub followers_with_space: Vec<u64>,
     /// Whether a majority serves according to the operator, and the time of its report.
     pub majority_report: Option<(bool, Instant)>,
 }
@@ -92,6 +94,7 @@ pub struct Judge {
     is_removed: bool,
     disk: [Wait; 3],
     files: Wait,
+    full_disk: Wait,
     entries: Wait,
     unreachable_leader: Wait,
 }
@@ -115,6 +118,7 @@ impl Judge {
             is_removed: false,
             disk: Default::default(),
             files: Wait::default(),
+            full_disk: Wait::default(),
             entries: Wait::default(),
             unreachable_leader: Wait::default(),
         }
@@ -156,8 +160,12 @@ impl Judge {
         // A leader whose disk hangs has one period to transfer its leadership.
         let is_muted = self.mutes_without_lease(seen, leads && silence >= period)
             || (leads && disk_wait >= period * (limits::DISK_HANG_PERIODS + 1));
-        let successor =
-            if cause == Some(StallCause::Disk) { Some(0) } else { seen.better_leader() };
+        let with_space = self.successor_with_space(seen, step);
+        let successor = if cause == Some(StallCause::Disk) {
+            Some(0)
+        } else {
+            seen.better_leader().or(with_space)
+        };
         let lacks_leader = seen.reaches_quorum_but_not_leader(period).then_some(seen.term);
         Verdict {
             successor: successor.filter(|_| leads && !is_muted),
@@ -167,6 +175,15 @@ impl Judge {
             is_muted,
             polls_all: trouble >= if leads { period / 2 } else { period },
         }
+    }
+
+    /// A voter that could accept appends with a quorum, unlike this full member. They take turns, because one may lag.
+    fn successor_with_space(&mut self, seen: &Observation, step: Duration) -> Option<u64> {
+        let others = &seen.followers_with_space;
+        let waited =
+            self.full_disk.update((others.len() >= seen.quorum).then_some(seen.term), step);
+        let turn = waited.checked_sub(self.period * limits::FULL_LEADER_PERIODS)?.as_secs();
+        others.get(turn as usize % others.len()).copied()
     }
 
     /// Returns the longest time for which work has waited for the disk. A sync of large files has more time.

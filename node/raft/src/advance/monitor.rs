@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::judge::{Contact, Judge, Observation, Verdict, Voter};
 use super::polls::{Polls, Target};
+use crate::intake::DiskLevel;
 use crate::{Member, membership};
 
 type Metrics = RaftMetrics<TypeConfig>;
@@ -80,9 +81,13 @@ fn observe(
     answers.retain(|_, (_, at)| now - *at < member.stall_period());
     let followers =
         metrics.membership_config.voter_ids().filter_map(|id| Some((id, answers.get(&id)?.0)));
+    let followers: Vec<_> = followers.collect();
+    let is_full = *member.intake().disk_level().borrow() == DiskLevel::Full;
+    let with_space = followers.iter().filter(|(_, answer)| is_full && answer.has_ample_space);
     Observation {
         now,
-        followers: followers.collect(),
+        followers_with_space: with_space.map(|(id, _)| *id).collect(),
+        followers: followers.iter().map(|(id, answer)| (*id, answer.offers_to_lead)).collect(),
         term: metrics.current_term,
         contact,
         quorum: metrics.membership_config.voter_ids().count() / 2 + 1,
@@ -127,7 +132,7 @@ fn publish(member: &Member, metrics: &Metrics, verdict: Verdict) {
 async fn hand_over(member: Arc<Member>, to: u64) {
     tracing::warn!(
         to,
-        "transferring the leadership: the disk hangs, or no quorum reaches this member"
+        "transferring the leadership: the disk hangs or is full, or no quorum reaches this member"
     );
     // The fault can hide the new leader from this member, so an error says nothing about the result.
     let _ = member.transfer_leader(to).await;

@@ -33,6 +33,7 @@ fn healthy(now: Instant) -> Observation {
         file_writes: None,
         voters: vec![Voter::Answers(leader(now))],
         followers: Vec::new(),
+        followers_with_space: Vec::new(),
         majority_report: None,
     }
 }
@@ -220,5 +221,23 @@ fn leader_that_no_quorum_reaches_hands_over() {
         let seen =
             Observation { contact: UNACKNOWLEDGED, followers: followers.to_vec(), ..healthy(now) };
         assert_eq!(Judge::new(PERIOD, now).judge(&seen).successor, expect);
+    }
+}
+
+#[test]
+fn full_leader_needs_a_quorum_with_space() {
+    for (others, expected) in [(vec![2], vec![None]), (vec![2, 3], vec![None, Some(2), Some(3)])] {
+        let start = Instant::now();
+        let mut judge = Judge::new(PERIOD, start);
+        let mut successors: Vec<_> = (0..40)
+            .map(|tick| {
+                let mut seen = healthy(start + PERIOD * tick / 10);
+                seen.contact = Contact::Leader { acknowledged_at: Some(seen.now) };
+                seen.followers_with_space.clone_from(&others);
+                judge.judge(&seen).successor
+            })
+            .collect();
+        successors.dedup();
+        assert_eq!(successors, expected);
     }
 }
