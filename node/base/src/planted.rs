@@ -35,6 +35,8 @@ pub enum Planted {
     HangingDiskIgnored = 13,
     /// A stalled member keeps its follower streams and consumers.
     StreamsStayOpen = 14,
+    /// The leader releases removed events that a subscription has still to deliver.
+    ReleasedEarly = 15,
 }
 
 static PLANTED: AtomicU8 = AtomicU8::new(0);

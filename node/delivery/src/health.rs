@@ -53,7 +53,7 @@ pub fn lag(
     let is_served = running.is_some_and(|running| running.served > 0);
     let (mut lag, stored) = (Lag::default(), reader.without_decryption());
     for position in positions {
-        // An event that was removed in the meantime counts as finished.
+        // An event that was released in the meantime counts as finished.
         let Some(event) = Source::event_at(&stored, position)? else { continue };
         lag.events += 1;
         // The age of a replayed event would make a consumer look stalled from the start of the replay.
@@ -62,7 +62,7 @@ pub fn lag(
         }
     }
     // One such event must not hide the health of all subscriptions.
-    match count_from(reader, &definition, start, &mut lag) {
+    match count_from(&reader.with_claim(state.claim()), &definition, start, &mut lag) {
         Ok(()) => Ok(lag),
         Err(ReadError::Select(_)) => Ok(Lag { is_at_least: true, ..lag }),
         Err(ReadError::KeyUnavailable(error)) => {

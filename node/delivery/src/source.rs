@@ -10,6 +10,7 @@ pub(crate) mod tests;
 use std::sync::Arc;
 
 use reckon_base::limits;
+use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::{
     AllRead, ReadError, RecentStream, RecordedEvent, Select, SelectError, StateReader, StreamRead,
 };
@@ -135,12 +136,12 @@ impl Source {
         Ok(page)
     }
 
-    /// The event at a position, selected or not; `None` if it was removed.
+    /// The event at a position, selected or not, also if it is held; `None` if it is gone.
     pub fn event_at(
         reader: &StateReader,
         position: u64,
     ) -> Result<Option<RecordedEvent>, ReadError> {
-        reader.event_at(position)
+        reader.with_claim(Claim::ALL).event_at(position)
     }
 
     fn cursor(&mut self, reader: &StateReader) -> Result<Cursor, ReadError> {

@@ -76,6 +76,7 @@ pub(crate) fn removed_sources(
     has_backfill: bool,
 ) -> Result<Option<v1::RemovedEvents>, ReadError> {
     let (Some(from), Ok(source)) = (link.next_position, source_of(link)) else { return Ok(None) };
+    let reader = &reader.with_claim(link.claim);
     let start = match source.stream().filter(|_| has_backfill) {
         None => Start::Position(from),
         Some(stream_id) if link.tally.processed < reader.first_version_from(stream_id, from)? => {

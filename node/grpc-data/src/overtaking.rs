@@ -5,7 +5,7 @@ use reckon_engine::engine::{NOTICES_STREAM, QueryItem, ReadError, StateReader};
 use crate::streams::stream_part::removed_until_us;
 
 /// The removals that a read has examined.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Overtaking {
     /// The number of removals at the last check.
     removals: u64,

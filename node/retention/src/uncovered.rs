@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use reckon_api::v1::{DataPlace, UncoveredData};
 use reckon_base::limits;
 use reckon_engine::encryption::KeyId;
+use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::keys::{KeyLookUp as _, RuleTarget};
 use reckon_engine::engine::links::LINK_STREAM_PREFIX;
 use reckon_engine::engine::{Listing, ReadError, RecordedEvent, StateReader, StreamRead};
@@ -225,7 +226,8 @@ impl<'a> Search<'a> {
     where
         F: FnOnce(&StateReader) -> Result<T, ReadError> + Send + 'static,
     {
-        let reader = self.member.reader().without_decryption();
+        // Subscriptions can still read held events.
+        let reader = self.member.reader().without_decryption().with_claim(Claim::ALL);
         timeout_at(self.give_up, self.member.offload().run(move || read(&reader))).await.ok()?.ok()
     }
 

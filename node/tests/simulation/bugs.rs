@@ -20,6 +20,7 @@
 //! | `leader-without-quorum-sends` | a leader without a quorum keeps sending heartbeats, which prevent an election | `appends-advance` |
 //! | `hanging-disk-ignored` | a node whose disk hangs keeps its leadership and its streams | `links-advance` |
 //! | `streams-stay-open` | a node that cannot advance does not end its streams | `followers-advance` |
+//! | `released-early` | deleted events are released before their delivery | `needed-events-remain` |
 //! | `node-id-reused` | a node with an emptied volume keeps its old node id | `serves-again`, `linearizable`, `real-time-order`; in a debug build also `no-panic`, `nodes-live` |
 
 use std::str::FromStr;
@@ -49,10 +50,11 @@ pub enum Bug {
     LeaderWithoutQuorumSends,
     HangingDiskIgnored,
     StreamsStayOpen,
+    ReleasedEarly,
 }
 
 impl Bug {
-    const ALL: [Self; 16] = [
+    const ALL: [Self; 17] = [
         Self::AckBeforeFsync,
         Self::VoteBehindLog,
         Self::PurgeMarkLost,
@@ -69,6 +71,7 @@ impl Bug {
         Self::LeaderWithoutQuorumSends,
         Self::HangingDiskIgnored,
         Self::StreamsStayOpen,
+        Self::ReleasedEarly,
     ];
 
     /// The name on the command line.
@@ -90,6 +93,7 @@ impl Bug {
             Self::LeaderWithoutQuorumSends => "leader-without-quorum-sends",
             Self::HangingDiskIgnored => "hanging-disk-ignored",
             Self::StreamsStayOpen => "streams-stay-open",
+            Self::ReleasedEarly => "released-early",
         }
     }
 
@@ -111,7 +115,8 @@ impl Bug {
             | Self::SealRefused
             | Self::LeaderWithoutQuorumSends
             | Self::HangingDiskIgnored
-            | Self::StreamsStayOpen => None,
+            | Self::StreamsStayOpen
+            | Self::ReleasedEarly => None,
         }
     }
 
@@ -147,6 +152,7 @@ impl Bug {
                 Self::LeaderWithoutQuorumSends => Planted::LeaderWithoutQuorumSends,
                 Self::HangingDiskIgnored => Planted::HangingDiskIgnored,
                 Self::StreamsStayOpen => Planted::StreamsStayOpen,
+                Self::ReleasedEarly => Planted::ReleasedEarly,
             };
             planted::plant(planted);
             true

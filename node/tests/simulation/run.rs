@@ -267,7 +267,13 @@ impl Run<'_> {
         violations.extend(replicas::check(found, &[]));
         violations.extend(self.snapshots.violations());
         let subscriptions = &self.deliveries.subscriptions;
-        violations.extend(scavenges::check(subscriptions, &self.history, contents, &delivered));
+        violations.extend(scavenges::check(
+            subscriptions,
+            &self.history,
+            contents,
+            &delivered,
+            !self.scenario.versions,
+        ));
         let (forbidden, expired) =
             retention::check(&self.history, contents, self.scenario.retained_events_min);
         violations.extend(forbidden);
@@ -359,16 +365,22 @@ impl Run<'_> {
             let nodes = operator.nodes.borrow().clone();
             data.audit("auditor", &nodes).await;
             let dial = SimulatedDial::new("auditor");
-            let mut replicas = Vec::new();
-            for node in nodes {
-                loop {
-                    if let Some(replica) = read_replica(&dial, &node, streams).await {
-                        replicas.push(replica);
-                        break;
-                    }
-                    tokio::time::sleep(AUDIT_AGAIN).await;
+            let read = async |node: &str| loop {
+                if let Some(replica) = read_replica(&dial, node, streams).await {
+                    return replica;
                 }
-            }
+                tokio::time::sleep(AUDIT_AGAIN).await;
+            };
+            let replicas = loop {
+                let mut replicas = Vec::new();
+                for node in &nodes {
+                    replicas.push(read(node).await);
+                }
+                // A release of held events can take a position.
+                if read(&nodes[0]).await.next_position == replicas[0].next_position {
+                    break replicas;
+                }
+            };
             *result.borrow_mut() = Some(replicas);
             Ok(())
         });

@@ -16,6 +16,10 @@ use crate::{Reason, v1};
 calls! { scavenge;
     /// Returns the retention rules of the store, and what they have removed.
     call retention = get_retention(GetRetentionRequest) -> GetRetentionResponse;
+    /// Lists the subscriptions and links that have still to process removed events of a stream.
+    call list_holders = list_holders(ListHoldersRequest) -> ListHoldersResponse;
+    /// Makes these subscriptions and links skip the removed events of a stream.
+    call release = release(ReleaseRequest) -> ReleaseResponse;
 }
 
 impl Client {

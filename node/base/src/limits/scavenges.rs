@@ -15,6 +15,19 @@ pub const SCAVENGE_NEEDS_PAGES_MAX: usize = 20;
 /// Concurrent scavenges on one node.
 pub const SCAVENGES_MAX: usize = 4;
 
+/// The time between two searches for held events that are delivered.
+pub const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
+/// A new hold is a part of this many searches in any case.
+pub const RELEASE_RECENT_ROUNDS: usize = 3;
+/// Older holds wait this many times as long as their last search took. A forgotten subscription can hold millions.
+pub const RELEASE_PAUSE_PARTS: u32 = 20;
+/// The longest such pause. A search also takes long if it has waited for a quorum.
+pub const RELEASE_INTERVAL_MAX: Duration = Duration::from_mins(10);
+/// Holds that are examined in one step.
+pub const RELEASE_STREAMS_MAX: usize = 256;
+/// Skips in one command, about. Each has the name of a subscription, and adds an event to its journal.
+pub const RELEASE_SKIPS_MAX: usize = 1_000;
+
 /// Most retention rules of a store. Each is compared with the names of all streams.
 pub const RETENTION_RULES_MAX: usize = 100;
 /// Shortest time in a retention rule, in milliseconds. The leader applies the rules in intervals of this order.

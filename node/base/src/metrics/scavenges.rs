@@ -39,8 +39,8 @@ const FAILED_PASSES: Definition = Definition::counter(
 const HELD_BACK: Definition = Definition::gauge(
     "reckon_retention_holding_idle_seconds",
     &[],
-    "Time since the last progress of the subscription that holds back the oldest event which the retention rules would \
-     remove; 0 if no subscription holds events back, and on followers",
+    "Time since the last progress of the subscription that holds back the oldest event which is removed, or due for \
+     removal; 0 if no subscription holds events back, and on followers",
 );
 
 /// These metrics in the order of the reference.

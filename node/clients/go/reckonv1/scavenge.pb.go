@@ -455,6 +455,240 @@ func (x *KeptEvents) GetSubscription() string {
 	return ""
 }
 
+type ListHoldersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StreamId      string                 `protobuf:"bytes,1,opt,name=stream_id,json=streamId,proto3" json:"stream_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListHoldersRequest) Reset() {
+	*x = ListHoldersRequest{}
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListHoldersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListHoldersRequest) ProtoMessage() {}
+
+func (x *ListHoldersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListHoldersRequest.ProtoReflect.Descriptor instead.
+func (*ListHoldersRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListHoldersRequest) GetStreamId() string {
+	if x != nil {
+		return x.StreamId
+	}
+	return ""
+}
+
+type ListHoldersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of their names.
+	Holders       []*Holder `protobuf:"bytes,1,rep,name=holders,proto3" json:"holders,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListHoldersResponse) Reset() {
+	*x = ListHoldersResponse{}
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListHoldersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListHoldersResponse) ProtoMessage() {}
+
+func (x *ListHoldersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListHoldersResponse.ProtoReflect.Descriptor instead.
+func (*ListHoldersResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListHoldersResponse) GetHolders() []*Holder {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+type ReleaseRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StreamId      string                 `protobuf:"bytes,1,opt,name=stream_id,json=streamId,proto3" json:"stream_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseRequest) Reset() {
+	*x = ReleaseRequest{}
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseRequest) ProtoMessage() {}
+
+func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ReleaseRequest) GetStreamId() string {
+	if x != nil {
+		return x.StreamId
+	}
+	return ""
+}
+
+type ReleaseResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The holders that lose events by this call, in the order of their names.
+	Skipped       []*Holder `protobuf:"bytes,1,rep,name=skipped,proto3" json:"skipped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseResponse) Reset() {
+	*x = ReleaseResponse{}
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseResponse) ProtoMessage() {}
+
+func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ReleaseResponse) GetSkipped() []*Holder {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+// A subscription or link that has not processed some removed events of a stream.
+type Holder struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A link is named like its stream: `$link:<name>`.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// An upper bound if the selector must examine more than 20 pages of events or lacks their key, or if more than 50,000
+	// events are parked.
+	Events        uint64 `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Holder) Reset() {
+	*x = Holder{}
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Holder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Holder) ProtoMessage() {}
+
+func (x *Holder) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Holder.ProtoReflect.Descriptor instead.
+func (*Holder) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Holder) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Holder) GetEvents() uint64 {
+	if x != nil {
+		return x.Events
+	}
+	return 0
+}
+
 // Which events the leader removes in the background.
 type Retention struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -467,7 +701,7 @@ type Retention struct {
 	// The length of the time window. At least 1 minute. Required with `schedule`.
 	WindowMs uint64 `protobuf:"varint,3,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
 	// How long subscriptions hold events back. Events that are older are removed although a subscription has still to
-	// deliver them. At least 1 minute. 0: without a limit.
+	// deliver them, also those of deleted and truncated streams. At least 1 minute. 0: without a limit.
 	HoldMsMax     uint64 `protobuf:"varint,4,opt,name=hold_ms_max,json=holdMsMax,proto3" json:"hold_ms_max,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -475,7 +709,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[4]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +721,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[4]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +734,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{4}
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Retention) GetRules() []*RetentionRule {
@@ -551,7 +785,7 @@ type RetentionRule struct {
 
 func (x *RetentionRule) Reset() {
 	*x = RetentionRule{}
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[5]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +797,7 @@ func (x *RetentionRule) String() string {
 func (*RetentionRule) ProtoMessage() {}
 
 func (x *RetentionRule) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[5]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +810,7 @@ func (x *RetentionRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionRule.ProtoReflect.Descriptor instead.
 func (*RetentionRule) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{5}
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RetentionRule) GetPattern() string {
@@ -624,7 +858,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[6]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -636,7 +870,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[6]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -649,7 +883,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{6}
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetRetentionRequest) GetRetention() *Retention {
@@ -673,7 +907,7 @@ type SetRetentionResponse struct {
 
 func (x *SetRetentionResponse) Reset() {
 	*x = SetRetentionResponse{}
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[7]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -685,7 +919,7 @@ func (x *SetRetentionResponse) String() string {
 func (*SetRetentionResponse) ProtoMessage() {}
 
 func (x *SetRetentionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[7]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -698,7 +932,7 @@ func (x *SetRetentionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionResponse.ProtoReflect.Descriptor instead.
 func (*SetRetentionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{7}
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SetRetentionResponse) GetChanged() bool {
@@ -730,7 +964,7 @@ type GetRetentionRequest struct {
 
 func (x *GetRetentionRequest) Reset() {
 	*x = GetRetentionRequest{}
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[8]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +976,7 @@ func (x *GetRetentionRequest) String() string {
 func (*GetRetentionRequest) ProtoMessage() {}
 
 func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[8]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +989,7 @@ func (x *GetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*GetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{8}
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{13}
 }
 
 type GetRetentionResponse struct {
@@ -770,7 +1004,7 @@ type GetRetentionResponse struct {
 
 func (x *GetRetentionResponse) Reset() {
 	*x = GetRetentionResponse{}
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[9]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +1016,7 @@ func (x *GetRetentionResponse) String() string {
 func (*GetRetentionResponse) ProtoMessage() {}
 
 func (x *GetRetentionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[9]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +1029,7 @@ func (x *GetRetentionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRetentionResponse.ProtoReflect.Descriptor instead.
 func (*GetRetentionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{9}
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetRetentionResponse) GetRetention() *Retention {
@@ -854,7 +1088,7 @@ type RetentionStatus struct {
 
 func (x *RetentionStatus) Reset() {
 	*x = RetentionStatus{}
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[10]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +1100,7 @@ func (x *RetentionStatus) String() string {
 func (*RetentionStatus) ProtoMessage() {}
 
 func (x *RetentionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_scavenge_proto_msgTypes[10]
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +1113,7 @@ func (x *RetentionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionStatus.ProtoReflect.Descriptor instead.
 func (*RetentionStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RetentionStatus) GetFinishedAtUs() uint64 {
@@ -1004,7 +1238,18 @@ const file_reckon_v1_scavenge_proto_rawDesc = "" +
 	"KeptEvents\x12-\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x15.reckon.v1.KeptReasonR\x06reason\x12#\n" +
 	"\rfirst_version\x18\x02 \x01(\x04R\ffirstVersion\x12\"\n" +
-	"\fsubscription\x18\x03 \x01(\tR\fsubscription\"\x94\x01\n" +
+	"\fsubscription\x18\x03 \x01(\tR\fsubscription\"1\n" +
+	"\x12ListHoldersRequest\x12\x1b\n" +
+	"\tstream_id\x18\x01 \x01(\tR\bstreamId\"B\n" +
+	"\x13ListHoldersResponse\x12+\n" +
+	"\aholders\x18\x01 \x03(\v2\x11.reckon.v1.HolderR\aholders\"-\n" +
+	"\x0eReleaseRequest\x12\x1b\n" +
+	"\tstream_id\x18\x01 \x01(\tR\bstreamId\">\n" +
+	"\x0fReleaseResponse\x12+\n" +
+	"\askipped\x18\x01 \x03(\v2\x11.reckon.v1.HolderR\askipped\"4\n" +
+	"\x06Holder\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06events\x18\x02 \x01(\x04R\x06events\"\x94\x01\n" +
 	"\tRetention\x12.\n" +
 	"\x05rules\x18\x01 \x03(\v2\x18.reckon.v1.RetentionRuleR\x05rules\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x1b\n" +
@@ -1049,11 +1294,13 @@ const file_reckon_v1_scavenge_proto_rawDesc = "" +
 	"\x17KEPT_REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17KEPT_REASON_NO_SNAPSHOT\x10\x01\x12\x1c\n" +
 	"\x18KEPT_REASON_SUBSCRIPTION\x10\x02\x12\x17\n" +
-	"\x13KEPT_REASON_CHANGED\x10\x032\xac\x02\n" +
+	"\x13KEPT_REASON_CHANGED\x10\x032\xe6\x03\n" +
 	"\bScavenge\x12U\n" +
 	"\x03Run\x12\x1a.reckon.v1.ScavengeRequest\x1a\x1b.reckon.v1.ScavengeResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x12f\n" +
 	"\fSetRetention\x12\x1e.reckon.v1.SetRetentionRequest\x1a\x1f.reckon.v1.SetRetentionResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x12a\n" +
-	"\fGetRetention\x12\x1e.reckon.v1.GetRetentionRequest\x1a\x1f.reckon.v1.GetRetentionResponse\"\x10\xb2\x85\x1c\fcluster/readB?\n" +
+	"\fGetRetention\x12\x1e.reckon.v1.GetRetentionRequest\x1a\x1f.reckon.v1.GetRetentionResponse\"\x10\xb2\x85\x1c\fcluster/read\x12_\n" +
+	"\vListHolders\x12\x1d.reckon.v1.ListHoldersRequest\x1a\x1e.reckon.v1.ListHoldersResponse\"\x11\xb2\x85\x1c\rstream/delete\x12W\n" +
+	"\aRelease\x12\x19.reckon.v1.ReleaseRequest\x1a\x1a.reckon.v1.ReleaseResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01B?\n" +
 	"\rdev.reckon.v1B\rScavengeProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
 
 var (
@@ -1069,40 +1316,51 @@ func file_reckon_v1_scavenge_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_scavenge_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_scavenge_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_reckon_v1_scavenge_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_reckon_v1_scavenge_proto_goTypes = []any{
 	(KeptReason)(0),              // 0: reckon.v1.KeptReason
 	(*ScavengeRequest)(nil),      // 1: reckon.v1.ScavengeRequest
 	(*ScavengeResponse)(nil),     // 2: reckon.v1.ScavengeResponse
 	(*ScavengedStream)(nil),      // 3: reckon.v1.ScavengedStream
 	(*KeptEvents)(nil),           // 4: reckon.v1.KeptEvents
-	(*Retention)(nil),            // 5: reckon.v1.Retention
-	(*RetentionRule)(nil),        // 6: reckon.v1.RetentionRule
-	(*SetRetentionRequest)(nil),  // 7: reckon.v1.SetRetentionRequest
-	(*SetRetentionResponse)(nil), // 8: reckon.v1.SetRetentionResponse
-	(*GetRetentionRequest)(nil),  // 9: reckon.v1.GetRetentionRequest
-	(*GetRetentionResponse)(nil), // 10: reckon.v1.GetRetentionResponse
-	(*RetentionStatus)(nil),      // 11: reckon.v1.RetentionStatus
+	(*ListHoldersRequest)(nil),   // 5: reckon.v1.ListHoldersRequest
+	(*ListHoldersResponse)(nil),  // 6: reckon.v1.ListHoldersResponse
+	(*ReleaseRequest)(nil),       // 7: reckon.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),      // 8: reckon.v1.ReleaseResponse
+	(*Holder)(nil),               // 9: reckon.v1.Holder
+	(*Retention)(nil),            // 10: reckon.v1.Retention
+	(*RetentionRule)(nil),        // 11: reckon.v1.RetentionRule
+	(*SetRetentionRequest)(nil),  // 12: reckon.v1.SetRetentionRequest
+	(*SetRetentionResponse)(nil), // 13: reckon.v1.SetRetentionResponse
+	(*GetRetentionRequest)(nil),  // 14: reckon.v1.GetRetentionRequest
+	(*GetRetentionResponse)(nil), // 15: reckon.v1.GetRetentionResponse
+	(*RetentionStatus)(nil),      // 16: reckon.v1.RetentionStatus
 }
 var file_reckon_v1_scavenge_proto_depIdxs = []int32{
 	3,  // 0: reckon.v1.ScavengeResponse.streams:type_name -> reckon.v1.ScavengedStream
 	4,  // 1: reckon.v1.ScavengedStream.kept:type_name -> reckon.v1.KeptEvents
 	0,  // 2: reckon.v1.KeptEvents.reason:type_name -> reckon.v1.KeptReason
-	6,  // 3: reckon.v1.Retention.rules:type_name -> reckon.v1.RetentionRule
-	5,  // 4: reckon.v1.SetRetentionRequest.retention:type_name -> reckon.v1.Retention
-	5,  // 5: reckon.v1.GetRetentionResponse.retention:type_name -> reckon.v1.Retention
-	11, // 6: reckon.v1.GetRetentionResponse.status:type_name -> reckon.v1.RetentionStatus
-	1,  // 7: reckon.v1.Scavenge.Run:input_type -> reckon.v1.ScavengeRequest
-	7,  // 8: reckon.v1.Scavenge.SetRetention:input_type -> reckon.v1.SetRetentionRequest
-	9,  // 9: reckon.v1.Scavenge.GetRetention:input_type -> reckon.v1.GetRetentionRequest
-	2,  // 10: reckon.v1.Scavenge.Run:output_type -> reckon.v1.ScavengeResponse
-	8,  // 11: reckon.v1.Scavenge.SetRetention:output_type -> reckon.v1.SetRetentionResponse
-	10, // 12: reckon.v1.Scavenge.GetRetention:output_type -> reckon.v1.GetRetentionResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	9,  // 3: reckon.v1.ListHoldersResponse.holders:type_name -> reckon.v1.Holder
+	9,  // 4: reckon.v1.ReleaseResponse.skipped:type_name -> reckon.v1.Holder
+	11, // 5: reckon.v1.Retention.rules:type_name -> reckon.v1.RetentionRule
+	10, // 6: reckon.v1.SetRetentionRequest.retention:type_name -> reckon.v1.Retention
+	10, // 7: reckon.v1.GetRetentionResponse.retention:type_name -> reckon.v1.Retention
+	16, // 8: reckon.v1.GetRetentionResponse.status:type_name -> reckon.v1.RetentionStatus
+	1,  // 9: reckon.v1.Scavenge.Run:input_type -> reckon.v1.ScavengeRequest
+	12, // 10: reckon.v1.Scavenge.SetRetention:input_type -> reckon.v1.SetRetentionRequest
+	14, // 11: reckon.v1.Scavenge.GetRetention:input_type -> reckon.v1.GetRetentionRequest
+	5,  // 12: reckon.v1.Scavenge.ListHolders:input_type -> reckon.v1.ListHoldersRequest
+	7,  // 13: reckon.v1.Scavenge.Release:input_type -> reckon.v1.ReleaseRequest
+	2,  // 14: reckon.v1.Scavenge.Run:output_type -> reckon.v1.ScavengeResponse
+	13, // 15: reckon.v1.Scavenge.SetRetention:output_type -> reckon.v1.SetRetentionResponse
+	15, // 16: reckon.v1.Scavenge.GetRetention:output_type -> reckon.v1.GetRetentionResponse
+	6,  // 17: reckon.v1.Scavenge.ListHolders:output_type -> reckon.v1.ListHoldersResponse
+	8,  // 18: reckon.v1.Scavenge.Release:output_type -> reckon.v1.ReleaseResponse
+	14, // [14:19] is the sub-list for method output_type
+	9,  // [9:14] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_scavenge_proto_init() }
@@ -1115,14 +1373,14 @@ func file_reckon_v1_scavenge_proto_init() {
 		(*ScavengeRequest_StreamId)(nil),
 		(*ScavengeRequest_Pattern)(nil),
 	}
-	file_reckon_v1_scavenge_proto_msgTypes[5].OneofWrappers = []any{}
+	file_reckon_v1_scavenge_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_scavenge_proto_rawDesc), len(file_reckon_v1_scavenge_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

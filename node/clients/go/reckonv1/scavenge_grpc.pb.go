@@ -21,6 +21,8 @@ const (
 	Scavenge_Run_FullMethodName          = "/reckon.v1.Scavenge/Run"
 	Scavenge_SetRetention_FullMethodName = "/reckon.v1.Scavenge/SetRetention"
 	Scavenge_GetRetention_FullMethodName = "/reckon.v1.Scavenge/GetRetention"
+	Scavenge_ListHolders_FullMethodName  = "/reckon.v1.Scavenge/ListHolders"
+	Scavenge_Release_FullMethodName      = "/reckon.v1.Scavenge/Release"
 )
 
 // ScavengeClient is the client API for Scavenge service.
@@ -38,6 +40,12 @@ type ScavengeClient interface {
 	SetRetention(ctx context.Context, in *SetRetentionRequest, opts ...grpc.CallOption) (*SetRetentionResponse, error)
 	// Returns the retention rules of the store, and what they have removed.
 	GetRetention(ctx context.Context, in *GetRetentionRequest, opts ...grpc.CallOption) (*GetRetentionResponse, error)
+	// Lists the subscriptions and links that have still to process removed events of a stream. The store holds these
+	// events for them. Needs feature level 8.
+	ListHolders(ctx context.Context, in *ListHoldersRequest, opts ...grpc.CallOption) (*ListHoldersResponse, error)
+	// Gives up the removed events of a stream that are held. Their holders skip them, and count them as dropped or, for a
+	// link, as failed. Safe to repeat. Needs feature level 8.
+	Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*ReleaseResponse, error)
 }
 
 type scavengeClient struct {
@@ -78,6 +86,26 @@ func (c *scavengeClient) GetRetention(ctx context.Context, in *GetRetentionReque
 	return out, nil
 }
 
+func (c *scavengeClient) ListHolders(ctx context.Context, in *ListHoldersRequest, opts ...grpc.CallOption) (*ListHoldersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListHoldersResponse)
+	err := c.cc.Invoke(ctx, Scavenge_ListHolders_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *scavengeClient) Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*ReleaseResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseResponse)
+	err := c.cc.Invoke(ctx, Scavenge_Release_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ScavengeServer is the server API for Scavenge service.
 // All implementations must embed UnimplementedScavengeServer
 // for forward compatibility.
@@ -93,6 +121,12 @@ type ScavengeServer interface {
 	SetRetention(context.Context, *SetRetentionRequest) (*SetRetentionResponse, error)
 	// Returns the retention rules of the store, and what they have removed.
 	GetRetention(context.Context, *GetRetentionRequest) (*GetRetentionResponse, error)
+	// Lists the subscriptions and links that have still to process removed events of a stream. The store holds these
+	// events for them. Needs feature level 8.
+	ListHolders(context.Context, *ListHoldersRequest) (*ListHoldersResponse, error)
+	// Gives up the removed events of a stream that are held. Their holders skip them, and count them as dropped or, for a
+	// link, as failed. Safe to repeat. Needs feature level 8.
+	Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error)
 	mustEmbedUnimplementedScavengeServer()
 }
 
@@ -111,6 +145,12 @@ func (UnimplementedScavengeServer) SetRetention(context.Context, *SetRetentionRe
 }
 func (UnimplementedScavengeServer) GetRetention(context.Context, *GetRetentionRequest) (*GetRetentionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetRetention not implemented")
+}
+func (UnimplementedScavengeServer) ListHolders(context.Context, *ListHoldersRequest) (*ListHoldersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListHolders not implemented")
+}
+func (UnimplementedScavengeServer) Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Release not implemented")
 }
 func (UnimplementedScavengeServer) mustEmbedUnimplementedScavengeServer() {}
 func (UnimplementedScavengeServer) testEmbeddedByValue()                  {}
@@ -187,6 +227,42 @@ func _Scavenge_GetRetention_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Scavenge_ListHolders_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListHoldersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScavengeServer).ListHolders(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Scavenge_ListHolders_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScavengeServer).ListHolders(ctx, req.(*ListHoldersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Scavenge_Release_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScavengeServer).Release(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Scavenge_Release_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScavengeServer).Release(ctx, req.(*ReleaseRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Scavenge_ServiceDesc is the grpc.ServiceDesc for Scavenge service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -205,6 +281,14 @@ var Scavenge_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetRetention",
 			Handler:    _Scavenge_GetRetention_Handler,
+		},
+		{
+			MethodName: "ListHolders",
+			Handler:    _Scavenge_ListHolders_Handler,
+		},
+		{
+			MethodName: "Release",
+			Handler:    _Scavenge_Release_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

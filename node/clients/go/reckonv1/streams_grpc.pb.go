@@ -73,7 +73,8 @@ type StreamsClient interface {
 	// Returns one event by its id.
 	GetEvent(ctx context.Context, in *GetEventRequest, opts ...grpc.CallOption) (*GetEventResponse, error)
 	// Deletes a stream. No read returns its events any more. A later append opens the stream again, and its versions
-	// continue after the last one.
+	// continue after the last one. Existing subscriptions and links still get the events, as after `Tombstone` and
+	// `Truncate`: see `Scavenge.ListHolders`.
 	Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error)
 	// Deletes a stream permanently. Its name cannot be used again. Its archives stay.
 	Tombstone(ctx context.Context, in *TombstoneRequest, opts ...grpc.CallOption) (*TombstoneResponse, error)
@@ -331,7 +332,8 @@ type StreamsServer interface {
 	// Returns one event by its id.
 	GetEvent(context.Context, *GetEventRequest) (*GetEventResponse, error)
 	// Deletes a stream. No read returns its events any more. A later append opens the stream again, and its versions
-	// continue after the last one.
+	// continue after the last one. Existing subscriptions and links still get the events, as after `Tombstone` and
+	// `Truncate`: see `Scavenge.ListHolders`.
 	Delete(context.Context, *DeleteRequest) (*DeleteResponse, error)
 	// Deletes a stream permanently. Its name cannot be used again. Its archives stay.
 	Tombstone(context.Context, *TombstoneRequest) (*TombstoneResponse, error)

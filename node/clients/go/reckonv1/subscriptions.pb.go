@@ -88,7 +88,8 @@ type Subscription struct {
 	Checkpoint  *SubscriptionCheckpoint `protobuf:"bytes,5,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// The number of events that are parked.
 	Parked uint64 `protobuf:"varint,6,opt,name=parked,proto3" json:"parked,omitempty"`
-	// The number of events that the buffer strategy has dropped since the subscription was created.
+	// The number of events that the buffer strategy has dropped, or a release has skipped, since the subscription was
+	// created.
 	Dropped uint64 `protobuf:"varint,7,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// The names of the connected consumers, as they gave them, including consumers on standby.
 	Consumers     []string `protobuf:"bytes,8,rep,name=consumers,proto3" json:"consumers,omitempty"`

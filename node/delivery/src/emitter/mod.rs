@@ -100,10 +100,11 @@ pub struct Emitter {
 impl Emitter {
     /// Starts an emitter from the replicated state of a subscription.
     pub async fn start(
-        context: Context,
+        mut context: Context,
         name: &str,
         state: &SubscriptionState,
     ) -> Result<EmitterHandle, EmitterError> {
+        context.reader = context.reader.with_claim(state.claim());
         let (state, reader) = (state.clone(), context.reader.clone());
         let (loaded, state) = context
             .offload
@@ -460,7 +461,7 @@ impl Loaded {
             if reckon_base::planted::has(reckon_base::planted::Planted::PendingForgotten) {
                 continue;
             }
-            // An event that was removed in the meantime counts as finished.
+            // An event that was released in the meantime counts as finished.
             let Some(event) = Source::event_at(reader, pending.position)? else { continue };
             offer(&mut dispatch, &definition, event, pending.failures, false);
         }

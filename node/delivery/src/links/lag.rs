@@ -17,7 +17,7 @@ pub struct Lag {
 impl Lag {
     /// Counts with bounded work. May read files.
     pub fn count(reader: &StateReader, link: &LinkState) -> Result<Self, ReadError> {
-        let reader = reader.without_decryption();
+        let reader = reader.without_decryption().with_claim(link.claim);
         let end = reader.next_position();
         let Some(mut from) = link.next_position.filter(|from| *from < end) else {
             return Ok(Self::default());

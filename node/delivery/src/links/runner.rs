@@ -134,6 +134,7 @@ impl Runner {
         self.member.intake().memory().pause_read().await;
         let slot = acquire(&self.slots.batches).await;
         let reader = self.member.reader();
+        let reader = reader.with_claim(reader.link(&self.name).ok_or(RunError::Interrupted)?.claim);
         self.offload(move || {
             let caught_up = deriver.read_page(&reader)?;
             let batch = (deriver.has_events() || (is_due && deriver.has_progress())).then(|| {

@@ -101,6 +101,7 @@ impl Engine {
             Command::Subscription(command) => self.apply_subscription(command)?,
             Command::Snapshot(command) => self.apply_snapshot(command)?,
             Command::Scavenge(scavenge) => self.scavenge(&scavenge)?,
+            Command::Release(release) => self.release(release)?,
             Command::Schema(command) => self.apply_schema(command)?,
             Command::Link(command) => self.apply_link(command)?,
             Command::Archive(command) => self.apply_archive(command)?,

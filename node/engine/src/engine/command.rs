@@ -15,7 +15,7 @@
 //!                               | scavenge:         see `scavenging/command.rs`
 //!                               | set retention:    definition
 //!                               | stamped:          see `stamp.rs`
-//!                               | schema, link, archive, import, key, incarnation: see their modules
+//!                               | schema, link, archive, import, key, incarnation, release: see their modules
 //! ```
 //!
 //! Decoding copies no event: records are slices of the command's bytes.
@@ -27,6 +27,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::archives::ArchiveCommand;
 use super::expectation::Expectation;
+use super::holds::Release;
 use super::import::ImportCommand;
 use super::incarnation::IncarnationCommand;
 use super::keys::KeyCommand;
@@ -70,6 +71,8 @@ const KIND_IMPORT: u8 = 18;
 const KIND_KEY: u8 = 19;
 /// Needs [`FeatureLevel::SEALED_KEYS`].
 const KIND_INCARNATION: u8 = 20;
+/// Needs [`FeatureLevel::HOLDS`].
+const KIND_RELEASE: u8 = 21;
 
 /// A change to the store, as proposed to the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,6 +115,8 @@ pub enum Command {
     Key(KeyCommand),
     /// Sets the incarnation of the store. Only the leader proposes it.
     Incarnation(IncarnationCommand),
+    /// Gives up held events. Only the leader proposes it.
+    Release(Release),
 }
 
 /// The part of an append for one stream. The record contains the stream id.
@@ -159,7 +164,8 @@ pub enum CorruptCommand {
 pub fn level_needed(command: &[u8]) -> FeatureLevel {
     // A stamp needs no check, which could wait for apply: only a store with schemas has a revision to stamp.
     match split_stamp(command).1.get(1) {
-        Some(KIND_INCARNATION..) => FeatureLevel::SEALED_KEYS,
+        Some(KIND_RELEASE..) => FeatureLevel::HOLDS,
+        Some(&KIND_INCARNATION) => FeatureLevel::SEALED_KEYS,
         Some(KIND_STAMPED..KIND_INCARNATION) => FeatureLevel::DATA,
         Some(&(KIND_SCAVENGE | KIND_SET_RETENTION)) => FeatureLevel::SCAVENGES,
         Some(&KIND_SNAPSHOT) => FeatureLevel::SNAPSHOTS,
@@ -170,7 +176,10 @@ pub fn level_needed(command: &[u8]) -> FeatureLevel {
 
 /// Whether an encoded command may look up many streams that did not change recently.
 pub(super) fn has_many_streams(command: &[u8]) -> bool {
-    matches!(split_stamp(command).1.get(1), Some(&(KIND_SCAVENGE | KIND_ARCHIVE | KIND_IMPORT)))
+    matches!(
+        split_stamp(command).1.get(1),
+        Some(&(KIND_SCAVENGE | KIND_ARCHIVE | KIND_IMPORT | KIND_RELEASE))
+    )
 }
 
 /// The condition of an encoded append; `None` if it has none.
@@ -252,6 +261,7 @@ impl Command {
             Self::Import(command) => command.put(with_kind(&mut buf, KIND_IMPORT)),
             Self::Key(command) => command.put(with_kind(&mut buf, KIND_KEY)),
             Self::Incarnation(command) => command.put(with_kind(&mut buf, KIND_INCARNATION)),
+            Self::Release(release) => release.put(with_kind(&mut buf, KIND_RELEASE)),
         }
         debug_assert!(
             !matches!(self, Self::Append { .. }) || buf.len() == self.capacity(),
@@ -318,6 +328,7 @@ impl Command {
             KIND_IMPORT => Self::Import(ImportCommand::read(bytes, &mut reader)?),
             KIND_KEY => Self::Key(KeyCommand::read(&mut reader)?),
             KIND_INCARNATION => Self::Incarnation(IncarnationCommand::read(&mut reader)?),
+            KIND_RELEASE => Self::Release(Release::read(&mut reader)?),
             KIND_STAMPED => return Err(CorruptCommand::Invalid("malformed or repeated stamp")),
             unknown => return Err(CorruptCommand::UnknownKind(unknown)),
         };
@@ -353,7 +364,8 @@ impl Command {
             | Self::Archive(_)
             | Self::Import(_)
             | Self::Key(_)
-            | Self::Incarnation(_) => 0,
+            | Self::Incarnation(_)
+            | Self::Release(_) => 0,
             Self::Snapshot(command) => command.size(),
             Self::AllocateNodeId { volume_id } => prefixed_len(volume_id.len()),
             Self::RaiseLevel(level) => varint_len(u64::from(level.number())),

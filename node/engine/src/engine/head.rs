@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! flags (1) | next version | [first version] | [last position | last epoch_us | epoch_us between first and last]
-//! | [position of the last notice]
+//! | [position of the last notice] | [hold]
 //! ```
 //!
 //! A run has one head per changed stream, so the encoding is short: fields in brackets are present only if they have
@@ -11,6 +11,7 @@
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
+use super::holds::Hold;
 use super::page::StreamSummary;
 use crate::event::Malformed;
 use crate::event::codec::{Reader, put_varint, varint_len};
@@ -22,7 +23,8 @@ const STATUS_TOMBSTONED: u8 = 2;
 const HAS_FIRST_VERSION: u8 = 1 << 2;
 const HAS_EVENTS: u8 = 1 << 3;
 const HAS_NOTICE: u8 = 1 << 4;
-const FLAGS: u8 = STATUS_MASK | HAS_FIRST_VERSION | HAS_EVENTS | HAS_NOTICE;
+const HAS_HOLD: u8 = 1 << 5;
+const FLAGS: u8 = STATUS_MASK | HAS_FIRST_VERSION | HAS_EVENTS | HAS_NOTICE | HAS_HOLD;
 
 /// The life-cycle status of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +52,7 @@ pub struct Head {
     pub last_epoch_us: u64,
     /// The position of the last notice of a deletion, tombstone or truncation.
     pub noticed_at: Option<u64>,
+    pub hold: Option<Hold>,
 }
 
 impl Head {
@@ -63,6 +66,7 @@ impl Head {
             first_epoch_us: 0,
             last_epoch_us: 0,
             noticed_at: None,
+            hold: None,
         }
     }
 
@@ -100,6 +104,7 @@ impl Head {
         flags |= if self.first_version > 0 { HAS_FIRST_VERSION } else { 0 };
         flags |= if has_events { HAS_EVENTS } else { 0 };
         flags |= if self.noticed_at.is_some() { HAS_NOTICE } else { 0 };
+        flags |= if self.hold.is_some() { HAS_HOLD } else { 0 };
 
         let mut buf = BytesMut::with_capacity(1 + 6 * varint_len(u64::MAX));
         buf.put_u8(flags);
@@ -115,6 +120,9 @@ impl Head {
         }
         if let Some(position) = self.noticed_at {
             put_varint(&mut buf, position);
+        }
+        if let Some(hold) = self.hold {
+            hold.put(&mut buf);
         }
         buf.freeze()
     }
@@ -147,6 +155,9 @@ impl Head {
         }
         if flags & HAS_NOTICE != 0 {
             head.noticed_at = Some(reader.varint()?);
+        }
+        if flags & HAS_HOLD != 0 {
+            head.hold = Some(Hold::read(&mut reader)?);
         }
         reader.finish()?;
         if head.first_version > head.next_version {

@@ -51,8 +51,10 @@ impl FeatureLevel {
     /// replicas in the membership, the trace context in records, categories and tallies in runs, and the metadata streams
     /// of the KurrentDB protocol.
     pub const SEALED_KEYS: Self = Self(7);
+    /// Adds holds of removed events: in heads, runs and the small state, and the command that releases them.
+    pub const HOLDS: Self = Self(8);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self::SEALED_KEYS;
+    pub const NEWEST: Self = Self::HOLDS;
 
     /// The level with this number. A member that is older than feature levels reports 0, which means the first level.
     pub fn from_number(number: u32) -> Self {

@@ -95,6 +95,7 @@ impl Engine {
                 let gone = before_version - head.first_version;
                 head.first_version = before_version;
                 self.state.count_removed(stream_id, gone, false);
+                self.hold(stream_id, &mut head, gone, true);
                 let removed =
                     self.write_stream_notice(StreamChange::Truncated, stream_id, head, notices);
                 return Ok(Outcome::Truncated(removed));
@@ -127,10 +128,12 @@ impl Engine {
         let notices = self.head(NOTICES_STREAM)?;
         let snapshots = self.snapshots_to_delete(stream_id)?;
         let existed = head.status == StreamStatus::Live && head.next_version > 0;
-        self.state.count_removed(stream_id, head.events(), existed);
+        let events = head.events();
+        self.state.count_removed(stream_id, events, existed);
         head.status = status;
         head.first_version = head.next_version;
         head.first_epoch_us = 0;
+        self.hold(stream_id, &mut head, events, true);
         let change = match status {
             StreamStatus::Tombstoned => StreamChange::Tombstoned,
             StreamStatus::Deleted | StreamStatus::Live => StreamChange::Deleted,

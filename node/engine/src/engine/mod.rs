@@ -22,6 +22,7 @@ mod expectation;
 mod files;
 mod group;
 mod head;
+pub mod holds;
 pub mod import;
 mod incarnation;
 pub mod keys;

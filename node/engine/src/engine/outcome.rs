@@ -39,6 +39,8 @@ pub enum Outcome {
     SnapshotsDeleted { snapshots: u64 },
     /// The result of each cut, in the order of the command.
     Scavenged(Vec<CutOutcome>),
+    /// Number of streams whose events the command has released.
+    Released { streams: u64 },
     /// The retention rules are in force. `changed`: others were in force before.
     RetentionSet { changed: bool },
     /// The result of a command about schemas.

@@ -4,6 +4,7 @@
 //! The iteration order of hash maps is random. Therefore their entries are sorted before they are iterated, so that the
 //! order cannot affect a result.
 
+mod holds;
 mod index;
 mod layer;
 mod snapshots;
@@ -16,6 +17,7 @@ use foldhash::quality::RandomState;
 
 pub use self::index::IndexEntry;
 use super::head::Head;
+use super::holds::HoldId;
 use super::snapshots::SnapshotList;
 use crate::event::{EventView, StoredRecord, is_system_stream};
 
@@ -24,7 +26,7 @@ use crate::event::{EventView, StoredRecord, is_system_stream};
 /// extra bytes. It is used for back-pressure.
 const EVENT_INDEX_BYTES: u64 = 56;
 const RECORD_INDEX_BYTES: u64 = 168;
-const STREAM_INDEX_BYTES: u64 = 352;
+const STREAM_INDEX_BYTES: u64 = 432;
 const KEY_INDEX_BYTES: u64 = 104;
 const ENTRY_INDEX_BYTES: u64 = 8;
 
@@ -55,6 +57,10 @@ pub struct Overlay {
     /// The sizes of the snapshots that were removed, by the position of their first record. The records may be in older
     /// layers.
     removed_snapshots: BTreeMap<u64, u64>,
+    /// The holds that began in this overlay, and have not ended in it.
+    holds: BTreeSet<HoldId>,
+    /// The streams of which held events were released.
+    released: BTreeSet<String>,
     bytes: u64,
 }
 

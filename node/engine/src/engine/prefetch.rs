@@ -55,6 +55,9 @@ fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
         }
         Command::Snapshot(command) => read_for_snapshot(command, layers),
         Command::Scavenge(scavenge) => read_for_scavenge(scavenge, layers),
+        Command::Release(release) => {
+            release.streams.iter().try_for_each(|it| layers.head(&it.stream_id).map(drop))
+        }
         Command::Archive(command) => read_for_archive(command, layers),
         Command::Import(import) => {
             import.records().try_for_each(|record| read_for_record(record, layers))

@@ -18,6 +18,7 @@ mod notices;
 mod recent;
 mod removed;
 mod retry;
+mod sight;
 mod snapshots;
 mod stream;
 mod subscriptions;
@@ -48,6 +49,7 @@ pub(super) use decryption::WatchedKey;
 pub use listing::Listing;
 pub use notices::{NoticePage, NoticeScope};
 pub use recent::{Recent, RecentStream};
+use sight::Sight;
 pub use snapshots::{Snapshot, SnapshotInfo, SnapshotPage};
 pub use stream::StreamRead;
 pub use tallies::Tallied;
@@ -60,6 +62,7 @@ pub struct StateReader {
     keyring: Option<Keyring>,
     /// Whether reads decrypt events.
     decrypts: bool,
+    sight: Sight,
 }
 
 /// The state of a stream's name.
@@ -111,7 +114,7 @@ struct View {
 impl StateReader {
     /// Reads this engine, also after its state was replaced. Encrypted events need [`Self::with_keyring`].
     pub const fn new(engine: SharedEngine) -> Self {
-        Self { engine, keyring: None, decrypts: true }
+        Self { engine, keyring: None, decrypts: true, sight: Sight::None }
     }
 
     /// The position of the next event. Every event below it can be read.
@@ -211,7 +214,7 @@ impl StateReader {
         let event_id = event_id.as_bytes();
         let engine = self.engine.read();
         let active = &engine.active;
-        if let Some(found) = event_in(active, &Visibility::in_active(active), event_id)? {
+        if let Some(found) = event_in(active, &Visibility::in_active(self, active), event_id)? {
             return Ok(found);
         }
         let view = engine.view();
@@ -249,7 +252,8 @@ impl StateReader {
         engine.layers.has_files().then(|| engine.layers.clone())
     }
 
-    pub(super) fn head(&self, stream_id: &str) -> Result<Option<Head>, ReadError> {
+    /// The head of a stream as apply has left it.
+    pub(super) fn stored_head(&self, stream_id: &str) -> Result<Option<Head>, ReadError> {
         let engine = self.lock()?;
         if let Some(head) = engine.active.head_here(stream_id) {
             return Ok(Some(*head));

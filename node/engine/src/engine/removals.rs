@@ -58,18 +58,24 @@ pub struct RemainingRemovals {
 /// The removal of a stream's events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Removal {
-    /// The first readable version.
+    /// The events below this version may be reclaimed.
     pub first_version: u64,
     /// Every removed event is below this position, which is that of the removal's notice.
     pub before_position: u64,
+    /// Whether further events are removed, but held.
+    pub has_hold: bool,
 }
 
 impl Removal {
     /// The removal in a stream's head; `None` if nothing was removed.
     pub(super) fn of_head(head: &Head) -> Option<Self> {
         let before_position = head.noticed_at?;
-        let first_version = head.first_version;
-        (first_version > 0).then_some(Self { first_version, before_position })
+        let first_version = head.hold.map_or(head.first_version, |hold| hold.first_version);
+        (head.first_version > 0).then_some(Self {
+            first_version,
+            before_position,
+            has_hold: head.hold.is_some(),
+        })
     }
 
     /// Encodes the removal, as a run contains it.
@@ -77,15 +83,19 @@ impl Removal {
         let mut buf = BytesMut::with_capacity(2 * varint_len(u64::MAX));
         put_varint(&mut buf, self.first_version);
         put_varint(&mut buf, self.before_position);
+        if self.has_hold {
+            put_varint(&mut buf, 1);
+        }
         buf.freeze()
     }
 
     /// Decodes a removal from exactly its bytes.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
-        let removal = Self { first_version: reader.varint()?, before_position: reader.varint()? };
+        let (first_version, before_position) = (reader.varint()?, reader.varint()?);
+        let has_hold = reader.at() < bytes.len() && reader.varint()? == 1;
         reader.finish()?;
-        Ok(removal)
+        Ok(Self { first_version, before_position, has_hold })
     }
 }
 

@@ -83,8 +83,8 @@ impl RemovedEvents {
     }
 
     /// Counts the removed events in each record file of a layer, by the index alone. The counts include events that
-    /// were reclaimed but still have keys. Adds the streams of all counted events to `streams`, without that of
-    /// snapshots: no read of events returns these.
+    /// were reclaimed but still have keys. Adds the streams of counted and held events to `streams`, without that
+    /// of snapshots: no read of events returns these.
     pub fn count(
         &self,
         layer: &SealedLayer,
@@ -109,7 +109,7 @@ impl RemovedEvents {
                 {
                     return Ok(());
                 }
-                let mut counted = false;
+                let mut counted = removal.has_hold;
                 visit_removed_records(
                     layer,
                     stream_id,

@@ -8,12 +8,14 @@
 //! | since the feature level of scavenges: retention rules, and in a restored store the time of the restore
 //! | since feature level 5: the time of the restore in every store, schemas, links, imports, keys
 //! | since feature level 7: incarnation
+//! | since feature level 8: held streams, the newest claim, the claim of each link
 //! ```
 
 use std::collections::BTreeMap;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
+use super::holds::Claim;
 use super::import::Imported;
 use super::incarnation::Incarnation;
 use super::keys::KeyState;
@@ -80,6 +82,9 @@ pub(super) struct SmallState {
     pub imported: Imported,
     pub keys: KeyState,
     pub incarnation: Option<Incarnation>,
+    /// Number of streams with a hold.
+    pub held_streams: u64,
+    pub newest_claim: Claim,
     next_node_id: u64,
     node_ids: BTreeMap<String, u64>,
 }
@@ -147,6 +152,8 @@ impl Default for SmallState {
             imported: Imported::default(),
             keys: KeyState::default(),
             incarnation: None,
+            held_streams: 0,
+            newest_claim: Claim::ALL,
             next_node_id: FIRST_ALLOCATED_NODE_ID,
             node_ids: BTreeMap::new(),
         }
@@ -235,6 +242,11 @@ impl SmallState {
         if self.level >= FeatureLevel::SEALED_KEYS {
             Incarnation::put(self.incarnation, &mut buf);
         }
+        if self.level >= FeatureLevel::HOLDS {
+            put_varint(&mut buf, self.held_streams);
+            put_varint(&mut buf, self.newest_claim.0);
+            self.links.iter().for_each(|(_, state)| put_varint(&mut buf, state.claim.0));
+        }
         buf.freeze()
     }
 
@@ -271,6 +283,8 @@ impl SmallState {
             imported: Imported::default(),
             keys: KeyState::default(),
             incarnation: None,
+            held_streams: 0,
+            newest_claim: Claim::ALL,
             next_node_id: reader.varint()?,
             node_ids: BTreeMap::new(),
         };
@@ -296,6 +310,12 @@ impl SmallState {
         }
         if level >= FeatureLevel::SEALED_KEYS {
             state.incarnation = Incarnation::read(&mut reader)?;
+        }
+        if level >= FeatureLevel::HOLDS {
+            state.held_streams = reader.varint()?;
+            for claim in [&mut state.newest_claim].into_iter().chain(state.links.claims_mut()) {
+                *claim = Claim(reader.varint()?);
+            }
         }
         reader.finish()?;
         Ok(state)

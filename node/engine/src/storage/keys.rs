@@ -11,6 +11,7 @@
 //! | `R` id `00` position | | records that have an event with correlation id `id` |
 //! | `L` `00` position | | records that create or reopen a stream |
 //! | `D` stream `00` | encoded by the engine | the removed events of a stream |
+//! | `B` position stream | | the streams whose hold began at the position |
 //! | `S` stream `00` | encoded by the engine | the snapshots of a stream |
 //! | `X` `00` position | encoded by the engine | the snapshot whose first record is at the position, if it is removed |
 //! | `A` category `00` position | | the records of the streams in a [`category`] |
@@ -40,6 +41,7 @@ const VERSION: u8 = b'V';
 const EVENT_ID: u8 = b'I';
 const CREATED: u8 = b'L';
 const REMOVED: u8 = b'D';
+const HOLD: u8 = b'B';
 const SNAPSHOTS: u8 = b'S';
 const REMOVED_SNAPSHOT: u8 = b'X';
 const KEY_OF_ID: u8 = b'J';
@@ -101,6 +103,17 @@ pub fn removed(stream: &str) -> Vec<u8> {
 /// The stream of a key of removed events; `None` for other keys.
 pub fn removed_stream(key: &[u8]) -> Option<&str> {
     stream_of(REMOVED, key)
+}
+
+/// The key of a hold that began at a position.
+pub fn hold(position: u64, stream: &str) -> Vec<u8> {
+    [&with_number(vec![HOLD], position), stream.as_bytes()].concat()
+}
+
+/// The position and the stream of such a key; `None` for other keys.
+pub fn read_hold(key: &[u8]) -> Option<(u64, String)> {
+    let (position, stream) = key.strip_prefix(&[HOLD])?.split_first_chunk()?;
+    Some((u64::from_be_bytes(*position), std::str::from_utf8(stream).ok()?.to_owned()))
 }
 
 /// The key of a stream's snapshots.
@@ -201,6 +214,8 @@ pub fn filter_key(key: &[u8]) -> &[u8] {
         None | Some(&(HEAD | EVENT_ID | REMOVED | SNAPSHOTS | KEY_OF_ID | KEY | KEY_OF_NAME)) => {
             key
         }
+        // Holds are only listed.
+        Some(&HOLD) => &key[..1],
         Some(_) => &key[..key.len().saturating_sub(NUMBER_BYTES)],
     }
 }

@@ -1,6 +1,7 @@
 //! `reckon.v1.Scavenge`: removes the oldest events of streams, on request or by retention rules. The leader chooses the
 //! events, because it has the current progress of subscriptions; other nodes forward the calls.
 
+mod holds;
 mod retention;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use reckon_retention::archive::Archiver;
 use reckon_retention::scavenge::job::{Job, Streams};
 use reckon_retention::scavenge::keeper::{Keeper, Shared};
 use reckon_retention::scavenge::needs::Needs;
+use reckon_retention::scavenge::release::Releaser;
 use reckon_retention::scavenge::{Page, Scavenger};
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -68,7 +70,7 @@ impl ScavengeService {
         self.archiver.check_configured().or_status()
     }
 
-    /// Applies the retention rules from the moment at which this node is a member.
+    /// Applies the retention rules and releases held events, from the moment at which this node is a member.
     async fn keep(self, interval: Duration) {
         let mut member = self.admission.node().watch_member();
         let Ok(member) = member.wait_for(Option::is_some).await.map(|member| member.clone()) else {
@@ -77,14 +79,19 @@ impl ScavengeService {
         let Some(member) = member else { return };
         let metrics = self.admission.metrics().clone();
         let keeper = Keeper {
-            member,
+            member: Arc::clone(&member),
             archiver: self.archiver,
             clock: Arc::clone(&self.admission.node().environment().clock),
             metrics: metrics.scavenges().clone(),
             interval,
             shared: self.keeper,
         };
-        supervise("retention", metrics, move || keeper.clone().run()).await;
+        let release = move || Releaser::new(Arc::clone(&member), None).run();
+        futures::future::join(
+            supervise("releases", metrics.clone(), release),
+            supervise("retention", metrics, move || keeper.clone().run()),
+        )
+        .await;
     }
 
     async fn run_here(

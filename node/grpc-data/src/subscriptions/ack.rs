@@ -2,6 +2,7 @@
 
 use reckon_api::{Reason, v1};
 use reckon_delivery::emitter::Order;
+use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::{Direction, StreamRead};
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::refusals::OrStatus as _;
@@ -62,16 +63,19 @@ async fn position(leading: &Leading, upto: Option<v1::ack_request::Upto>) -> Res
             wire::check_stream_id(&stream_id)?;
             admission::read_state(&leading.member, leading.deadline, move |reader| {
                 let state = reader.stream(&stream_id)?;
-                if let Err(status) = wire::require_live_stream(&stream_id, &state) {
+                let page = reader.without_decryption().with_claim(Claim::ALL).read_stream(
+                    &StreamRead {
+                        from: version,
+                        direction: Direction::Backward,
+                        events_max: 1,
+                        ..StreamRead::of(&stream_id)
+                    },
+                )?;
+                let found = page.events.first().filter(|event| event.version == version);
+                if let (None, Err(status)) = (found, wire::require_live_stream(&stream_id, &state))
+                {
                     return Ok(Err(status));
                 }
-                let page = reader.without_decryption().read_stream(&StreamRead {
-                    from: version,
-                    direction: Direction::Backward,
-                    events_max: 1,
-                    ..StreamRead::of(&stream_id)
-                })?;
-                let found = page.events.first().filter(|event| event.version == version);
                 Ok(found.map(|event| event.position).ok_or_else(|| {
                     Reason::EventNotFound.status(
                         format!(

@@ -8,6 +8,7 @@ use reckon_base::limits;
 use reckon_delivery::definition::Definition;
 use reckon_delivery::emitter::Order;
 use reckon_delivery::source::{Source, Start};
+use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::{
     FeatureLevel, Outcome, StateReader, SubscriptionCommand, SubscriptionState, SubscriptionTarget,
 };
@@ -276,7 +277,7 @@ async fn locate(
             Err(error) => return Ok(Err(Reason::Internal.plain(error.to_string()))),
         };
         let left_out = left_out(reader, &selector, start)?;
-        Ok(Ok((Source::new(selector, start).begin(reader)?, left_out)))
+        Ok(Ok((Source::new(selector, start).begin(&reader.with_claim(Claim::ALL))?, left_out)))
     });
     located.await.flatten()
 }

@@ -13,8 +13,8 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::FollowerObserved;
 use reckon_delivery::interests::Registered;
-use reckon_delivery::source::{Source, Start};
-use reckon_engine::engine::{Direction, ReadError, RecordedEvent, Select as _, StateReader};
+use reckon_delivery::source::Start;
+use reckon_engine::engine::{Direction, RecordedEvent, Select as _};
 use reckon_engine::filter::selector::{Selector, SelectorKind};
 use reckon_member::node::Node;
 use reckon_raft::Member;
@@ -28,8 +28,7 @@ use tonic::{Request, Status};
 use v1::follow_response::Message;
 
 use super::SubscriptionsService;
-use crate::left_out::left_out_by_follower;
-use crate::overtaking::Overtaking;
+use super::cursor::{Cursor, WirePage};
 use crate::silence::{silence_ticks, with_repetitions};
 use crate::stall_guard::StallGuard;
 
@@ -124,12 +123,6 @@ struct Follower {
     _observed: FollowerObserved,
 }
 
-/// The read position of a follower stream.
-struct Cursor {
-    source: Source,
-    overtaking: Overtaking,
-}
-
 /// The state of the source between two pages.
 enum SourceState {
     Idle(Cursor),
@@ -145,16 +138,6 @@ enum Step {
     TellCaughtUp { next_position: u64 },
     Wait { next_position: u64 },
     End,
-}
-
-/// Events in the form of the protocol.
-struct WirePage {
-    events: Vec<v1::Event>,
-    /// Instead of `events`, if the stream upcasts them.
-    to_upcast: Vec<RecordedEvent>,
-    caught_up: bool,
-    overtaken: bool,
-    next_position: u64,
 }
 
 impl Follower {
@@ -265,7 +248,7 @@ impl Follower {
                     self.source = Some(SourceState::Idle(cursor));
                     return page.map_err(wire::read_failed);
                 }
-                if !source.is_in_memory(&reader) {
+                if !source.is_in_memory(&cursor.locator(&reader)) {
                     wait_for_memory(&self.node, &self.member).await?;
                 }
                 self.read_elsewhere(cursor)
@@ -308,68 +291,5 @@ async fn wait_for_memory(node: &Node, member: &Member) -> Result<(), Status> {
         biased;
         () = member.intake().memory().wait_for_relief() => Ok(()),
         () = node.wait_for_drain() => Err(admission::stopping_status()),
-    }
-}
-
-impl Cursor {
-    fn open(
-        reader: &StateReader,
-        selector: Arc<Selector>,
-        start: Start,
-        is_resumed: bool,
-    ) -> Result<(Self, v1::FollowHeader), ReadError> {
-        let mut overtaking = Overtaking::begin(reader, selector.stream())?;
-        let left_out = left_out_by_follower(reader, &selector, start, is_resumed)?;
-        let mut source = Source::new(selector, start);
-        let from_position = source.begin(reader)?;
-        if is_resumed {
-            overtaking = Overtaking::resume(reader, from_position)?;
-            if let (Some(stream), Start::Time(time_us)) = (source.selector().stream(), start) {
-                overtaking.check_time(reader, stream, time_us)?;
-            }
-        }
-        let from_version = source.next_version().map(|it| it.max(overtaking.first_version()));
-        let header = v1::FollowHeader { from_position, left_out, from_version };
-        Ok((Self { source, overtaking }, header))
-    }
-
-    /// Whether the next page may be read on any thread. After a removal, many records can need a comparison.
-    fn is_cheap(&self, reader: &StateReader) -> bool {
-        let selector = self.source.selector();
-        let compares_records = selector.stream().is_none() && selector.candidates().is_some();
-        !selector.is_costly()
-            && self.source.is_short_and_in_memory(reader)
-            && (!compares_records || self.overtaking.is_current(reader))
-    }
-
-    fn read(
-        &mut self,
-        reader: &StateReader,
-        events_max: usize,
-        upcast: bool,
-    ) -> Result<WirePage, ReadError> {
-        let Self { source, overtaking } = self;
-        let (position, version) = (source.next_position(), source.next_version());
-        let page = source.page(reader, events_max, limits::READ_PAGE_BYTES_MAX)?;
-        let selector = source.selector();
-        let is_selected = |stream: &str| !selector.rules_out_stream(stream);
-        let overtaken = match selector.stream().zip(version) {
-            Some((stream, version)) => overtaking.check_stream(reader, stream, version)?,
-            None => {
-                overtaking.check_store(reader, position, &is_selected, selector.candidates())?
-            }
-        };
-        let (events, to_upcast) = if upcast {
-            (Vec::new(), page.events)
-        } else {
-            (page.events.iter().map(wire::event).collect(), Vec::new())
-        };
-        Ok(WirePage {
-            events,
-            to_upcast,
-            overtaken,
-            caught_up: page.caught_up,
-            next_position: source.next_position(),
-        })
     }
 }

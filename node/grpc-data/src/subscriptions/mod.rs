@@ -2,6 +2,7 @@
 
 mod ack;
 mod consume;
+mod cursor;
 mod definitions;
 mod follow;
 mod health;

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
+use reckon_delivery::source::Source;
 use reckon_engine::engine::{JournalEntry, Outcome, SubscriptionCommand, Unpark, UnparkedEntry};
 use reckon_requests::{admission, wire};
 use tonic::Status;
@@ -122,7 +123,7 @@ impl SubscriptionsService {
 async fn count_removed(leading: &Leading, positions: Vec<u64>, first: u64) -> Result<u64, Status> {
     admission::read_state(&leading.member, leading.deadline, move |reader| {
         let reader = reader.without_decryption();
-        let events = positions.iter().take(first as usize).map(|at| reader.event_at(*at));
+        let events = positions.iter().take(first as usize).map(|at| Source::event_at(&reader, *at));
         events.map(|event| Ok(u64::from(event?.is_none()))).sum()
     })
     .await

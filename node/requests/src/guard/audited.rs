@@ -34,6 +34,7 @@ macro_rules! field {
 audited! {
     DeleteRequest {}
     TombstoneRequest {}
+    ReleaseRequest {}
     ImportRequest { preserve, allow_plain }
     TruncateRequest { before_version }
     DeleteSnapshotsRequest { which: as_text, force }

@@ -58,6 +58,7 @@ include!(concat!(env!("OUT_DIR"), "/rights.rs"));
 
 demands! {
     ReadRequest, GetStreamRequest, VersionAtRequest, DeleteRequest, TombstoneRequest, TruncateRequest,
+    ListHoldersRequest, ReleaseRequest,
     ListArchivesRequest, ExistsArchiveRequest, ReadArchiveRequest, VerifyArchivesRequest, DeleteArchivesRequest,
     LoadSnapshotRequest, ListSnapshotsRequest, ExistsSnapshotRequest, SaveSnapshotRequest, DeleteSnapshotsRequest
         => |request, holder| holder.require(Self::ACTION, Stream(&request.stream_id));

@@ -206,6 +206,7 @@ fn removal_of<T>(stream_id: String, entries: &[Indexed<T>]) -> Option<Scavenge> 
         before_version: entries.last()?.version + 1,
         first_epoch_us: None,
         needs_snapshot: false,
+        holds: false,
     };
     Some(Scavenge { subscription_changes: None, cuts: vec![cut] })
 }

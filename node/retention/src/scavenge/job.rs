@@ -76,6 +76,8 @@ pub(super) struct Choice {
     pub cut: Cut,
     needs_snapshot: bool,
     archive: bool,
+    /// Whether the cut may take events that a subscription needs.
+    pub holds: bool,
     /// Time of the first event that remains, in microseconds since 1970 UTC; `None`: there is none yet.
     pub first_epoch_us: Option<u64>,
 }
@@ -163,8 +165,10 @@ impl Job {
                 cut.keep_from(versions, by_time.max(by_position), Kept::Recent);
             }
         }
+        let mut holds = true;
         if let (Some(needs), Holding::Since(time_us)) = (needs, self.holding) {
             let released = first_since(reader, &stream, time_us)?.max(versions.first);
+            holds = released > versions.first;
             if released < cut.before
                 && let Some(needed) =
                     needs.first_in(reader, &stream.stream_id, released..cut.before)?
@@ -184,6 +188,7 @@ impl Job {
             cut,
             needs_snapshot,
             archive: rule.archive,
+            holds: holds && reader.supports_holds(),
             first_epoch_us,
         }))
     }
@@ -202,6 +207,7 @@ impl Choice {
             before_version: self.cut.before,
             first_epoch_us: self.first_epoch_us,
             needs_snapshot: self.needs_snapshot,
+            holds: self.holds,
         })
     }
 }

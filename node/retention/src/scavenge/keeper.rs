@@ -1,5 +1,6 @@
 //! The keeper applies the retention rules in the background while this node is the leader. It also removes old notices
-//! about streams, old events of link streams, and events that the metadata of their stream hides.
+//! about streams, old events of link streams, and events that the metadata of their stream hides. It limits
+//! and reports the holds of removed events.
 //!
 //! Each pass looks at the heads of all streams. So it needs no memory of earlier passes: a new leader, changed rules
 //! and events that a subscription no longer holds back are covered by the next pass.
@@ -24,6 +25,7 @@ use super::clock::{
 use super::cut::Kept;
 use super::job::{Holding, Job, Recent, Streams};
 use super::page::{Page, ScavengeError, Scavenger};
+use super::release::Releaser;
 use super::retention::{Retention, RetentionError, link_job_at, notices_job_at};
 use crate::archive::Archiver;
 
@@ -44,6 +46,8 @@ pub struct Keeper {
 pub struct Shared {
     report: Mutex<Report>,
     changed: Notify,
+    /// All holds that began below this position have ended.
+    oldest_hold: Mutex<u64>,
 }
 
 /// What the last complete pass has removed. Empty until the current leader has completed one.
@@ -236,7 +240,16 @@ impl Keeper {
                 return Ok(postponed);
             }
         }
-        let report = std::mem::take(progress).report;
+        let mut report = std::mem::take(progress).report;
+        let mut oldest_hold = *self.shared.oldest_hold.lock();
+        let rest = Releaser::new(Arc::clone(&self.member), scavenger.into_needs())
+            .release_all(&mut oldest_hold, job.holding)
+            .await?;
+        *self.shared.oldest_hold.lock() = oldest_hold;
+        report.tally.streams_held += rest.held_streams;
+        if let Some((since_us, holder)) = rest.oldest {
+            self.add_holder(&mut report, since_us, &holder);
+        }
         Ok(PassEnd::Complete(Report { finished_at_us: (self.clock)(), ..report }))
     }
 
@@ -360,14 +373,17 @@ impl Keeper {
         for stream in &page.streams {
             report.streams_with_recent_events += u64::from(stream.cut.kept == Some(Kept::Recent));
             let Some(Kept::Subscription(subscription)) = &stream.cut.kept else { continue };
-            let since_us = stream.remains_since_us.unwrap_or_default();
-            if report.held.as_ref().is_some_and(|held| held.since_us <= since_us) {
-                continue;
-            }
-            // A subscription that was deleted meanwhile holds nothing back.
-            let Some(progress_at_us) = self.progress_at_us(subscription) else { continue };
-            let subscription = Arc::clone(subscription);
-            report.held = Some(Held { since_us, subscription, progress_at_us });
+            self.add_holder(report, stream.remains_since_us.unwrap_or_default(), subscription);
+        }
+    }
+
+    fn add_holder(&self, report: &mut Report, since_us: u64, subscription: &Arc<str>) {
+        // A subscription that was deleted meanwhile holds nothing back.
+        if report.held.as_ref().is_none_or(|held| since_us < held.since_us)
+            && let Some(progress_at_us) = self.progress_at_us(subscription)
+        {
+            report.held =
+                Some(Held { since_us, subscription: Arc::clone(subscription), progress_at_us });
         }
     }
 
@@ -380,7 +396,7 @@ impl Keeper {
                 subscription = &*held.subscription,
                 idle_seconds = idle.as_secs(),
                 held_since_us = held.since_us,
-                "a subscription without progress holds back events that the retention rules would remove"
+                "a subscription without progress holds back events that are removed, or due for removal"
             );
         }
         if let Some(problem) = &report.clock_problem {

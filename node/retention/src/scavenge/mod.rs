@@ -12,8 +12,10 @@ pub mod keeper;
 pub mod needs;
 mod packing;
 mod page;
+pub mod release;
 pub mod retention;
 #[cfg(test)]
 mod tests;
+mod unread;
 
 pub use page::{Page, ScavengeError, Scavenged, Scavenger};

@@ -1,8 +1,8 @@
 //! Finds the events that subscriptions have still to deliver: those after their progress, and those that are pending,
 //! parked or being replayed. A link counts as a subscription with the name of its stream.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -10,12 +10,12 @@ use reckon_base::limits;
 use reckon_delivery::definition::DefinitionError;
 use reckon_delivery::source::{Source, Start};
 use reckon_engine::engine::links::link_stream;
-use reckon_engine::engine::{
-    ReadError, RecordedEvent, Select as _, SelectError, StateReader, StreamRead, SubscriptionState,
-};
+use reckon_engine::engine::{ReadError, StateReader, SubscriptionState};
 use reckon_engine::filter::selector::Selector;
+use reckon_raft::Member;
 
 use super::holders::{Holder, Holders};
+use super::unread::{Unread, first_unread};
 
 /// Why the needs of subscriptions are unknown.
 #[derive(Debug, thiserror::Error)]
@@ -49,20 +49,11 @@ struct GroupNeeds {
     events_max: usize,
     /// What each subscription has not read, in ascending order of positions.
     unread: Vec<Unread>,
-    /// Single events, by stream and version, each with a subscription.
-    events: BTreeMap<(Arc<str>, u64), Arc<str>>,
-    /// Every event from this position on counts as needed, because there are too many single events, or the
+    /// Single events, by stream, version and subscription.
+    events: BTreeSet<(Arc<str>, u64, Arc<str>)>,
+    /// For these holders, every event from a position on counts as needed: there are too many single events, or the
     /// source of a link is unknown.
-    rest: Option<(u64, Arc<str>)>,
-}
-
-/// The events that a subscription has not read.
-#[derive(Debug)]
-struct Unread {
-    subscription: Arc<str>,
-    selector: Arc<Selector>,
-    /// Every selected event that it has not read is at or after this position, also one that is appended later.
-    from: u64,
+    rest: BTreeMap<Arc<str>, u64>,
 }
 
 /// An event that a subscription needs.
@@ -76,6 +67,21 @@ impl Needs {
     /// Compiles the definitions of all subscriptions: do not call it on a thread that drives requests.
     pub fn read(reader: &StateReader) -> Result<Self, NeedsError> {
         Ok(Self { holders: Arc::new(Holders::read(reader)?), known: Mutex::default() })
+    }
+
+    /// The `known` needs, which are read again if a subscription has changed.
+    pub(super) async fn current(
+        known: &mut Option<Arc<Self>>,
+        member: &Member,
+    ) -> Result<Arc<Self>, NeedsError> {
+        let reader = member.reader();
+        if let Some(needs) =
+            known.as_ref().filter(|it| it.changes() == reader.subscription_changes())
+        {
+            return Ok(Arc::clone(needs));
+        }
+        let read = member.offload().run(move || Self::read(&reader)).await?;
+        Ok(Arc::clone(known.insert(Arc::new(read))))
     }
 
     /// The needs of the same subscriptions, by their current progress.
@@ -102,6 +108,41 @@ impl Needs {
                 .find(reader, stream_id, &versions, &mut first)?;
         }
         Ok(first.needed)
+    }
+
+    /// How many events of a stream within these versions each subscription needs. May read files.
+    pub(super) fn count_in(
+        &self,
+        reader: &StateReader,
+        stream_id: &str,
+        versions: Range<u64>,
+    ) -> Result<BTreeMap<Arc<str>, u64>, ReadError> {
+        let mut counts = BTreeMap::<_, u64>::new();
+        for (number, holders) in self.holders.groups_of(stream_id).filter(|_| !versions.is_empty())
+        {
+            let group = self.of_group(reader, number, holders)?;
+            for (_, subscription) in group.single_events(stream_id, &versions) {
+                *counts.entry(Arc::clone(subscription)).or_default() += 1;
+            }
+            for unread in &group.unread {
+                let mut events = 0;
+                unread.visit_needed(reader, stream_id, &versions, &mut |needed| {
+                    events += needed.end - needed.start;
+                    ControlFlow::Continue(())
+                })?;
+                if events > 0 {
+                    *counts.entry(Arc::clone(&unread.subscription)).or_default() += events;
+                }
+            }
+            for (subscription, position) in &group.rest {
+                let from = reader.first_version_from(stream_id, *position)?.max(versions.start);
+                if from < versions.end {
+                    let count = counts.entry(Arc::clone(subscription)).or_default();
+                    *count = (*count + versions.end - from).min(versions.end - versions.start);
+                }
+            }
+        }
+        Ok(counts)
     }
 
     fn of_group(
@@ -146,6 +187,17 @@ impl GroupNeeds {
         Ok(needs)
     }
 
+    fn single_events(
+        &self,
+        stream_id: &str,
+        versions: &Range<u64>,
+    ) -> impl Iterator<Item = (u64, &Arc<str>)> {
+        let key = |version| (Arc::from(stream_id), version, Arc::default());
+        self.events
+            .range(key(versions.start)..key(versions.end))
+            .map(|(_, version, by)| (*version, by))
+    }
+
     fn find(
         &self,
         reader: &StateReader,
@@ -153,34 +205,31 @@ impl GroupNeeds {
         versions: &Range<u64>,
         first: &mut First,
     ) -> Result<(), ReadError> {
-        let stream: Arc<str> = stream_id.into();
-        let events = (Arc::clone(&stream), versions.start)..(stream, versions.end);
-        if let Some(((_, version), subscription)) = self.events.range(events).next() {
-            first.add(*version, subscription);
+        if let Some((version, subscription)) = self.single_events(stream_id, versions).next() {
+            first.add(version, subscription);
         }
         let version_from = |position: u64| {
             reader.first_version_from(stream_id, position).map(|from| from.max(versions.start))
         };
-        if let Some((position, subscription)) = &self.rest {
+        for (subscription, position) in &self.rest {
             first.add(version_from(*position)?, subscription);
         }
-        for Unread { subscription, selector, from } in &self.unread {
-            let selects = selector.selects_stream(stream_id);
-            if selects == Some(false) {
-                continue;
-            }
-            let from = version_from(*from)?;
-            if from >= first.end {
+        for unread in
+            self.unread.iter().filter(|it| it.selector.selects_stream(stream_id) != Some(false))
+        {
+            if version_from(unread.from)? >= first.end {
                 // The other subscriptions have read even more.
                 break;
             }
-            let version = match selects {
-                Some(_) => Some(from),
-                None => first_selected(reader, selector, stream_id, from..first.end)?,
-            };
-            if let Some(version) = version {
-                first.add(version, subscription);
-            }
+            unread.visit_needed(
+                reader,
+                stream_id,
+                &(versions.start..first.end),
+                &mut |needed| {
+                    first.add(needed.start, &unread.subscription);
+                    ControlFlow::Break(())
+                },
+            )?;
         }
         Ok(())
     }
@@ -194,13 +243,18 @@ impl GroupNeeds {
         state: &SubscriptionState,
     ) -> Result<(), ReadError> {
         let start = state.progress.as_ref().map_or(start, |it| Start::Position(it.next_position));
-        let from = first_unread(reader, selector, start)?;
+        let from = first_unread(&reader.with_claim(state.claim()), selector, start)?;
         let selector = Arc::clone(selector);
-        self.unread.push(Unread { subscription: Arc::clone(name), selector, from });
+        self.unread.push(Unread {
+            subscription: Arc::clone(name),
+            selector,
+            claim: state.claim(),
+            from,
+        });
         let pending = state.progress.iter().flat_map(|progress| &progress.pending);
         let pending = pending.map(|pending| pending.position);
         for position in pending.chain(state.replaying.iter().copied()) {
-            // An event that was removed meanwhile is not delivered.
+            // An event that was released meanwhile is not delivered.
             if let Some(event) = Source::event_at(&reader.without_decryption(), position)? {
                 self.add_event(event.stream_id(), event.version, position, name);
             }
@@ -223,13 +277,16 @@ impl GroupNeeds {
         name: &str,
         selector: Option<&Arc<Selector>>,
     ) -> Result<(), ReadError> {
-        let Some(position) = reader.link(name).and_then(|link| link.next_position) else {
+        let Some((position, claim)) =
+            reader.link(name).and_then(|link| Some((link.next_position?, link.claim)))
+        else {
             return Ok(());
         };
         let subscription: Arc<str> = link_stream(name).into();
         if let Some(selector) = selector.cloned() {
-            let from = first_unread(reader, &selector, Start::Position(position))?;
-            self.unread.push(Unread { subscription, selector, from });
+            let from =
+                first_unread(&reader.with_claim(claim), &selector, Start::Position(position))?;
+            self.unread.push(Unread { subscription, selector, claim, from });
         } else {
             self.add_rest(position, &subscription);
         }
@@ -238,16 +295,15 @@ impl GroupNeeds {
 
     fn add_event(&mut self, stream_id: &str, version: u64, position: u64, by: &Arc<str>) {
         if self.events.len() < self.events_max {
-            self.events.insert((stream_id.into(), version), Arc::clone(by));
+            self.events.insert((stream_id.into(), version, Arc::clone(by)));
         } else {
             self.add_rest(position, by);
         }
     }
 
     fn add_rest(&mut self, position: u64, by: &Arc<str>) {
-        if self.rest.as_ref().is_none_or(|(from, _)| position < *from) {
-            self.rest = Some((position, Arc::clone(by)));
-        }
+        let from = self.rest.entry(Arc::clone(by)).or_insert(position);
+        *from = position.min(*from);
     }
 }
 
@@ -270,67 +326,3 @@ impl First {
 
 /// Entries of parked events that are read at once.
 const PARKED_PAGE: usize = limits::SUBSCRIPTIONS_PAGE_MAX as usize;
-
-/// A reader that decrypts only if the selector looks into events. Other selectors then need no master key.
-fn reader_for(reader: &StateReader, selector: &Selector) -> StateReader {
-    if selector.is_costly() { reader.clone() } else { reader.without_decryption() }
-}
-
-/// The position of the first event that a subscription has not read, or an earlier one if that takes too long to find
-/// or needs a missing key.
-/// If it has read all its events, the end of the store: it needs the events that are appended while a scavenge runs.
-fn first_unread(
-    reader: &StateReader,
-    selector: &Arc<Selector>,
-    start: Start,
-) -> Result<u64, ReadError> {
-    let mut source = Source::new(Arc::clone(selector), start);
-    source.begin(&reader.without_decryption())?;
-    let reader = reader_for(reader, selector);
-    for _ in 0..limits::SCAVENGE_NEEDS_PAGES_MAX {
-        match source.page(&reader, 1, limits::READ_PAGE_BYTES_MAX) {
-            Ok(page) => {
-                if let Some(event) = page.events.first() {
-                    return Ok(event.position);
-                }
-                if page.caught_up {
-                    break;
-                }
-            }
-            // The subscription parks this event when it reaches it.
-            Err(ReadError::Select(SelectError::TooCostly { position, .. })) => return Ok(position),
-            Err(ReadError::KeyUnavailable(_)) => break,
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(source.next_position())
-}
-
-/// The first event within these versions that the selector selects, or an earlier one if that takes too long to find
-/// or needs a missing key.
-fn first_selected(
-    reader: &StateReader,
-    selector: &Selector,
-    stream_id: &str,
-    versions: Range<u64>,
-) -> Result<Option<u64>, ReadError> {
-    let (reader, mut from) = (reader_for(reader, selector), versions.start);
-    for _ in 0..limits::SCAVENGE_NEEDS_PAGES_MAX {
-        let last = versions.end - 1;
-        let page = match reader.read_stream(&StreamRead { from, last, ..StreamRead::of(stream_id) })
-        {
-            Err(ReadError::KeyUnavailable(_)) => break,
-            page => page?,
-        };
-        let is_selected = |event: &&RecordedEvent| {
-            // An event about which the selector cannot decide is parked, not skipped.
-            !selector.rules_out(event.encoded()) && selector.selects(event).unwrap_or(true)
-        };
-        if let Some(event) = page.events.iter().find(is_selected) {
-            return Ok(Some(event.version));
-        }
-        let Some(next) = page.next else { return Ok(None) };
-        from = next;
-    }
-    Ok(Some(from))
-}

@@ -22,6 +22,7 @@ use super::cut::{Cut, Kept, Versions};
 use super::job::{Choice, Holding, Job, Streams, have_snapshots};
 use super::needs::{Needs, NeedsError};
 use super::packing::Chosen;
+use super::release::Releaser;
 use crate::archive::{ArchiveError, Archiver};
 use crate::stream_metadata::metadata_stream;
 
@@ -139,7 +140,10 @@ impl Scavenger {
             let listed =
                 self.member.offload().run(move || list(&reader, &listed, from.as_deref())).await?;
             let matches_nothing = listed.streams.is_empty();
+            // Also those without a cut: an earlier attempt may have ended between the removal and the release.
+            let names = listed.streams.iter().map(|it| it.stream_id.clone()).collect();
             let (choices, next_after) = self.choose(job, needs.as_ref(), listed, give_up).await?;
+            let overrides = job.holding == Holding::Ignored || choices.iter().any(|it| it.holds);
             let chosen = Chosen { choices, next_after, is_partial: false };
             let archives = chosen.choices.iter().any(|choice| choice.events_to_archive() > 0);
             let page = if job.dry_run {
@@ -153,6 +157,11 @@ impl Scavenger {
                 self.remove(chosen, needs, Command::Scavenge).await?
             };
             if let Some(page) = page {
+                if overrides && !job.dry_run && self.member.reader().held_streams() > 0 {
+                    let mut releaser = Releaser::new(Arc::clone(&self.member), self.needs.take());
+                    releaser.release(names, job.holding).await?;
+                    self.needs = releaser.into_needs();
+                }
                 return Ok(Page { matches_nothing, ..page });
             }
         }
@@ -164,13 +173,7 @@ impl Scavenger {
         if job.holding == Holding::Ignored {
             return Ok(None);
         }
-        let reader = self.member.reader();
-        let changes = reader.subscription_changes();
-        if self.needs.as_ref().is_none_or(|needs| needs.changes() != changes) {
-            let read = self.member.offload().run(move || Needs::read(&reader)).await?;
-            self.needs = Some(Arc::new(read));
-        }
-        Ok(self.needs.clone())
+        Ok(Some(Needs::current(&mut self.needs, &self.member).await?))
     }
 
     /// Chooses the cuts of listed streams. Also returns the name after which the next page begins.

@@ -92,6 +92,7 @@ impl Model {
             before_version,
             first_epoch_us: first.filter(|_| plan.has_time).map(|stored| stored.epoch_us),
             needs_snapshot: plan.needs_snapshot,
+            holds: false,
         }
     }
 

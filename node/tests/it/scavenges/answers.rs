@@ -124,6 +124,8 @@ async fn commands_report_what_they_did_not_find() {
             ("link stop l", ""),
             (r#"append o --type U --data {"n":4}"#, ""),
             ("stream truncate o --before 4", ""),
+            ("link info l", ""),
+            ("stream truncate o --before 4 --ignore-subscriptions", ""),
             ("link info l", "the link may lack events"),
             ("link start l", "the link may lack events"),
             ("link delete l", ""),
@@ -133,7 +135,7 @@ async fn commands_report_what_they_did_not_find() {
             ("append p --type U", ""),
             ("subscription create s --stream p", ""),
             (&park, "is parked"),
-            ("stream truncate p --before 1", ""),
+            ("stream truncate p --before 1 --ignore-subscriptions", ""),
             ("subscription replay s --all", "1 parked events were removed"),
         ],
     );

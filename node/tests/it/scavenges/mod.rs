@@ -3,6 +3,7 @@
 mod answers;
 mod calls;
 mod followers;
+mod holds;
 mod links;
 mod members;
 mod refusals;

@@ -1,4 +1,4 @@
-//! Checks that no scavenge removed an event that a subscription had still to deliver.
+//! Checks that no subscription lost an event by a removal.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,13 +8,14 @@ use crate::delivery::SubscriptionRun;
 use crate::delivery::ledger::{Note, Settlement};
 use crate::history::{History, Seen};
 
-/// Checks the scavenged events of all subscriptions that existed at that time: each event must have been settled by a
-/// consumer, or parked.
+/// Checks the removed events of all subscriptions that existed at that time: each event must have been settled by a
+/// consumer, or parked. Without `has_holds`, the store may have been at a level at which only scavenges wait.
 pub fn check(
     subscriptions: &[SubscriptionRun],
     history: &History,
     contents: &[Seen],
     delivered: &[Seen],
+    has_holds: bool,
 ) -> Vec<Violation> {
     let operations = history.operations();
     // `order::check` reports the contradictions.
@@ -32,7 +33,9 @@ pub fn check(
                 continue;
             }
             let notice = order.removal(*position, known, u64::MAX);
-            if let Some((at, notice)) = notice.filter(|(at, it)| it.is_scavenge && *at > created) {
+            if let Some((at, notice)) =
+                notice.filter(|(at, it)| (it.is_scavenge || has_holds) && *at > created)
+            {
                 let what = format!(
                     "{}: {known:?} at {position} was never settled, but {notice:?} at {at} removed it",
                     planned.name

@@ -4,6 +4,7 @@ use clap::Subcommand;
 use reckon_api::{Client, v1};
 use serde::Serialize;
 
+use super::holders::Holders;
 use super::{List, Show};
 use crate::arguments::expectation::Expectation;
 use crate::failure::Failure;
@@ -83,6 +84,9 @@ struct StreamArgs {
     /// The required state of the stream: any, none (it has no events), exists, or its last version.
     #[arg(long, value_name = "any|none|exists|N", default_value = "any")]
     expect: Expectation,
+    /// Make subscriptions and links skip the removed events of the stream that they have not processed.
+    #[arg(long)]
+    ignore_subscriptions: bool,
 }
 
 /// The remaining range of the stream. A version of −1 means that the stream had no events.
@@ -96,6 +100,8 @@ struct Printed {
     /// The number of archives that a deleted stream still has, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     archives: Option<u64>,
+    #[serde(flatten)]
+    holders: Holders,
 }
 
 impl Stream {
@@ -104,7 +110,7 @@ impl Stream {
             (Some(StreamCommand::List(list)), _) => list.run(client, output).await,
             (Some(StreamCommand::Show(show)), _) => show.run(client, output).await,
             (Some(StreamCommand::Delete(delete)), _) => {
-                let StreamArgs { stream, expect } = delete.target;
+                let StreamArgs { stream, expect, ignore_subscriptions } = delete.target;
                 output
                     .confirmation
                     .ask(&format!("delete the stream `{stream}` with its events"))?;
@@ -114,18 +120,21 @@ impl Stream {
                 };
                 let v1::DeleteResponse { last_version, position, archives } =
                     client.delete(request).await?;
+                let holders =
+                    Holders::find(client, stream.clone(), ignore_subscriptions, output).await?;
                 let left = Printed {
                     stream,
                     first_version: None,
                     last_version,
                     position,
                     archives: (archives > 0).then_some(archives),
+                    holders,
                 };
                 print(&left, "deleted", output)?;
                 print_remaining(archives, output)
             }
             (Some(StreamCommand::Tombstone(tombstone)), _) => {
-                let StreamArgs { stream, expect } = tombstone.target;
+                let StreamArgs { stream, expect, ignore_subscriptions } = tombstone.target;
                 output
                     .confirmation
                     .ask(&format!("delete the stream `{stream}` and forbid its name"))?;
@@ -135,12 +144,20 @@ impl Stream {
                 };
                 let v1::TombstoneResponse { last_version, position } =
                     client.tombstone(request).await?;
-                let left =
-                    Printed { stream, first_version: None, last_version, position, archives: None };
+                let holders =
+                    Holders::find(client, stream.clone(), ignore_subscriptions, output).await?;
+                let left = Printed {
+                    stream,
+                    first_version: None,
+                    last_version,
+                    position,
+                    archives: None,
+                    holders,
+                };
                 print(&left, "tombstoned", output)
             }
             (Some(StreamCommand::Truncate(truncate)), _) => {
-                let StreamArgs { stream, expect } = truncate.target;
+                let StreamArgs { stream, expect, ignore_subscriptions } = truncate.target;
                 let before = truncate.before_version;
                 output
                     .confirmation
@@ -153,8 +170,16 @@ impl Stream {
                 let v1::TruncateResponse { first_version, last_version, position } =
                     client.truncate(request).await?;
                 let first_version = Some(first_version);
-                let left =
-                    Printed { stream, first_version, last_version, position, archives: None };
+                let holders =
+                    Holders::find(client, stream.clone(), ignore_subscriptions, output).await?;
+                let left = Printed {
+                    stream,
+                    first_version,
+                    last_version,
+                    position,
+                    archives: None,
+                    holders,
+                };
                 print(&left, "truncated", output)
             }
             (None, Some(stream)) => Show::of(stream).run(client, output).await,
@@ -173,5 +198,6 @@ fn print(left: &Printed, done: &str, output: &mut Output) -> Result<(), Failure>
     let Printed { last_version, position, .. } = left;
     output.line(&format!(
         "{stream} is {done}{first}; its last version was {last_version}, the change has position {position}"
-    ))
+    ))?;
+    left.holders.print(output)
 }

@@ -1,5 +1,6 @@
 //! `reckon streams`, `reckon stream get` and `reckon version-at`.
 
+mod holders;
 pub mod life;
 
 use futures::TryStreamExt as _;

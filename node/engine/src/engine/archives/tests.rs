@@ -57,6 +57,7 @@ fn cut(stream_id: &str, versions: Range<u64>) -> Scavenge {
         before_version: versions.end,
         first_epoch_us: None,
         needs_snapshot: false,
+        holds: false,
     };
     Scavenge { subscription_changes: None, cuts: vec![cut] }
 }

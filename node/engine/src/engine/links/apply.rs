@@ -13,8 +13,9 @@ use crate::engine::{
 };
 use crate::event::{EventDraft, RecordView, encode_record};
 
-/// Apply stores this text, so another one needs a feature level.
+/// Apply stores these texts, so others need a feature level.
 const ID_IN_USE: &str = "an event is skipped because the id of its derived event is already in use";
+const RELEASED: &str = "source events were removed and released before the link processed them";
 
 impl Engine {
     pub(in crate::engine) fn apply_link(
@@ -41,12 +42,22 @@ impl Engine {
         }
     }
 
+    /// Counts source events that a release has skipped as failed.
+    pub(in crate::engine) fn count_lost_sources(&mut self, name: &str, failed: u64) {
+        if let Some(link) = Arc::make_mut(&mut self.state.links.by_name).get_mut(name) {
+            let lost =
+                LinkTally { failed, last_error: RELEASED.to_owned(), ..LinkTally::default() };
+            Arc::make_mut(link).tally.extend(lost);
+        }
+    }
+
     fn create_link(&mut self, name: String, link: LinkState) -> Result<Outcome, ReadError> {
         Ok(match self.state.links.get(&name) {
             Some(known) if known.definition == link.definition => unchanged(known),
             Some(_) => refused(LinkRefusal::Exists { name }),
             None if self.state.links.by_name.len() >= LINKS_MAX => refused(LinkRefusal::TooMany),
             None => {
+                let link = LinkState { claim: self.add_holder(), ..link };
                 self.write_link_notice(DefinitionChange::Created, &name, &link)?;
                 self.state.subscriptions.invalidate_scavenges();
                 let state = self.state.links.set(name, link);

@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::{LinkAdvance, LinkCommand, LinkRun, LinkState, LinkTally, Links, link_stream};
 use crate::engine::CorruptCommand;
+use crate::engine::holds::Claim;
 use crate::event::codec::{Reader, prefixed_len, put_prefixed, put_varint};
 use crate::event::{Malformed, RecordView, has_control};
 
@@ -116,6 +117,7 @@ impl Links {
                 created_at_us: reader.varint()?,
                 progress_at_us: reader.varint()?,
                 derived: reader.varint()?,
+                claim: Claim::ALL,
                 tally: read_tally(reader)?,
             };
             links.set(name, link);

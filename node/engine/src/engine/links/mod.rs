@@ -17,6 +17,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::StateReader;
+use super::holds::Claim;
 use crate::event::RecordView;
 
 /// The beginning of the names of link streams.
@@ -55,6 +56,7 @@ pub struct LinkState {
     /// Number of appended events.
     pub derived: u64,
     pub tally: LinkTally,
+    pub claim: Claim,
 }
 
 /// Identifies a link between a start and the next stop.
@@ -143,6 +145,10 @@ impl Links {
     /// All links, in the byte order of their names.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Arc<LinkState>)> {
         self.by_name.iter().map(|(name, state)| (name.as_str(), state))
+    }
+
+    pub(super) fn claims_mut(&mut self) -> impl Iterator<Item = &mut Claim> {
+        Arc::make_mut(&mut self.by_name).values_mut().map(|state| &mut Arc::make_mut(state).claim)
     }
 
     fn set(&mut self, name: String, state: LinkState) -> Arc<LinkState> {

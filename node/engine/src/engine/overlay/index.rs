@@ -19,6 +19,11 @@ impl Overlay {
         // In the order of the first letters of the keys.
         tallied()
             .flat_map(Self::categories)
+            .chain(
+                self.holds
+                    .iter()
+                    .map(|(began_at, stream)| (keys::hold(*began_at, stream), Vec::new())),
+            )
             .chain(lazily(|| self.postings(keys::Posting::Causation, &self.causations)))
             .chain(lazily(|| self.removed()))
             .chain(lazily(|| self.postings(keys::Posting::Tag, &self.tags)))
@@ -63,7 +68,7 @@ impl Overlay {
         })
     }
 
-    /// Removals that were applied while this overlay was the active one.
+    /// Removals and releases that were applied while this overlay was the active one.
     fn removed(&self) -> impl Iterator<Item = IndexEntry> + '_ {
         self.names.iter().filter_map(|name| {
             let removal = self.removal_here(name)?;

@@ -102,7 +102,8 @@ impl Overlay {
     /// The stream's removal that was applied while this overlay was the active one.
     pub(super) fn removal_here(&self, stream_id: &str) -> Option<Removal> {
         let removal = Removal::of_head(self.head_here(stream_id)?)?;
-        (removal.before_position >= self.start).then_some(removal)
+        (removal.before_position >= self.start || self.released.contains(stream_id))
+            .then_some(removal)
     }
 
     pub(super) fn record(&self, number: u32) -> &StoredRecord {

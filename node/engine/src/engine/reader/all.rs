@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use super::StateReader;
 use super::decryption::Decrypter;
 use super::gather::{Batch, Walk, gather};
+use super::sight::Sight;
 use super::visibility::Visibility;
 use crate::engine::Engine;
 use crate::engine::candidates::Wanted;
@@ -145,6 +146,8 @@ impl StateReader {
     fn count_of_everything(&self, read: &AllRead<'_>) -> Option<u64> {
         let engine = self.engine.read();
         let everything = read.select.is_none()
+            && (self.sight == Sight::None
+                || (matches!(self.sight, Sight::Held(_)) && engine.state.held_streams == 0))
             && (read.direction, read.from, read.first) == (Direction::Forward, 0, 0)
             && read.last >= engine.next_position().saturating_sub(1);
         let system_events = if read.include_system { engine.state.system_events } else { 0 };
@@ -228,7 +231,7 @@ impl StateReader {
     fn gather_all(&self, walk: &Walk<'_>) -> Result<Batch, ReadError> {
         let engine = self.engine.read();
         if engine.continues_in_overlay(walk.from, walk.direction) {
-            let visibility = Visibility::in_active(&engine.active);
+            let visibility = Visibility::in_active(self, &engine.active);
             let mut batch = gather(&engine.active, &visibility, walk)?;
             // No layer is above the active overlay.
             batch.next = batch.next.filter(|&next| next < engine.next_position());

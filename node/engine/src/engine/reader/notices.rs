@@ -53,7 +53,7 @@ impl StateReader {
         let engine = self.engine.read();
         let mut page = NoticePage { next: from, ..NoticePage::default() };
         if engine.active.start() <= from {
-            let visibility = Visibility::in_active(&engine.active);
+            let visibility = Visibility::in_active(self, &engine.active);
             page.gather(&engine.active, &visibility, scope, notices_max)?;
             return Ok(page);
         }

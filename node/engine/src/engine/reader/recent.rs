@@ -58,7 +58,7 @@ impl StateReader {
                 RecentStream::InFiles
             };
         };
-        let from = version.max(head.first_version);
+        let from = version.max(self.sight.lowest_version(head));
         let is_in_memory = from >= head.next_version
             || engine.recent_version(stream_id).is_some_and(|first| first <= from);
         if is_in_memory { RecentStream::InMemory } else { RecentStream::InFiles }

@@ -168,7 +168,8 @@ fn gather<'a>(
                 Direction::Backward => layer.stream_record_to(walk.stream_id, version)?,
             };
             let Some(stored) = found else { break };
-            if !stored.has_version(version) {
+            let is_reclaimed = version < stored.first_version + u64::from(stored.removed);
+            if is_reclaimed || !stored.has_version(version) {
                 return Ok(batch);
             }
             let next = match walk.direction {

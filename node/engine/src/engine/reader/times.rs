@@ -2,6 +2,7 @@
 //! positions or over the versions of a stream, so a binary search finds them without an index of their own.
 
 use super::StateReader;
+use super::sight::Sight;
 use crate::engine::error::ReadError;
 use crate::engine::head::Head;
 use crate::engine::layer::Layer;
@@ -56,12 +57,29 @@ impl StateReader {
         self.first_version_where(stream_id, LowerBound::Position(position))
     }
 
+    /// Like [`Self::first_version_from`], but of the bounds for removed events it applies only that of versions.
+    pub(super) fn lowest_version_from(
+        &self,
+        stream_id: &str,
+        position: u64,
+    ) -> Result<u64, ReadError> {
+        self.search_version(stream_id, LowerBound::Position(position))
+    }
+
+    fn first_version_where(&self, stream_id: &str, bound: LowerBound) -> Result<u64, ReadError> {
+        let found = self.search_version(stream_id, bound)?;
+        if self.sight == Sight::None {
+            return Ok(found);
+        }
+        Ok(self.head(stream_id)?.map_or(found, |head| found.max(head.first_version)))
+    }
+
     /// Uses the layers of one moment for all look-ups. Otherwise an event that is appended meanwhile could be in the
     /// stream's head but not in the layers, or the other way round.
-    fn first_version_where(&self, stream_id: &str, bound: LowerBound) -> Result<u64, ReadError> {
+    fn search_version(&self, stream_id: &str, bound: LowerBound) -> Result<u64, ReadError> {
         let engine = self.lock()?;
         let active_head = engine.active.head_here(stream_id).copied();
-        let readable_from = active_head.map_or(0, |head| head.first_version);
+        let readable_from = active_head.map_or(0, |head| self.sight.lowest_version(&head));
         let active = first_version_in(&engine.active, stream_id, readable_from, bound)?;
         let view = engine.view();
         drop(engine);
@@ -73,17 +91,18 @@ impl StateReader {
         if bound.is_after_all(&head) {
             return Ok(head.next_version);
         }
+        let lowest = self.sight.lowest_version(&head);
         // Older layers have older records, so the first layer with a matching record has the first one.
         for layer in view.layers.ascending().filter(|layer| !layer.positions().is_empty()) {
             if !bound.may_be_reached_in(layer)? {
                 continue;
             }
-            let found = first_version_in(layer, stream_id, head.first_version, bound)?;
+            let found = first_version_in(layer, stream_id, lowest, bound)?;
             if let Some(version) = found {
-                return Ok(version.max(head.first_version));
+                return Ok(version.max(lowest));
             }
         }
-        Ok(active.map_or(head.next_version, |version| version.max(head.first_version)))
+        Ok(active.map_or(head.next_version, |version| version.max(lowest)))
     }
 }
 

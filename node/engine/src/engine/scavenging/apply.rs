@@ -65,7 +65,7 @@ impl Engine {
         };
         let events = before_version - head.first_version;
         head.first_version = *before_version;
-        Ok(Ok(Truncated { head, events }))
+        Ok(Ok(Truncated { head, events, holds: cut.holds }))
     }
 
     /// Stores the new heads of at least one stream, and writes one notice for all of them. Cannot fail. `notices` is
@@ -74,8 +74,9 @@ impl Engine {
         let position = self.state.next_position;
         let heads = truncated.iter().map(|(stream_id, truncated)| (*stream_id, &truncated.head));
         let record = scavenge_record(heads, position);
-        for (stream_id, Truncated { mut head, events }) in truncated {
+        for (stream_id, Truncated { mut head, events, holds }) in truncated {
             self.state.count_removed(stream_id, events, false);
+            self.hold(stream_id, &mut head, events, holds);
             head.noticed_at = Some(position);
             self.active.set_head(stream_id, head);
             self.removals.add(stream_id);
@@ -93,4 +94,5 @@ struct Truncated {
     head: Head,
     /// Number of removed events.
     events: u64,
+    holds: bool,
 }

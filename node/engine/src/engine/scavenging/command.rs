@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! subscription changes + 1 (0: not compared) | cut count, then per cut:
-//!   stream id | first version | before version | needs snapshot (1) | has first time (1) | [first time]
+//!   stream id | first version | before version | flags (1) | has first time (1) | [first time]
 //! ```
 
 use bytes::{BufMut as _, BytesMut};
@@ -35,6 +35,8 @@ pub struct StreamCut {
     pub first_epoch_us: Option<u64>,
     /// Whether the stream must have a snapshot that includes all removed events.
     pub needs_snapshot: bool,
+    /// Whether the events are held, so that their release counts the skips. Needs the feature level of holds.
+    pub holds: bool,
 }
 
 /// The result of one cut.
@@ -96,7 +98,7 @@ impl StreamCut {
         put_prefixed(buf, self.stream_id.as_bytes());
         put_varint(buf, self.first_version);
         put_varint(buf, self.before_version);
-        buf.put_u8(u8::from(self.needs_snapshot));
+        buf.put_u8(u8::from(self.needs_snapshot) | u8::from(self.holds) << 1);
         buf.put_u8(u8::from(self.first_epoch_us.is_some()));
         if let Some(epoch_us) = self.first_epoch_us {
             put_varint(buf, epoch_us);
@@ -104,11 +106,15 @@ impl StreamCut {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let stream_id = reader.text()?.to_owned();
+        let (first_version, before_version) = (reader.varint()?, reader.varint()?);
+        let flags @ 0..4 = reader.u8()? else { return Err(Malformed::NumberTooLarge) };
         Ok(Self {
-            stream_id: reader.text()?.to_owned(),
-            first_version: reader.varint()?,
-            before_version: reader.varint()?,
-            needs_snapshot: flag(reader)?,
+            stream_id,
+            first_version,
+            before_version,
+            needs_snapshot: flags & 1 != 0,
+            holds: flags & 2 != 0,
             first_epoch_us: if flag(reader)? { Some(reader.varint()?) } else { None },
         })
     }

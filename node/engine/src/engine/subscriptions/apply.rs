@@ -64,6 +64,7 @@ impl Engine {
             let maximum = rules.subscriptions_max;
             return Ok(Outcome::Refused(Refusal::TooManySubscriptions { maximum }));
         }
+        self.add_holder();
         let id = self.write_subscription_notice(DefinitionChange::Created, &definition)?;
         let now = self.state.epoch_us;
         let state = SubscriptionState {
@@ -169,6 +170,18 @@ impl Engine {
         Ok(())
     }
 
+    /// Records events that a release has skipped.
+    pub(in crate::engine) fn count_dropped(
+        &mut self,
+        name: &str,
+        dropped: Dropped,
+    ) -> Result<(), ReadError> {
+        if let Some(state) = self.state.subscriptions.get_mut(name) {
+            state.dropped = state.dropped.saturating_add(dropped.events);
+        }
+        self.write_journal(name, &[], &[dropped]).map(drop)
+    }
+
     /// Writes parked and dropped events to the subscription's journal. Returns the version of the first entry about a
     /// parked event.
     fn write_journal(
@@ -246,7 +259,7 @@ impl Engine {
     }
 
     /// Appends a record to a system stream and returns the version of its last event.
-    fn push_system_record(
+    pub(in crate::engine) fn push_system_record(
         &mut self,
         stream_id: &str,
         record: RecordView,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::version_set::VersionSet;
+use crate::engine::holds::Claim;
 
 /// A subscription. Clones share its large parts until they change, because readers and seals hold clones while the
 /// leader reports progress.
@@ -37,7 +38,7 @@ pub struct SubscriptionState {
     pub replaying: Arc<BTreeSet<u64>>,
     /// Keys whose later events wait for parked events, with the number of those parked events.
     pub held: Arc<HeldKeys>,
-    /// Number of events that the strategy of the buffer dropped.
+    /// Number of events that the strategy of the buffer dropped, or a release skipped.
     pub dropped: u64,
 }
 
@@ -61,6 +62,12 @@ pub struct Pending {
     pub position: u64,
     /// Number of failed deliveries.
     pub failures: u32,
+}
+
+impl SubscriptionState {
+    pub const fn claim(&self) -> Claim {
+        Claim(self.id)
+    }
 }
 
 impl Progress {

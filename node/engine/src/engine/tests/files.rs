@@ -292,6 +292,7 @@ fn prefetched_removals_read_no_more_blocks() {
         before_version: 1,
         first_epoch_us: None,
         needs_snapshot: true,
+        holds: false,
     };
     let scavenge = Command::Scavenge(Scavenge { subscription_changes: None, cuts: vec![cut] });
     for command in [delete, scavenge] {

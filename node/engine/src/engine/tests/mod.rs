@@ -7,6 +7,7 @@ mod definition_notices;
 mod encrypted;
 mod files;
 mod fuzzed;
+mod holds;
 mod indexed_reads;
 mod key_life;
 mod levels;

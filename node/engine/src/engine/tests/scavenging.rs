@@ -20,6 +20,7 @@ fn cut(stream: &str, first_version: u64, before_version: u64) -> StreamCut {
         before_version,
         first_epoch_us: None,
         needs_snapshot: false,
+        holds: false,
     }
 }
 
@@ -173,8 +174,12 @@ fn scavenged_events_leave_the_files() {
 
 #[test]
 fn command_decodes_to_the_same_scavenge() {
-    let named =
-        StreamCut { first_epoch_us: Some(7), needs_snapshot: true, ..cut("a", 300, 70_000) };
+    let named = StreamCut {
+        first_epoch_us: Some(7),
+        needs_snapshot: true,
+        holds: true,
+        ..cut("a", 300, 70_000)
+    };
     for subscription_changes in [None, Some(0), Some(300)] {
         let cuts = vec![named.clone(), cut("b", 0, 1)];
         let command = Command::Scavenge(Scavenge { subscription_changes, cuts });

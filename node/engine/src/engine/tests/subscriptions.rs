@@ -47,14 +47,18 @@ fn parked(position: u64, holds_key: bool) -> Parked {
 }
 
 impl Tested {
-    fn created(&mut self, name: &str, definition: &'static str) -> Arc<SubscriptionState> {
+    pub(super) fn created(
+        &mut self,
+        name: &str,
+        definition: &'static str,
+    ) -> Arc<SubscriptionState> {
         match self.command(create(name, definition)) {
             Outcome::Subscription { state, .. } => state,
             other => panic!("not created: {other:?}"),
         }
     }
 
-    fn known(&self, name: &str) -> Arc<SubscriptionState> {
+    pub(super) fn known(&self, name: &str) -> Arc<SubscriptionState> {
         self.reader.subscription(name).expect("the subscription")
     }
 }

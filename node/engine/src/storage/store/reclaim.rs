@@ -10,7 +10,7 @@
 //!
 //! Three kinds of keys stay as long as the store exists. Heads of streams decide on expected versions, tombstones and
 //! removed events, also for a stream without events. Removals say which streams have events to reclaim. Lists of
-//! snapshots decide which snapshots can be saved, also when they are empty. The few tallies stay too.
+//! snapshots decide which snapshots can be saved, also when they are empty. The few tallies and holds stay too.
 //!
 //! A record file is rewritten before its run. A crash in between leaves keys without a record, which every look-up
 //! permits, but never a record without its keys.

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18reckon/v1/scavenge.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"\xc3\x02\n\x0fScavengeRequest\x12\x13\n\tstream_id\x18\x01 \x01(\tH\x00\x12\x11\n\x07pattern\x18\x02 \x01(\tH\x00\x12\x1b\n\x0e\x62\x65\x66ore_time_us\x18\x03 \x01(\x04H\x01\x88\x01\x01\x12\x1b\n\x0e\x62\x65\x66ore_version\x18\x04 \x01(\x04H\x02\x88\x01\x01\x12\x15\n\rkeep_versions\x18\x05 \x01(\x04\x12\x1d\n\x10require_snapshot\x18\x06 \x01(\x08H\x03\x88\x01\x01\x12\x0f\n\x07\x64ry_run\x18\x07 \x01(\x08\x12\x1c\n\x14ignore_subscriptions\x18\x08 \x01(\x08\x12\x12\n\npage_token\x18\t \x01(\t\x12\x0f\n\x07\x61rchive\x18\n \x01(\x08\x42\t\n\x07streamsB\x11\n\x0f_before_time_usB\x11\n\x0f_before_versionB\x13\n\x11_require_snapshot\"q\n\x10ScavengeResponse\x12+\n\x07streams\x18\x01 \x03(\x0b\x32\x1a.reckon.v1.ScavengedStream\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x17\n\x0fmatches_nothing\x18\x03 \x01(\x08\"\x9b\x01\n\x0fScavengedStream\x12\x11\n\tstream_id\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x15\n\rfirst_version\x18\x03 \x01(\x04\x12\x14\n\x0clast_version\x18\x04 \x01(\x04\x12#\n\x04kept\x18\x05 \x01(\x0b\x32\x15.reckon.v1.KeptEvents\x12\x13\n\x0b\x61rchive_key\x18\x06 \x01(\t\"`\n\nKeptEvents\x12%\n\x06reason\x18\x01 \x01(\x0e\x32\x15.reckon.v1.KeptReason\x12\x15\n\rfirst_version\x18\x02 \x01(\x04\x12\x14\n\x0csubscription\x18\x03 \x01(\t\"n\n\tRetention\x12\'\n\x05rules\x18\x01 \x03(\x0b\x32\x18.reckon.v1.RetentionRule\x12\x10\n\x08schedule\x18\x02 \x01(\t\x12\x11\n\twindow_ms\x18\x03 \x01(\x04\x12\x13\n\x0bhold_ms_max\x18\x04 \x01(\x04\"\x8d\x01\n\rRetentionRule\x12\x0f\n\x07pattern\x18\x01 \x01(\t\x12\x12\n\nage_ms_max\x18\x02 \x01(\x04\x12\x12\n\nevents_max\x18\x03 \x01(\x04\x12\x1d\n\x10require_snapshot\x18\x04 \x01(\x08H\x00\x88\x01\x01\x12\x0f\n\x07\x61rchive\x18\x05 \x01(\x08\x42\x13\n\x11_require_snapshot\">\n\x13SetRetentionRequest\x12\'\n\tretention\x18\x01 \x01(\x0b\x32\x14.reckon.v1.Retention\"g\n\x14SetRetentionResponse\x12\x0f\n\x07\x63hanged\x18\x01 \x01(\x08\x12\x17\n\x0funmatched_rules\x18\x03 \x01(\x04\x12\x1f\n\x17unmatched_rules_from_64\x18\x04 \x01(\x04J\x04\x08\x02\x10\x03\"\x15\n\x13GetRetentionRequest\"{\n\x14GetRetentionResponse\x12\'\n\tretention\x18\x01 \x01(\x0b\x32\x14.reckon.v1.Retention\x12*\n\x06status\x18\x02 \x01(\x0b\x32\x1a.reckon.v1.RetentionStatus\x12\x0e\n\x06\x64\x65\x66\x65\x63t\x18\x03 \x01(\t\"\xb2\x02\n\x0fRetentionStatus\x12\x16\n\x0e\x66inished_at_us\x18\x01 \x01(\x04\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x0f\n\x07streams\x18\x03 \x01(\x04\x12 \n\x18streams_without_snapshot\x18\x04 \x01(\x04\x12\x14\n\x0cstreams_held\x18\x05 \x01(\x04\x12\x1c\n\x14holding_subscription\x18\x06 \x01(\t\x12\x15\n\rheld_since_us\x18\x07 \x01(\x04\x12\x16\n\x0eprogress_at_us\x18\x08 \x01(\x04\x12\r\n\x05\x65rror\x18\t \x01(\t\x12\"\n\x1astreams_with_recent_events\x18\n \x01(\x04\x12\x17\n\x0fsuspended_links\x18\x0b \x03(\t\x12\x15\n\rclock_problem\x18\x0c \x01(\t*}\n\nKeptReason\x12\x1b\n\x17KEPT_REASON_UNSPECIFIED\x10\x00\x12\x1b\n\x17KEPT_REASON_NO_SNAPSHOT\x10\x01\x12\x1c\n\x18KEPT_REASON_SUBSCRIPTION\x10\x02\x12\x17\n\x13KEPT_REASON_CHANGED\x10\x03\x32\xac\x02\n\x08Scavenge\x12U\n\x03Run\x12\x1a.reckon.v1.ScavengeRequest\x1a\x1b.reckon.v1.ScavengeResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x12\x66\n\x0cSetRetention\x12\x1e.reckon.v1.SetRetentionRequest\x1a\x1f.reckon.v1.SetRetentionResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x12\x61\n\x0cGetRetention\x12\x1e.reckon.v1.GetRetentionRequest\x1a\x1f.reckon.v1.GetRetentionResponse\"\x10\xb2\x85\x1c\x0c\x63luster/readB?\n\rdev.reckon.v1B\rScavengeProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18reckon/v1/scavenge.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"\xc3\x02\n\x0fScavengeRequest\x12\x13\n\tstream_id\x18\x01 \x01(\tH\x00\x12\x11\n\x07pattern\x18\x02 \x01(\tH\x00\x12\x1b\n\x0e\x62\x65\x66ore_time_us\x18\x03 \x01(\x04H\x01\x88\x01\x01\x12\x1b\n\x0e\x62\x65\x66ore_version\x18\x04 \x01(\x04H\x02\x88\x01\x01\x12\x15\n\rkeep_versions\x18\x05 \x01(\x04\x12\x1d\n\x10require_snapshot\x18\x06 \x01(\x08H\x03\x88\x01\x01\x12\x0f\n\x07\x64ry_run\x18\x07 \x01(\x08\x12\x1c\n\x14ignore_subscriptions\x18\x08 \x01(\x08\x12\x12\n\npage_token\x18\t \x01(\t\x12\x0f\n\x07\x61rchive\x18\n \x01(\x08\x42\t\n\x07streamsB\x11\n\x0f_before_time_usB\x11\n\x0f_before_versionB\x13\n\x11_require_snapshot\"q\n\x10ScavengeResponse\x12+\n\x07streams\x18\x01 \x03(\x0b\x32\x1a.reckon.v1.ScavengedStream\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x17\n\x0fmatches_nothing\x18\x03 \x01(\x08\"\x9b\x01\n\x0fScavengedStream\x12\x11\n\tstream_id\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x15\n\rfirst_version\x18\x03 \x01(\x04\x12\x14\n\x0clast_version\x18\x04 \x01(\x04\x12#\n\x04kept\x18\x05 \x01(\x0b\x32\x15.reckon.v1.KeptEvents\x12\x13\n\x0b\x61rchive_key\x18\x06 \x01(\t\"`\n\nKeptEvents\x12%\n\x06reason\x18\x01 \x01(\x0e\x32\x15.reckon.v1.KeptReason\x12\x15\n\rfirst_version\x18\x02 \x01(\x04\x12\x14\n\x0csubscription\x18\x03 \x01(\t\"\'\n\x12ListHoldersRequest\x12\x11\n\tstream_id\x18\x01 \x01(\t\"9\n\x13ListHoldersResponse\x12\"\n\x07holders\x18\x01 \x03(\x0b\x32\x11.reckon.v1.Holder\"#\n\x0eReleaseRequest\x12\x11\n\tstream_id\x18\x01 \x01(\t\"5\n\x0fReleaseResponse\x12\"\n\x07skipped\x18\x01 \x03(\x0b\x32\x11.reckon.v1.Holder\"&\n\x06Holder\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\"n\n\tRetention\x12\'\n\x05rules\x18\x01 \x03(\x0b\x32\x18.reckon.v1.RetentionRule\x12\x10\n\x08schedule\x18\x02 \x01(\t\x12\x11\n\twindow_ms\x18\x03 \x01(\x04\x12\x13\n\x0bhold_ms_max\x18\x04 \x01(\x04\"\x8d\x01\n\rRetentionRule\x12\x0f\n\x07pattern\x18\x01 \x01(\t\x12\x12\n\nage_ms_max\x18\x02 \x01(\x04\x12\x12\n\nevents_max\x18\x03 \x01(\x04\x12\x1d\n\x10require_snapshot\x18\x04 \x01(\x08H\x00\x88\x01\x01\x12\x0f\n\x07\x61rchive\x18\x05 \x01(\x08\x42\x13\n\x11_require_snapshot\">\n\x13SetRetentionRequest\x12\'\n\tretention\x18\x01 \x01(\x0b\x32\x14.reckon.v1.Retention\"g\n\x14SetRetentionResponse\x12\x0f\n\x07\x63hanged\x18\x01 \x01(\x08\x12\x17\n\x0funmatched_rules\x18\x03 \x01(\x04\x12\x1f\n\x17unmatched_rules_from_64\x18\x04 \x01(\x04J\x04\x08\x02\x10\x03\"\x15\n\x13GetRetentionRequest\"{\n\x14GetRetentionResponse\x12\'\n\tretention\x18\x01 \x01(\x0b\x32\x14.reckon.v1.Retention\x12*\n\x06status\x18\x02 \x01(\x0b\x32\x1a.reckon.v1.RetentionStatus\x12\x0e\n\x06\x64\x65\x66\x65\x63t\x18\x03 \x01(\t\"\xb2\x02\n\x0fRetentionStatus\x12\x16\n\x0e\x66inished_at_us\x18\x01 \x01(\x04\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x0f\n\x07streams\x18\x03 \x01(\x04\x12 \n\x18streams_without_snapshot\x18\x04 \x01(\x04\x12\x14\n\x0cstreams_held\x18\x05 \x01(\x04\x12\x1c\n\x14holding_subscription\x18\x06 \x01(\t\x12\x15\n\rheld_since_us\x18\x07 \x01(\x04\x12\x16\n\x0eprogress_at_us\x18\x08 \x01(\x04\x12\r\n\x05\x65rror\x18\t \x01(\t\x12\"\n\x1astreams_with_recent_events\x18\n \x01(\x04\x12\x17\n\x0fsuspended_links\x18\x0b \x03(\t\x12\x15\n\rclock_problem\x18\x0c \x01(\t*}\n\nKeptReason\x12\x1b\n\x17KEPT_REASON_UNSPECIFIED\x10\x00\x12\x1b\n\x17KEPT_REASON_NO_SNAPSHOT\x10\x01\x12\x1c\n\x18KEPT_REASON_SUBSCRIPTION\x10\x02\x12\x17\n\x13KEPT_REASON_CHANGED\x10\x03\x32\xe6\x03\n\x08Scavenge\x12U\n\x03Run\x12\x1a.reckon.v1.ScavengeRequest\x1a\x1b.reckon.v1.ScavengeResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x12\x66\n\x0cSetRetention\x12\x1e.reckon.v1.SetRetentionRequest\x1a\x1f.reckon.v1.SetRetentionResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x12\x61\n\x0cGetRetention\x12\x1e.reckon.v1.GetRetentionRequest\x1a\x1f.reckon.v1.GetRetentionResponse\"\x10\xb2\x85\x1c\x0c\x63luster/read\x12_\n\x0bListHolders\x12\x1d.reckon.v1.ListHoldersRequest\x1a\x1e.reckon.v1.ListHoldersResponse\"\x11\xb2\x85\x1c\rstream/delete\x12W\n\x07Release\x12\x19.reckon.v1.ReleaseRequest\x1a\x1a.reckon.v1.ReleaseResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x42?\n\rdev.reckon.v1B\rScavengeProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,8 +39,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SCAVENGE'].methods_by_name['SetRetention']._serialized_options = b'\262\205\034\rstream/delete\270\205\034\001'
   _globals['_SCAVENGE'].methods_by_name['GetRetention']._loaded_options = None
   _globals['_SCAVENGE'].methods_by_name['GetRetention']._serialized_options = b'\262\205\034\014cluster/read'
-  _globals['_KEPTREASON']._serialized_start=1642
-  _globals['_KEPTREASON']._serialized_end=1767
+  _globals['_SCAVENGE'].methods_by_name['ListHolders']._loaded_options = None
+  _globals['_SCAVENGE'].methods_by_name['ListHolders']._serialized_options = b'\262\205\034\rstream/delete'
+  _globals['_SCAVENGE'].methods_by_name['Release']._loaded_options = None
+  _globals['_SCAVENGE'].methods_by_name['Release']._serialized_options = b'\262\205\034\rstream/delete\270\205\034\001'
+  _globals['_KEPTREASON']._serialized_start=1874
+  _globals['_KEPTREASON']._serialized_end=1999
   _globals['_SCAVENGEREQUEST']._serialized_start=64
   _globals['_SCAVENGEREQUEST']._serialized_end=387
   _globals['_SCAVENGERESPONSE']._serialized_start=389
@@ -49,20 +53,30 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SCAVENGEDSTREAM']._serialized_end=660
   _globals['_KEPTEVENTS']._serialized_start=662
   _globals['_KEPTEVENTS']._serialized_end=758
-  _globals['_RETENTION']._serialized_start=760
-  _globals['_RETENTION']._serialized_end=870
-  _globals['_RETENTIONRULE']._serialized_start=873
-  _globals['_RETENTIONRULE']._serialized_end=1014
-  _globals['_SETRETENTIONREQUEST']._serialized_start=1016
-  _globals['_SETRETENTIONREQUEST']._serialized_end=1078
-  _globals['_SETRETENTIONRESPONSE']._serialized_start=1080
-  _globals['_SETRETENTIONRESPONSE']._serialized_end=1183
-  _globals['_GETRETENTIONREQUEST']._serialized_start=1185
-  _globals['_GETRETENTIONREQUEST']._serialized_end=1206
-  _globals['_GETRETENTIONRESPONSE']._serialized_start=1208
-  _globals['_GETRETENTIONRESPONSE']._serialized_end=1331
-  _globals['_RETENTIONSTATUS']._serialized_start=1334
-  _globals['_RETENTIONSTATUS']._serialized_end=1640
-  _globals['_SCAVENGE']._serialized_start=1770
-  _globals['_SCAVENGE']._serialized_end=2070
+  _globals['_LISTHOLDERSREQUEST']._serialized_start=760
+  _globals['_LISTHOLDERSREQUEST']._serialized_end=799
+  _globals['_LISTHOLDERSRESPONSE']._serialized_start=801
+  _globals['_LISTHOLDERSRESPONSE']._serialized_end=858
+  _globals['_RELEASEREQUEST']._serialized_start=860
+  _globals['_RELEASEREQUEST']._serialized_end=895
+  _globals['_RELEASERESPONSE']._serialized_start=897
+  _globals['_RELEASERESPONSE']._serialized_end=950
+  _globals['_HOLDER']._serialized_start=952
+  _globals['_HOLDER']._serialized_end=990
+  _globals['_RETENTION']._serialized_start=992
+  _globals['_RETENTION']._serialized_end=1102
+  _globals['_RETENTIONRULE']._serialized_start=1105
+  _globals['_RETENTIONRULE']._serialized_end=1246
+  _globals['_SETRETENTIONREQUEST']._serialized_start=1248
+  _globals['_SETRETENTIONREQUEST']._serialized_end=1310
+  _globals['_SETRETENTIONRESPONSE']._serialized_start=1312
+  _globals['_SETRETENTIONRESPONSE']._serialized_end=1415
+  _globals['_GETRETENTIONREQUEST']._serialized_start=1417
+  _globals['_GETRETENTIONREQUEST']._serialized_end=1438
+  _globals['_GETRETENTIONRESPONSE']._serialized_start=1440
+  _globals['_GETRETENTIONRESPONSE']._serialized_end=1563
+  _globals['_RETENTIONSTATUS']._serialized_start=1566
+  _globals['_RETENTIONSTATUS']._serialized_end=1872
+  _globals['_SCAVENGE']._serialized_start=2002
+  _globals['_SCAVENGE']._serialized_end=2488
 # @@protoc_insertion_point(module_scope)

@@ -79,6 +79,38 @@ class KeptEvents(_message.Message):
     subscription: str
     def __init__(self, reason: _Optional[_Union[KeptReason, str]] = ..., first_version: _Optional[int] = ..., subscription: _Optional[str] = ...) -> None: ...
 
+class ListHoldersRequest(_message.Message):
+    __slots__ = ("stream_id",)
+    STREAM_ID_FIELD_NUMBER: _ClassVar[int]
+    stream_id: str
+    def __init__(self, stream_id: _Optional[str] = ...) -> None: ...
+
+class ListHoldersResponse(_message.Message):
+    __slots__ = ("holders",)
+    HOLDERS_FIELD_NUMBER: _ClassVar[int]
+    holders: _containers.RepeatedCompositeFieldContainer[Holder]
+    def __init__(self, holders: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ...) -> None: ...
+
+class ReleaseRequest(_message.Message):
+    __slots__ = ("stream_id",)
+    STREAM_ID_FIELD_NUMBER: _ClassVar[int]
+    stream_id: str
+    def __init__(self, stream_id: _Optional[str] = ...) -> None: ...
+
+class ReleaseResponse(_message.Message):
+    __slots__ = ("skipped",)
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    skipped: _containers.RepeatedCompositeFieldContainer[Holder]
+    def __init__(self, skipped: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ...) -> None: ...
+
+class Holder(_message.Message):
+    __slots__ = ("name", "events")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    events: int
+    def __init__(self, name: _Optional[str] = ..., events: _Optional[int] = ...) -> None: ...
+
 class Retention(_message.Message):
     __slots__ = ("rules", "schedule", "window_ms", "hold_ms_max")
     RULES_FIELD_NUMBER: _ClassVar[int]

@@ -53,6 +53,16 @@ class ScavengeStub:
                 request_serializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionResponse.FromString,
                 _registered_method=True)
+        self.ListHolders = channel.unary_unary(
+                '/reckon.v1.Scavenge/ListHolders',
+                request_serializer=reckon_dot_v1_dot_scavenge__pb2.ListHoldersRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_scavenge__pb2.ListHoldersResponse.FromString,
+                _registered_method=True)
+        self.Release = channel.unary_unary(
+                '/reckon.v1.Scavenge/Release',
+                request_serializer=reckon_dot_v1_dot_scavenge__pb2.ReleaseRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_scavenge__pb2.ReleaseResponse.FromString,
+                _registered_method=True)
 
 
 class ScavengeServicer:
@@ -83,6 +93,22 @@ class ScavengeServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListHolders(self, request, context):
+        """Lists the subscriptions and links that have still to process removed events of a stream. The store holds these
+        events for them. Needs feature level 8.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Release(self, request, context):
+        """Gives up the removed events of a stream that are held. Their holders skip them, and count them as dropped or, for a
+        link, as failed. Safe to repeat. Needs feature level 8.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ScavengeServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -100,6 +126,16 @@ def add_ScavengeServicer_to_server(servicer, server):
                     servicer.GetRetention,
                     request_deserializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionResponse.SerializeToString,
+            ),
+            'ListHolders': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListHolders,
+                    request_deserializer=reckon_dot_v1_dot_scavenge__pb2.ListHoldersRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_scavenge__pb2.ListHoldersResponse.SerializeToString,
+            ),
+            'Release': grpc.unary_unary_rpc_method_handler(
+                    servicer.Release,
+                    request_deserializer=reckon_dot_v1_dot_scavenge__pb2.ReleaseRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_scavenge__pb2.ReleaseResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -187,6 +223,60 @@ class Scavenge:
             '/reckon.v1.Scavenge/GetRetention',
             reckon_dot_v1_dot_scavenge__pb2.GetRetentionRequest.SerializeToString,
             reckon_dot_v1_dot_scavenge__pb2.GetRetentionResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListHolders(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Scavenge/ListHolders',
+            reckon_dot_v1_dot_scavenge__pb2.ListHoldersRequest.SerializeToString,
+            reckon_dot_v1_dot_scavenge__pb2.ListHoldersResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Release(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Scavenge/Release',
+            reckon_dot_v1_dot_scavenge__pb2.ReleaseRequest.SerializeToString,
+            reckon_dot_v1_dot_scavenge__pb2.ReleaseResponse.FromString,
             options,
             channel_credentials,
             insecure,

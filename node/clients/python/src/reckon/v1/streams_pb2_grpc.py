@@ -219,7 +219,8 @@ class StreamsServicer:
 
     def Delete(self, request, context):
         """Deletes a stream. No read returns its events any more. A later append opens the stream again, and its versions
-        continue after the last one.
+        continue after the last one. Existing subscriptions and links still get the events, as after `Tombstone` and
+        `Truncate`: see `Scavenge.ListHolders`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

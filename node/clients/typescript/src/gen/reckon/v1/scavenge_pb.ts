@@ -11,7 +11,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/scavenge.proto.
  */
 export const file_reckon_v1_scavenge: GenFile = /*@__PURE__*/
-  fileDesc("ChhyZWNrb24vdjEvc2NhdmVuZ2UucHJvdG8SCXJlY2tvbi52MSLDAgoPU2NhdmVuZ2VSZXF1ZXN0EhMKCXN0cmVhbV9pZBgBIAEoCUgAEhEKB3BhdHRlcm4YAiABKAlIABIbCg5iZWZvcmVfdGltZV91cxgDIAEoBEgBiAEBEhsKDmJlZm9yZV92ZXJzaW9uGAQgASgESAKIAQESFQoNa2VlcF92ZXJzaW9ucxgFIAEoBBIdChByZXF1aXJlX3NuYXBzaG90GAYgASgISAOIAQESDwoHZHJ5X3J1bhgHIAEoCBIcChRpZ25vcmVfc3Vic2NyaXB0aW9ucxgIIAEoCBISCgpwYWdlX3Rva2VuGAkgASgJEg8KB2FyY2hpdmUYCiABKAhCCQoHc3RyZWFtc0IRCg9fYmVmb3JlX3RpbWVfdXNCEQoPX2JlZm9yZV92ZXJzaW9uQhMKEV9yZXF1aXJlX3NuYXBzaG90InEKEFNjYXZlbmdlUmVzcG9uc2USKwoHc3RyZWFtcxgBIAMoCzIaLnJlY2tvbi52MS5TY2F2ZW5nZWRTdHJlYW0SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhcKD21hdGNoZXNfbm90aGluZxgDIAEoCCKbAQoPU2NhdmVuZ2VkU3RyZWFtEhEKCXN0cmVhbV9pZBgBIAEoCRIOCgZldmVudHMYAiABKAQSFQoNZmlyc3RfdmVyc2lvbhgDIAEoBBIUCgxsYXN0X3ZlcnNpb24YBCABKAQSIwoEa2VwdBgFIAEoCzIVLnJlY2tvbi52MS5LZXB0RXZlbnRzEhMKC2FyY2hpdmVfa2V5GAYgASgJImAKCktlcHRFdmVudHMSJQoGcmVhc29uGAEgASgOMhUucmVja29uLnYxLktlcHRSZWFzb24SFQoNZmlyc3RfdmVyc2lvbhgCIAEoBBIUCgxzdWJzY3JpcHRpb24YAyABKAkibgoJUmV0ZW50aW9uEicKBXJ1bGVzGAEgAygLMhgucmVja29uLnYxLlJldGVudGlvblJ1bGUSEAoIc2NoZWR1bGUYAiABKAkSEQoJd2luZG93X21zGAMgASgEEhMKC2hvbGRfbXNfbWF4GAQgASgEIo0BCg1SZXRlbnRpb25SdWxlEg8KB3BhdHRlcm4YASABKAkSEgoKYWdlX21zX21heBgCIAEoBBISCgpldmVudHNfbWF4GAMgASgEEh0KEHJlcXVpcmVfc25hcHNob3QYBCABKAhIAIgBARIPCgdhcmNoaXZlGAUgASgIQhMKEV9yZXF1aXJlX3NuYXBzaG90Ij4KE1NldFJldGVudGlvblJlcXVlc3QSJwoJcmV0ZW50aW9uGAEgASgLMhQucmVja29uLnYxLlJldGVudGlvbiJnChRTZXRSZXRlbnRpb25SZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEhcKD3VubWF0Y2hlZF9ydWxlcxgDIAEoBBIfChd1bm1hdGNoZWRfcnVsZXNfZnJvbV82NBgEIAEoBEoECAIQAyIVChNHZXRSZXRlbnRpb25SZXF1ZXN0InsKFEdldFJldGVudGlvblJlc3BvbnNlEicKCXJldGVudGlvbhgBIAEoCzIULnJlY2tvbi52MS5SZXRlbnRpb24SKgoGc3RhdHVzGAIgASgLMhoucmVja29uLnYxLlJldGVudGlvblN0YXR1cxIOCgZkZWZlY3QYAyABKAkisgIKD1JldGVudGlvblN0YXR1cxIWCg5maW5pc2hlZF9hdF91cxgBIAEoBBIOCgZldmVudHMYAiABKAQSDwoHc3RyZWFtcxgDIAEoBBIgChhzdHJlYW1zX3dpdGhvdXRfc25hcHNob3QYBCABKAQSFAoMc3RyZWFtc19oZWxkGAUgASgEEhwKFGhvbGRpbmdfc3Vic2NyaXB0aW9uGAYgASgJEhUKDWhlbGRfc2luY2VfdXMYByABKAQSFgoOcHJvZ3Jlc3NfYXRfdXMYCCABKAQSDQoFZXJyb3IYCSABKAkSIgoac3RyZWFtc193aXRoX3JlY2VudF9ldmVudHMYCiABKAQSFwoPc3VzcGVuZGVkX2xpbmtzGAsgAygJEhUKDWNsb2NrX3Byb2JsZW0YDCABKAkqfQoKS2VwdFJlYXNvbhIbChdLRVBUX1JFQVNPTl9VTlNQRUNJRklFRBAAEhsKF0tFUFRfUkVBU09OX05PX1NOQVBTSE9UEAESHAoYS0VQVF9SRUFTT05fU1VCU0NSSVBUSU9OEAISFwoTS0VQVF9SRUFTT05fQ0hBTkdFRBADMqwCCghTY2F2ZW5nZRJVCgNSdW4SGi5yZWNrb24udjEuU2NhdmVuZ2VSZXF1ZXN0GhsucmVja29uLnYxLlNjYXZlbmdlUmVzcG9uc2UiFbKFHA1zdHJlYW0vZGVsZXRluIUcARJmCgxTZXRSZXRlbnRpb24SHi5yZWNrb24udjEuU2V0UmV0ZW50aW9uUmVxdWVzdBofLnJlY2tvbi52MS5TZXRSZXRlbnRpb25SZXNwb25zZSIVsoUcDXN0cmVhbS9kZWxldGW4hRwBEmEKDEdldFJldGVudGlvbhIeLnJlY2tvbi52MS5HZXRSZXRlbnRpb25SZXF1ZXN0Gh8ucmVja29uLnYxLkdldFJldGVudGlvblJlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkQj8KDWRldi5yZWNrb24udjFCDVNjYXZlbmdlUHJvdG9QAVodcmVja29uLmRldi9yZWNrb24vdjE7cmVja29udjFiBnByb3RvMw", [file_reckon_v1_rights]);
+  fileDesc("ChhyZWNrb24vdjEvc2NhdmVuZ2UucHJvdG8SCXJlY2tvbi52MSLDAgoPU2NhdmVuZ2VSZXF1ZXN0EhMKCXN0cmVhbV9pZBgBIAEoCUgAEhEKB3BhdHRlcm4YAiABKAlIABIbCg5iZWZvcmVfdGltZV91cxgDIAEoBEgBiAEBEhsKDmJlZm9yZV92ZXJzaW9uGAQgASgESAKIAQESFQoNa2VlcF92ZXJzaW9ucxgFIAEoBBIdChByZXF1aXJlX3NuYXBzaG90GAYgASgISAOIAQESDwoHZHJ5X3J1bhgHIAEoCBIcChRpZ25vcmVfc3Vic2NyaXB0aW9ucxgIIAEoCBISCgpwYWdlX3Rva2VuGAkgASgJEg8KB2FyY2hpdmUYCiABKAhCCQoHc3RyZWFtc0IRCg9fYmVmb3JlX3RpbWVfdXNCEQoPX2JlZm9yZV92ZXJzaW9uQhMKEV9yZXF1aXJlX3NuYXBzaG90InEKEFNjYXZlbmdlUmVzcG9uc2USKwoHc3RyZWFtcxgBIAMoCzIaLnJlY2tvbi52MS5TY2F2ZW5nZWRTdHJlYW0SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhcKD21hdGNoZXNfbm90aGluZxgDIAEoCCKbAQoPU2NhdmVuZ2VkU3RyZWFtEhEKCXN0cmVhbV9pZBgBIAEoCRIOCgZldmVudHMYAiABKAQSFQoNZmlyc3RfdmVyc2lvbhgDIAEoBBIUCgxsYXN0X3ZlcnNpb24YBCABKAQSIwoEa2VwdBgFIAEoCzIVLnJlY2tvbi52MS5LZXB0RXZlbnRzEhMKC2FyY2hpdmVfa2V5GAYgASgJImAKCktlcHRFdmVudHMSJQoGcmVhc29uGAEgASgOMhUucmVja29uLnYxLktlcHRSZWFzb24SFQoNZmlyc3RfdmVyc2lvbhgCIAEoBBIUCgxzdWJzY3JpcHRpb24YAyABKAkiJwoSTGlzdEhvbGRlcnNSZXF1ZXN0EhEKCXN0cmVhbV9pZBgBIAEoCSI5ChNMaXN0SG9sZGVyc1Jlc3BvbnNlEiIKB2hvbGRlcnMYASADKAsyES5yZWNrb24udjEuSG9sZGVyIiMKDlJlbGVhc2VSZXF1ZXN0EhEKCXN0cmVhbV9pZBgBIAEoCSI1Cg9SZWxlYXNlUmVzcG9uc2USIgoHc2tpcHBlZBgBIAMoCzIRLnJlY2tvbi52MS5Ib2xkZXIiJgoGSG9sZGVyEgwKBG5hbWUYASABKAkSDgoGZXZlbnRzGAIgASgEIm4KCVJldGVudGlvbhInCgVydWxlcxgBIAMoCzIYLnJlY2tvbi52MS5SZXRlbnRpb25SdWxlEhAKCHNjaGVkdWxlGAIgASgJEhEKCXdpbmRvd19tcxgDIAEoBBITCgtob2xkX21zX21heBgEIAEoBCKNAQoNUmV0ZW50aW9uUnVsZRIPCgdwYXR0ZXJuGAEgASgJEhIKCmFnZV9tc19tYXgYAiABKAQSEgoKZXZlbnRzX21heBgDIAEoBBIdChByZXF1aXJlX3NuYXBzaG90GAQgASgISACIAQESDwoHYXJjaGl2ZRgFIAEoCEITChFfcmVxdWlyZV9zbmFwc2hvdCI+ChNTZXRSZXRlbnRpb25SZXF1ZXN0EicKCXJldGVudGlvbhgBIAEoCzIULnJlY2tvbi52MS5SZXRlbnRpb24iZwoUU2V0UmV0ZW50aW9uUmVzcG9uc2USDwoHY2hhbmdlZBgBIAEoCBIXCg91bm1hdGNoZWRfcnVsZXMYAyABKAQSHwoXdW5tYXRjaGVkX3J1bGVzX2Zyb21fNjQYBCABKARKBAgCEAMiFQoTR2V0UmV0ZW50aW9uUmVxdWVzdCJ7ChRHZXRSZXRlbnRpb25SZXNwb25zZRInCglyZXRlbnRpb24YASABKAsyFC5yZWNrb24udjEuUmV0ZW50aW9uEioKBnN0YXR1cxgCIAEoCzIaLnJlY2tvbi52MS5SZXRlbnRpb25TdGF0dXMSDgoGZGVmZWN0GAMgASgJIrICCg9SZXRlbnRpb25TdGF0dXMSFgoOZmluaXNoZWRfYXRfdXMYASABKAQSDgoGZXZlbnRzGAIgASgEEg8KB3N0cmVhbXMYAyABKAQSIAoYc3RyZWFtc193aXRob3V0X3NuYXBzaG90GAQgASgEEhQKDHN0cmVhbXNfaGVsZBgFIAEoBBIcChRob2xkaW5nX3N1YnNjcmlwdGlvbhgGIAEoCRIVCg1oZWxkX3NpbmNlX3VzGAcgASgEEhYKDnByb2dyZXNzX2F0X3VzGAggASgEEg0KBWVycm9yGAkgASgJEiIKGnN0cmVhbXNfd2l0aF9yZWNlbnRfZXZlbnRzGAogASgEEhcKD3N1c3BlbmRlZF9saW5rcxgLIAMoCRIVCg1jbG9ja19wcm9ibGVtGAwgASgJKn0KCktlcHRSZWFzb24SGwoXS0VQVF9SRUFTT05fVU5TUEVDSUZJRUQQABIbChdLRVBUX1JFQVNPTl9OT19TTkFQU0hPVBABEhwKGEtFUFRfUkVBU09OX1NVQlNDUklQVElPThACEhcKE0tFUFRfUkVBU09OX0NIQU5HRUQQAzLmAwoIU2NhdmVuZ2USVQoDUnVuEhoucmVja29uLnYxLlNjYXZlbmdlUmVxdWVzdBobLnJlY2tvbi52MS5TY2F2ZW5nZVJlc3BvbnNlIhWyhRwNc3RyZWFtL2RlbGV0ZbiFHAESZgoMU2V0UmV0ZW50aW9uEh4ucmVja29uLnYxLlNldFJldGVudGlvblJlcXVlc3QaHy5yZWNrb24udjEuU2V0UmV0ZW50aW9uUmVzcG9uc2UiFbKFHA1zdHJlYW0vZGVsZXRluIUcARJhCgxHZXRSZXRlbnRpb24SHi5yZWNrb24udjEuR2V0UmV0ZW50aW9uUmVxdWVzdBofLnJlY2tvbi52MS5HZXRSZXRlbnRpb25SZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJfCgtMaXN0SG9sZGVycxIdLnJlY2tvbi52MS5MaXN0SG9sZGVyc1JlcXVlc3QaHi5yZWNrb24udjEuTGlzdEhvbGRlcnNSZXNwb25zZSIRsoUcDXN0cmVhbS9kZWxldGUSVwoHUmVsZWFzZRIZLnJlY2tvbi52MS5SZWxlYXNlUmVxdWVzdBoaLnJlY2tvbi52MS5SZWxlYXNlUmVzcG9uc2UiFbKFHA1zdHJlYW0vZGVsZXRluIUcAUI/Cg1kZXYucmVja29uLnYxQg1TY2F2ZW5nZVByb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_rights]);
 
 /**
  * At least one of `before_time_us`, `before_version` and `keep_versions` is required. Only events that all of them
@@ -229,6 +229,107 @@ export const KeptEventsSchema: GenMessage<KeptEvents> = /*@__PURE__*/
   messageDesc(file_reckon_v1_scavenge, 3);
 
 /**
+ * @generated from message reckon.v1.ListHoldersRequest
+ */
+export type ListHoldersRequest = Message<"reckon.v1.ListHoldersRequest"> & {
+  /**
+   * @generated from field: string stream_id = 1;
+   */
+  streamId: string;
+};
+
+/**
+ * Describes the message reckon.v1.ListHoldersRequest.
+ * Use `create(ListHoldersRequestSchema)` to create a new message.
+ */
+export const ListHoldersRequestSchema: GenMessage<ListHoldersRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_scavenge, 4);
+
+/**
+ * @generated from message reckon.v1.ListHoldersResponse
+ */
+export type ListHoldersResponse = Message<"reckon.v1.ListHoldersResponse"> & {
+  /**
+   * In the order of their names.
+   *
+   * @generated from field: repeated reckon.v1.Holder holders = 1;
+   */
+  holders: Holder[];
+};
+
+/**
+ * Describes the message reckon.v1.ListHoldersResponse.
+ * Use `create(ListHoldersResponseSchema)` to create a new message.
+ */
+export const ListHoldersResponseSchema: GenMessage<ListHoldersResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_scavenge, 5);
+
+/**
+ * @generated from message reckon.v1.ReleaseRequest
+ */
+export type ReleaseRequest = Message<"reckon.v1.ReleaseRequest"> & {
+  /**
+   * @generated from field: string stream_id = 1;
+   */
+  streamId: string;
+};
+
+/**
+ * Describes the message reckon.v1.ReleaseRequest.
+ * Use `create(ReleaseRequestSchema)` to create a new message.
+ */
+export const ReleaseRequestSchema: GenMessage<ReleaseRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_scavenge, 6);
+
+/**
+ * @generated from message reckon.v1.ReleaseResponse
+ */
+export type ReleaseResponse = Message<"reckon.v1.ReleaseResponse"> & {
+  /**
+   * The holders that lose events by this call, in the order of their names.
+   *
+   * @generated from field: repeated reckon.v1.Holder skipped = 1;
+   */
+  skipped: Holder[];
+};
+
+/**
+ * Describes the message reckon.v1.ReleaseResponse.
+ * Use `create(ReleaseResponseSchema)` to create a new message.
+ */
+export const ReleaseResponseSchema: GenMessage<ReleaseResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_scavenge, 7);
+
+/**
+ * A subscription or link that has not processed some removed events of a stream.
+ *
+ * @generated from message reckon.v1.Holder
+ */
+export type Holder = Message<"reckon.v1.Holder"> & {
+  /**
+   * A link is named like its stream: `$link:<name>`.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * An upper bound if the selector must examine more than 20 pages of events or lacks their key, or if more than 50,000
+   * events are parked.
+   *
+   * @generated from field: uint64 events = 2;
+   */
+  events: bigint;
+};
+
+/**
+ * Describes the message reckon.v1.Holder.
+ * Use `create(HolderSchema)` to create a new message.
+ */
+export const HolderSchema: GenMessage<Holder> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_scavenge, 8);
+
+/**
  * Which events the leader removes in the background.
  *
  * @generated from message reckon.v1.Retention
@@ -259,7 +360,7 @@ export type Retention = Message<"reckon.v1.Retention"> & {
 
   /**
    * How long subscriptions hold events back. Events that are older are removed although a subscription has still to
-   * deliver them. At least 1 minute. 0: without a limit.
+   * deliver them, also those of deleted and truncated streams. At least 1 minute. 0: without a limit.
    *
    * @generated from field: uint64 hold_ms_max = 4;
    */
@@ -271,7 +372,7 @@ export type Retention = Message<"reckon.v1.Retention"> & {
  * Use `create(RetentionSchema)` to create a new message.
  */
 export const RetentionSchema: GenMessage<Retention> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_scavenge, 4);
+  messageDesc(file_reckon_v1_scavenge, 9);
 
 /**
  * Removes the events of a stream that are too old or too many. Needs `age_ms_max`, `events_max` or both; a rule without
@@ -321,7 +422,7 @@ export type RetentionRule = Message<"reckon.v1.RetentionRule"> & {
  * Use `create(RetentionRuleSchema)` to create a new message.
  */
 export const RetentionRuleSchema: GenMessage<RetentionRule> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_scavenge, 5);
+  messageDesc(file_reckon_v1_scavenge, 10);
 
 /**
  * @generated from message reckon.v1.SetRetentionRequest
@@ -340,7 +441,7 @@ export type SetRetentionRequest = Message<"reckon.v1.SetRetentionRequest"> & {
  * Use `create(SetRetentionRequestSchema)` to create a new message.
  */
 export const SetRetentionRequestSchema: GenMessage<SetRetentionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_scavenge, 6);
+  messageDesc(file_reckon_v1_scavenge, 11);
 
 /**
  * @generated from message reckon.v1.SetRetentionResponse
@@ -373,7 +474,7 @@ export type SetRetentionResponse = Message<"reckon.v1.SetRetentionResponse"> & {
  * Use `create(SetRetentionResponseSchema)` to create a new message.
  */
 export const SetRetentionResponseSchema: GenMessage<SetRetentionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_scavenge, 7);
+  messageDesc(file_reckon_v1_scavenge, 12);
 
 /**
  * @generated from message reckon.v1.GetRetentionRequest
@@ -386,7 +487,7 @@ export type GetRetentionRequest = Message<"reckon.v1.GetRetentionRequest"> & {
  * Use `create(GetRetentionRequestSchema)` to create a new message.
  */
 export const GetRetentionRequestSchema: GenMessage<GetRetentionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_scavenge, 8);
+  messageDesc(file_reckon_v1_scavenge, 13);
 
 /**
  * @generated from message reckon.v1.GetRetentionResponse
@@ -415,7 +516,7 @@ export type GetRetentionResponse = Message<"reckon.v1.GetRetentionResponse"> & {
  * Use `create(GetRetentionResponseSchema)` to create a new message.
  */
 export const GetRetentionResponseSchema: GenMessage<GetRetentionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_scavenge, 9);
+  messageDesc(file_reckon_v1_scavenge, 14);
 
 /**
  * What the current leader has removed by the retention rules.
@@ -515,7 +616,7 @@ export type RetentionStatus = Message<"reckon.v1.RetentionStatus"> & {
  * Use `create(RetentionStatusSchema)` to create a new message.
  */
 export const RetentionStatusSchema: GenMessage<RetentionStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_scavenge, 10);
+  messageDesc(file_reckon_v1_scavenge, 15);
 
 /**
  * @generated from enum reckon.v1.KeptReason
@@ -593,6 +694,28 @@ export const Scavenge: GenService<{
     methodKind: "unary";
     input: typeof GetRetentionRequestSchema;
     output: typeof GetRetentionResponseSchema;
+  },
+  /**
+   * Lists the subscriptions and links that have still to process removed events of a stream. The store holds these
+   * events for them. Needs feature level 8.
+   *
+   * @generated from rpc reckon.v1.Scavenge.ListHolders
+   */
+  listHolders: {
+    methodKind: "unary";
+    input: typeof ListHoldersRequestSchema;
+    output: typeof ListHoldersResponseSchema;
+  },
+  /**
+   * Gives up the removed events of a stream that are held. Their holders skip them, and count them as dropped or, for a
+   * link, as failed. Safe to repeat. Needs feature level 8.
+   *
+   * @generated from rpc reckon.v1.Scavenge.Release
+   */
+  release: {
+    methodKind: "unary";
+    input: typeof ReleaseRequestSchema;
+    output: typeof ReleaseResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_reckon_v1_scavenge, 0);

@@ -2004,7 +2004,8 @@ export const Streams: GenService<{
   },
   /**
    * Deletes a stream. No read returns its events any more. A later append opens the stream again, and its versions
-   * continue after the last one.
+   * continue after the last one. Existing subscriptions and links still get the events, as after `Tombstone` and
+   * `Truncate`: see `Scavenge.ListHolders`.
    *
    * @generated from rpc reckon.v1.Streams.Delete
    */

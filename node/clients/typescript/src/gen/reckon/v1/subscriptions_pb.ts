@@ -66,7 +66,8 @@ export type Subscription = Message<"reckon.v1.Subscription"> & {
   parked: bigint;
 
   /**
-   * The number of events that the buffer strategy has dropped since the subscription was created.
+   * The number of events that the buffer strategy has dropped, or a release has skipped, since the subscription was
+   * created.
    *
    * @generated from field: uint64 dropped = 7;
    */
