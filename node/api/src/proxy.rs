@@ -7,8 +7,8 @@ pub const STORE_HEADER: &str = "reckon-store";
 /// not connect to it.
 pub const PROXY_HEADER: &str = "reckon-proxy";
 
-/// The header of a `ReadAll` or `Follow` that continues a broken call. Deletions since its start then count as
-/// `overtaken` too.
+/// The header of a `ReadAll` or `Follow` that continues a broken call. Its value is a position: deletions from there on
+/// count as `overtaken` too.
 pub const RESUMED_HEADER: &str = "reckon-resumed";
 
 /// The header of a `Count` or `Any` that accepts a part of the answer. Its value is `first`, and for later parts the

@@ -37,6 +37,10 @@ pub enum Planted {
     StreamsStayOpen = 14,
     /// The leader releases removed events that a subscription has still to deliver.
     ReleasedEarly = 15,
+    /// A call for several streams does not report the removed events that it selects.
+    LossUnreported = 16,
+    /// A call reports removed events outside of its range and filter.
+    FalseAlarm = 17,
 }
 
 static PLANTED: AtomicU8 = AtomicU8::new(0);

@@ -18,6 +18,7 @@ pub struct Found {
     /// The time of the scan has ended before the page was full.
     pub is_unfinished: bool,
     pub lacks_removed: bool,
+    pub doubt: bool,
     pub filter_failures: Option<v1::FilterFailures>,
     /// The end of the store when the search began.
     pub next_position: u64,
@@ -61,6 +62,7 @@ impl Found {
         let mut source = client.read_all(request).await?;
         self.continue_at = self.fill(&mut source, rows).await?.map(|event| event.position);
         self.lacks_removed |= source.header().removed.is_some() || source.is_overtaken();
+        self.doubt |= source.has_doubt();
         Ok((source.header().next_position, source.take_filter_failures()))
     }
 }
@@ -114,7 +116,7 @@ pub async fn scan(
         let Ok(counted) = counted else {
             return Ok(Found { continue_at: Some(end - 1), is_unfinished: true, ..found });
         };
-        let v1::CountResponse { events, removed, mut filter_failures, .. } = counted?;
+        let v1::CountResponse { events, removed, doubt, mut filter_failures, .. } = counted?;
         if events > 0 {
             let (_, failures) =
                 found.read(client, part(start, end - 1), events, limits::PAGE_ROWS).await?;
@@ -126,6 +128,7 @@ pub async fn scan(
             }
         }
         found.lacks_removed |= removed.is_some();
+        found.doubt |= doubt;
         found.filter_failures = v1::FilterFailures::sum(found.filter_failures, filter_failures);
         (end, step) = (start, (step * 2).min(limits::SCAN_STEP_MAX));
     }

@@ -210,9 +210,6 @@ pub const PREFIX_LIST_BYTES_MAX: u64 = 1 << 20;
 /// Streams with at least one part in this many of a layer are found faster by reading all records than by an index.
 pub const DENSE_STREAMS_PART: u64 = 16;
 
-/// Most removals of streams that a count by the index looks up. With more, it reads the records.
-pub const TALLY_REMOVALS_MAX: usize = 10_000;
-
 /// Most tasks that may read files at once. Each one occupies a thread; waiting tasks occupy none. Fewer tasks
 /// already keep a disk busy.
 pub const OFFLOADED_WORK_MAX: usize = 32;
@@ -244,14 +241,32 @@ pub const CONDITIONS_KEPT_MAX: usize = 32;
 /// Most streams on a page of a list; also the default.
 pub const LIST_PAGE_STREAMS_MAX: usize = 1_000;
 
-/// Most streams in notices that a read of all streams examines, to find out whether it lacks removed events.
-pub const REMOVAL_SEARCH_NAMES_MAX: usize = 2_000;
+/// Most pages in which a call that reads no events searches for a removed one.
+pub const HIDDEN_SEARCH_PAGES_MAX: usize = 16;
 
-/// Most notices and heads that this search reads.
-pub const REMOVAL_SEARCH_READS_MAX: usize = 256;
+/// This many bytes of a record count as one record towards the work of such a search, or of the survey.
+pub const SEARCH_BYTES_PER_WORK: usize = 2 << 10;
 
-/// Most removed records of one stream that are compared with the types and tags of a read.
-pub const REMOVED_RECORDS_EXAMINED_MAX: usize = 1_000;
+/// Most removed streams and records that one step of the survey reads.
+pub const SURVEY_STEP_WORK_MAX: usize = 2_000;
+
+/// Most streams, types or tags that the survey tells apart, for each kind of removal.
+pub const OUTLINE_KEYS_MAX: usize = 1_024;
+
+/// Most ranges of positions that the survey keeps for each of them.
+pub const OUTLINE_RANGES_MAX: usize = 64;
+
+/// The number of traces at which a reclaim writes them to a file. They take about 10 MiB.
+pub const TRACES_IN_MEMORY_MAX: usize = 64 << 10;
+
+/// Most traces of a run that a read passes before it reports a doubt. They take about 50 ms.
+pub const TRACE_SEARCH_WORK_MAX: usize = 2_000_000;
+
+/// A further look-up in the run counts as this many traces.
+pub const TRACE_LOOK_UP_WORK: usize = 20;
+
+/// The look-up of a stream's head counts as this many traces.
+pub const TRACE_HEAD_WORK: usize = 500;
 
 /// Most names that are examined for a page of a list.
 pub const LIST_PAGE_NAMES_MAX: usize = 2_000;

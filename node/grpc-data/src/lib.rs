@@ -4,9 +4,8 @@
 mod aggregates;
 mod archives;
 mod causation;
-mod left_out;
+mod gaps;
 mod links;
-mod overtaking;
 mod scavenge;
 mod schemas;
 mod silence;

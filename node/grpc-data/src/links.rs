@@ -20,7 +20,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 use v1::links_client::LinksClient;
 
-use crate::left_out::removed_sources;
+use crate::gaps::{Gap, link_gaps};
 
 /// The links service of one node.
 #[derive(Debug, Clone)]
@@ -40,9 +40,10 @@ leader_handlers! {
     list(ListLinksRequest) -> ListLinksResponse => this.list_here(&leading);
     start(StartLinkRequest) -> StartLinkResponse => {
         let state = find_link(&leading, &request.name)?;
-        let removed = find_removed(&leading, &this.describe(&request.name, &state), state).await?;
+        let Gap { removed, doubt } =
+            find_removed(&leading, &this.describe(&request.name, &state), state).await?;
         let link = this.set_running(leading, request.name, true).await?;
-        Ok(v1::StartLinkResponse { link: Some(link), removed })
+        Ok(v1::StartLinkResponse { link: Some(link), removed, doubt })
     };
     stop(StopLinkRequest) -> StopLinkResponse => {
         let link = this.set_running(leading, request.name, false).await?;
@@ -93,8 +94,14 @@ impl LinksService {
             return Err(wire::outcome_mismatch());
         };
         let link = self.describe(&name, &state);
-        let removed = find_removed(&leading, &link, state).await?;
-        Ok(v1::CreateLinkResponse { link: Some(link), created: changed, removed, earlier_events })
+        let Gap { removed, doubt } = find_removed(&leading, &link, state).await?;
+        Ok(v1::CreateLinkResponse {
+            link: Some(link),
+            created: changed,
+            removed,
+            earlier_events,
+            doubt,
+        })
     }
 
     fn get_here(&self, leading: &Leading, name: &str) -> Result<v1::GetLinkResponse, Status> {
@@ -145,7 +152,7 @@ impl LinksService {
     ) -> Result<v1::LinkInfoResponse, Status> {
         let state = find_link(&leading, &name)?;
         let link = self.describe(&name, &state);
-        let removed = find_removed(&leading, &link, Arc::clone(&state)).await?;
+        let Gap { removed, doubt } = find_removed(&leading, &link, Arc::clone(&state)).await?;
         let reading = read_state(&leading.member, leading.deadline, move |reader| {
             let stream = reader.stream(&link.link_stream)?;
             let version = stream.summary().and_then(|summary| summary.last_version);
@@ -156,6 +163,7 @@ impl LinksService {
                 lag_estimated: lag.estimated,
                 link_stream_version: version.map_or(-1, u64::cast_signed),
                 removed,
+                doubt,
             })
         });
         reading.await
@@ -192,9 +200,9 @@ async fn find_removed(
     leading: &Leading,
     link: &v1::Link,
     state: Arc<LinkState>,
-) -> Result<Option<v1::RemovedEvents>, Status> {
-    let has_backfill = link.definition.as_ref().is_some_and(|definition| definition.backfill);
-    let reading = move |reader: &_| removed_sources(reader, &state, has_backfill);
+) -> Result<Gap, Status> {
+    let definition = link.definition.clone().unwrap_or_default();
+    let reading = move |reader: &_| link_gaps(reader, &state, &definition);
     read_state(&leading.member, leading.deadline, reading).await
 }
 

@@ -17,7 +17,7 @@ use reckon_base::limits;
 use reckon_base::metrics::StorageMetrics;
 use reckon_base::offload::Offload;
 use reckon_engine::compaction::{Allowed, Compaction, Step, TIMES_UNTIL_ANY, Task};
-use reckon_engine::storage::{MergePlan, Share, Store, StoreError};
+use reckon_engine::storage::{FileMeta, MergePlan, Share, Store, StoreError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -95,7 +95,8 @@ impl Compactor {
             }
             let compacting = async {
                 let done = self.compact(&compaction, level > DiskLevel::Enough).await?;
-                Ok(self.merge_keys(&mut purge_keys_at).await? && done)
+                let done = self.merge_keys(&mut purge_keys_at).await? && done;
+                Ok(self.merge_traces().await? && done)
             };
             done = match compacting.await {
                 Ok(done) => done,
@@ -177,6 +178,7 @@ impl Compactor {
                     allowed.reclaims = has_space || is_short;
                     done &= has_space;
                     drop(alone);
+                    self.merge_traces().await?;
                     if !is_short {
                         // A low priority leaves appends the processor, but not the disk.
                         tokio::time::sleep(began.elapsed().min(limits::RECLAIM_PAUSE_MAX)).await;
@@ -199,19 +201,41 @@ impl Compactor {
         let _alone = self.rewriting.lock().await;
         let (store, purge) = (self.store.clone(), Instant::now() >= *purge_at);
         let runs = self.offload.run_in_background(move || store.key_merge_due(purge)).await?;
-        if !runs.is_empty() {
-            let bytes: u64 = runs.iter().map(|run| run.bytes).sum();
-            let leave = self.intake.merge_reserve_bytes(bytes);
-            if self.pauses_for_memory() || !self.has_free(bytes.saturating_add(leave)) {
-                return Ok(false);
-            }
-            let store = self.store.with_reserve(leave);
-            self.offload.run_in_background(move || store.merge_key_runs(&runs)).await?;
-            self.use_new_files();
+        if !self.merge_runs(runs, Store::merge_key_runs).await? {
+            return Ok(false);
         }
         if purge {
             *purge_at = Instant::now() + self.reclaim_after;
         }
+        Ok(true)
+    }
+
+    /// Merges the trace runs that are due. Returns false if the merge has to wait.
+    async fn merge_traces(&self) -> Result<bool, StoreError> {
+        if self.store.trace_merge_due().is_empty() {
+            return Ok(true);
+        }
+        let _alone = self.rewriting.lock().await;
+        self.merge_runs(self.store.trace_merge_due(), Store::merge_trace_runs).await
+    }
+
+    /// Merges key runs or trace runs. Returns false if the merge has to wait.
+    async fn merge_runs(
+        &self,
+        runs: Vec<FileMeta>,
+        merge: fn(&Store, &[FileMeta]) -> Result<(), StoreError>,
+    ) -> Result<bool, StoreError> {
+        if runs.is_empty() {
+            return Ok(true);
+        }
+        let bytes: u64 = runs.iter().map(|run| run.bytes).sum();
+        let leave = self.intake.merge_reserve_bytes(bytes);
+        if self.pauses_for_memory() || !self.has_free(bytes.saturating_add(leave)) {
+            return Ok(false);
+        }
+        let store = self.store.with_reserve(leave);
+        self.offload.run_in_background(move || merge(&store, &runs)).await?;
+        self.use_new_files();
         Ok(true)
     }
 

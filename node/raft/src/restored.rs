@@ -102,6 +102,7 @@ mod tests {
             records: Vec::new(),
             runs: Vec::new(),
             key_runs: Vec::new(),
+            traces: None,
         }
     }
 

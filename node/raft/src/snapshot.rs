@@ -145,6 +145,7 @@ mod tests {
             records: Vec::new(),
             runs: Vec::new(),
             key_runs: Vec::new(),
+            traces: None,
         };
         let newest = FeatureLevel::NEWEST;
         install(&store, &decode(&whole.encode()).unwrap(), newest).unwrap();

@@ -5,6 +5,7 @@
 pub mod engine_model;
 mod folders;
 pub mod generated;
+mod lived;
 mod node_process;
 mod ports;
 mod programs;
@@ -14,6 +15,7 @@ mod s3_server;
 mod store;
 
 pub use folders::{copy_folder, only_folder, sorted_entries};
+pub use lived::{QUICK_RECLAIM, add_past};
 pub use node_process::{DEADLINE, NodeProcess, eventually};
 pub use ports::Ports;
 pub use programs::{command_line, reckon, reckon_fails, reckon_notices};

@@ -21,6 +21,8 @@
 //! | `hanging-disk-ignored` | a node whose disk hangs keeps its leadership and its streams | `links-advance` |
 //! | `streams-stay-open` | a node that cannot advance does not end its streams | `followers-advance` |
 //! | `released-early` | deleted events are released before their delivery | `needed-events-remain` |
+//! | `loss-unreported` | a follower is not told about the removed events that it passes | `losses-are-reported` |
+//! | `false-alarm` | a follower is told about removed events that it does not select | `reports-are-true` |
 //! | `node-id-reused` | a node with an emptied volume keeps its old node id | `serves-again`, `linearizable`, `real-time-order`; in a debug build also `no-panic`, `nodes-live` |
 
 use std::str::FromStr;
@@ -51,10 +53,12 @@ pub enum Bug {
     HangingDiskIgnored,
     StreamsStayOpen,
     ReleasedEarly,
+    LossUnreported,
+    FalseAlarm,
 }
 
 impl Bug {
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 19] = [
         Self::AckBeforeFsync,
         Self::VoteBehindLog,
         Self::PurgeMarkLost,
@@ -72,6 +76,8 @@ impl Bug {
         Self::HangingDiskIgnored,
         Self::StreamsStayOpen,
         Self::ReleasedEarly,
+        Self::LossUnreported,
+        Self::FalseAlarm,
     ];
 
     /// The name on the command line.
@@ -94,6 +100,8 @@ impl Bug {
             Self::HangingDiskIgnored => "hanging-disk-ignored",
             Self::StreamsStayOpen => "streams-stay-open",
             Self::ReleasedEarly => "released-early",
+            Self::LossUnreported => "loss-unreported",
+            Self::FalseAlarm => "false-alarm",
         }
     }
 
@@ -116,7 +124,9 @@ impl Bug {
             | Self::LeaderWithoutQuorumSends
             | Self::HangingDiskIgnored
             | Self::StreamsStayOpen
-            | Self::ReleasedEarly => None,
+            | Self::ReleasedEarly
+            | Self::LossUnreported
+            | Self::FalseAlarm => None,
         }
     }
 
@@ -153,6 +163,8 @@ impl Bug {
                 Self::HangingDiskIgnored => Planted::HangingDiskIgnored,
                 Self::StreamsStayOpen => Planted::StreamsStayOpen,
                 Self::ReleasedEarly => Planted::ReleasedEarly,
+                Self::LossUnreported => Planted::LossUnreported,
+                Self::FalseAlarm => Planted::FalseAlarm,
             };
             planted::plant(planted);
             true

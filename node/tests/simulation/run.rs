@@ -15,7 +15,7 @@ use turmoil::Sim;
 use v1::streams_client::StreamsClient;
 
 use crate::checks::replicas::{self, Replica};
-use crate::checks::{Violation, consumers, followers, order, retention, scavenges};
+use crate::checks::{Violation, consumers, followers, gaps, order, retention, scavenges};
 use crate::client::{Client, read_all};
 use crate::data::{Data, Effect};
 use crate::delivery::{Counts, Deliveries};
@@ -285,6 +285,12 @@ impl Run<'_> {
         for followed in &self.deliveries.followers {
             violations.extend(followers::check(followed, contents));
         }
+        violations.extend(gaps::check(
+            &self.deliveries.followers,
+            &self.history,
+            contents,
+            &delivered,
+        ));
         report.deliveries = self.deliveries.counts();
         report.operations = counts.operations;
         report.unknown = counts.unknown;

@@ -219,10 +219,10 @@ pub(super) fn timed<M>(message: M, timeout: Duration) -> Request<M> {
 }
 
 /// Creates the request of a read, which may continue a broken call.
-pub(super) fn read_request<M>(message: M, is_resumed: bool) -> Request<M> {
+pub(super) fn read_request<M>(message: M, resumed_since: Option<u64>) -> Request<M> {
     let mut request = Request::new(message);
-    if is_resumed {
-        request.metadata_mut().insert(RESUMED_HEADER, MetadataValue::from_static("1"));
+    if let Some(position) = resumed_since {
+        request.metadata_mut().insert(RESUMED_HEADER, MetadataValue::from(position));
     }
     request
 }

@@ -13,6 +13,10 @@ calls! { causation;
     /// Returns the graph of an event with its causes and effects, or the graph of a correlation. One attempt may use the
     /// whole deadline.
     call_long causation_graph = graph(GraphRequest) -> GraphResponse;
+    /// Returns one page of [`Self::effects`], with its report of removed events.
+    call effects_page = effects(EffectsRequest) -> EffectsResponse;
+    /// Returns one page of [`Self::correlated`], with its report of removed events.
+    call correlated_page = correlated(CorrelatedRequest) -> CorrelatedResponse;
 }
 
 impl Client {
@@ -35,7 +39,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::EffectsRequest { page_token, ..request };
-                let page = client.call(request, rpc!(causation.effects)).await?;
+                let page = client.effects_page(request).await?;
                 Ok((page.events, page.next_page_token))
             }
         })
@@ -52,7 +56,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::CorrelatedRequest { page_token, ..request };
-                let page = client.call(request, rpc!(causation.correlated)).await?;
+                let page = client.correlated_page(request).await?;
                 Ok((page.events, page.next_page_token))
             }
         })

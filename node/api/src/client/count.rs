@@ -93,6 +93,7 @@ macro_rules! answered_in_parts {
                 $add;
                 $all.continue_at = $part.continue_at;
                 $all.removed = $all.removed.or($part.removed);
+                $all.doubt |= $part.doubt;
                 $all.filter_failures =
                     v1::FilterFailures::sum($all.filter_failures, $part.filter_failures);
             }

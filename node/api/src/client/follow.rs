@@ -35,7 +35,7 @@ impl Client {
             request,
             since_us,
             last: None,
-            has_begun: false,
+            deleted_since: None,
             caught_up: false,
             unreported: unreported.clone(),
         };
@@ -79,6 +79,11 @@ impl Following {
     pub fn take_overtaken(&self) -> bool {
         std::mem::take(&mut self.unreported.lock().overtaken)
     }
+
+    /// Whether the store could not tell if a removed event was selected, as far as that was reported since the last call.
+    pub fn take_doubt(&self) -> bool {
+        std::mem::take(&mut self.unreported.lock().doubt)
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -87,8 +92,8 @@ struct Follow {
     /// The time of the start, or 0. A call that continues at a position can return earlier events.
     since_us: u64,
     last: Option<ReceivedEvent>,
-    /// A header has arrived.
-    has_begun: bool,
+    /// From the last header.
+    deleted_since: Option<u64>,
     /// `CaughtUp` was sent, and no event has arrived since.
     caught_up: bool,
     unreported: Unreported,
@@ -124,7 +129,7 @@ impl Reopen for Follow {
 
     async fn send(channel: NodeChannel, follow: Self) -> Result<Streaming<Self::Message>, Status> {
         subscriptions(channel)
-            .follow(read_request(follow.request, follow.has_begun))
+            .follow(read_request(follow.request, follow.deleted_since))
             .await
             .map(Response::into_inner)
     }
@@ -137,11 +142,12 @@ impl Reopen for Follow {
     fn handle_message(&mut self, message: Self::Message) -> Option<Followed> {
         match message.message? {
             Message::Header(header) => {
-                self.has_begun = true;
+                self.deleted_since = Some(header.deleted_since);
                 self.resume_at_position(header.from_position);
                 // A reopened call must not report the removals before this version. A time may be in the future.
                 let from = self.request.from.and_then(|from| from.kind);
                 if let Some(version) = header.from_version
+                    && self.stream().is_some()
                     && !matches!(from, Some(read_from::Kind::TimeUs(_)))
                 {
                     self.resume_at(version);
@@ -153,11 +159,11 @@ impl Reopen for Follow {
                 }
                 None
             }
-            Message::Events(v1::EventBatch { mut events, filter_failures, overtaken, .. }) => {
-                self.unreported.lock().overtaken |= overtaken;
+            Message::Events(batch) => {
+                self.unreported.add_batch(&batch);
                 // The caller asks for the report after an item, so the next `CaughtUp` must be one.
-                self.caught_up &= !overtaken;
-                self.unreported.add_failures(filter_failures);
+                self.caught_up &= !batch.overtaken && !batch.doubt;
+                let mut events = batch.events;
                 let last = events.last()?;
                 let next = if self.stream().is_some() { last.version } else { last.position } + 1;
                 self.resume_at(next);

@@ -49,7 +49,7 @@ impl ReceivedEvent {
         // The first page can be large.
         let fits = client.call_long(request, |channel, request| async move {
             let call =
-                subscriptions(channel).follow(read_request(request.into_inner(), true)).await?;
+                subscriptions(channel).follow(read_request(request.into_inner(), Some(0))).await?;
             self.fits_answer(call.into_inner()).await.map(Response::new)
         });
         if fits.await? {

@@ -31,7 +31,7 @@ impl Client {
     }
 
     async fn open<R: Readable>(&self, request: R) -> Result<Reading<R::Header>, Error> {
-        let (header, source) = self.first_message(&request, false).await?;
+        let (header, source) = self.first_message(&request, None).await?;
         let unreported = Unreported::default();
         let state = State {
             client: self.clone(),
@@ -59,7 +59,7 @@ impl Client {
     async fn first_message<R: Readable>(
         &self,
         request: &R,
-        is_resumed: bool,
+        resumed_since: Option<u64>,
     ) -> Result<(R::Header, OpenCall<R>), Error> {
         self.until_answered(|target, timeout| {
             let request = request.clone();
@@ -67,7 +67,8 @@ impl Client {
                 let opened = async {
                     // The request has no deadline, because it would apply to the whole stream.
                     let mut messages =
-                        R::send(target.channel.clone(), read_request(request, is_resumed)).await?;
+                        R::send(target.channel.clone(), read_request(request, resumed_since))
+                            .await?;
                     let first = messages.message().await?;
                     Ok((first, messages))
                 };
@@ -112,10 +113,15 @@ impl<H> Reading<H> {
         self.unreported.lock().filter_failures.take()
     }
 
-    /// Whether events of a read of all streams may be missing, because they were removed during it. In a read of one
+    /// Whether a read of all streams lacks removed events that its header has not reported. In a read of one
     /// stream, the versions show that.
     pub fn is_overtaken(&self) -> bool {
         self.unreported.lock().overtaken
+    }
+
+    /// Whether the store could not tell if a removed event was selected, as far as the read has come.
+    pub fn has_doubt(&self) -> bool {
+        self.unreported.lock().doubt
     }
 }
 
@@ -179,7 +185,8 @@ impl<R: Readable> State<R> {
         loop {
             let Some(source) = &mut self.source else {
                 let Some(request) = self.remaining_request() else { return Ok(None) };
-                let (_, source) = self.client.first_message(&request, true).await?;
+                let (_, source) =
+                    self.client.first_message(&request, Some(self.bound.next_position)).await?;
                 self.source = Some(source);
                 continue;
             };
@@ -192,8 +199,7 @@ impl<R: Readable> State<R> {
                             message: "a read has a second header".to_owned(),
                         });
                     };
-                    self.unreported.add_failures(batch.filter_failures);
-                    self.unreported.lock().overtaken |= batch.overtaken;
+                    self.unreported.add_batch(&batch);
                     let events: Vec<_> = batch
                         .events
                         .into_iter()

@@ -13,12 +13,20 @@ pub(super) struct Reports {
     pub filter_failures: Option<v1::FilterFailures>,
     pub left_out: Option<v1::LeftOut>,
     pub overtaken: bool,
+    pub doubt: bool,
 }
 
 impl Unreported {
     pub fn add_failures(&self, failures: Option<v1::FilterFailures>) {
         let mut reports = self.lock();
         reports.filter_failures = v1::FilterFailures::sum(reports.filter_failures, failures);
+    }
+
+    pub fn add_batch(&self, batch: &v1::EventBatch) {
+        self.add_failures(batch.filter_failures);
+        let mut reports = self.lock();
+        reports.overtaken |= batch.overtaken;
+        reports.doubt |= batch.doubt;
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Reports> {

@@ -124,6 +124,8 @@ pub const OBSOLETE_RETRY_DELAY: Duration = Duration::from_secs(1);
 pub const EARLY_RECLAIM_TIME_PART: u32 = 10;
 /// Time that Raft has to register a new checkpoint.
 pub const SNAPSHOT_KNOWN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a member surveys new removals.
+pub const SURVEY_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a member checks for reports of damaged files.
 pub const REPAIR_LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two attempts to repair a damaged file.

@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::input::{content, json};
 use crate::output::Output;
 use crate::output::failures::Failures;
-use crate::output::removed::{describe_removed, report_removed};
+use crate::output::removed::{describe_removed, report_doubt, report_removed};
 
 /// Fold the data of events into one state, add up a field, or count types and fields.
 #[derive(Debug, clap::Args)]
@@ -92,10 +92,13 @@ impl Aggregate {
         output.notices(self.filter.doubts(self.include_system))?;
         let events = Some(self.selection()?);
         let stream = self.stream.as_deref();
-        let removed = |covered: Option<&v1::CoveredEvents>| covered.and_then(|it| it.removed);
+        let removed = |covered: Option<&v1::CoveredEvents>, output: &mut Output| {
+            report_doubt(covered.is_some_and(|it| it.doubt), output)
+                .map(|()| covered.and_then(|it| it.removed))
+        };
         if self.statistics {
             let answer = client.statistics(v1::StatisticsRequest { events }).await?;
-            report_removed(removed(answer.covered.as_ref()), stream, output)?;
+            report_removed(removed(answer.covered.as_ref(), output)?, stream, output)?;
             return print_statistics(answer, output);
         }
         if let Some(field) = self.sum {
@@ -106,7 +109,7 @@ impl Aggregate {
                      the fields"
                 ))?;
             }
-            report_removed(removed(answer.covered.as_ref()), stream, output)?;
+            report_removed(removed(answer.covered.as_ref(), output)?, stream, output)?;
             return print_sum(answer, output);
         }
         let Fold { initial, right, tagged, from_snapshot, schema_version } = self.fold;
@@ -125,7 +128,7 @@ impl Aggregate {
             snapshot_schema_version: schema_version,
         };
         let answer = client.aggregate(request).await?;
-        if let Some(removed) = removed(answer.covered.as_ref()) {
+        if let Some(removed) = removed(answer.covered.as_ref(), output)? {
             let may_have_snapshot = stream.is_some_and(|name| !name.starts_with('$'))
                 && !removed.deleted
                 && !from_snapshot;
@@ -178,6 +181,8 @@ struct Covered {
     next_position: u64,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     events_removed: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    doubt: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     snapshot_version: Option<u64>,
     #[serde(flatten)]
@@ -199,7 +204,14 @@ impl From<Option<v1::CoveredEvents>> for Covered {
     fn from(covered: Option<v1::CoveredEvents>) -> Self {
         let failures = failures(covered.as_ref());
         let v1::CoveredEvents {
-            events, first, last, next_position, removed, snapshot_version, ..
+            events,
+            first,
+            last,
+            next_position,
+            removed,
+            doubt,
+            snapshot_version,
+            ..
         } = covered.unwrap_or_default();
         Self {
             events,
@@ -207,6 +219,7 @@ impl From<Option<v1::CoveredEvents>> for Covered {
             last: last.map(PrintedEvent::from),
             next_position,
             events_removed: removed.is_some(),
+            doubt,
             snapshot_version,
             failures,
         }

@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
 use crate::output::failures::Failures;
 use crate::output::progress::{ProgressLine, examined, show_count};
-use crate::output::removed::report_removed;
+use crate::output::removed::report_missing;
 
 /// Count events.
 #[derive(Debug, clap::Args)]
@@ -98,6 +98,8 @@ struct Found {
     position: Option<u64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     events_removed: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    doubt: bool,
     next_position: u64,
     #[serde(flatten)]
     failures: Failures,
@@ -122,13 +124,20 @@ impl Any {
                 |part| progress.show(|| examined(part.continue_at, part.next_position)),
             )
             .await?;
-        report_removed(answer.removed, None, output)?;
+        report_missing(answer.removed, answer.doubt, output)?;
         let failures = Failures::of_filter(answer.filter_failures);
         failures.report(output)?;
         if output.is_json() {
-            let v1::AnyResponse { any, position, removed, next_position, .. } = answer;
+            let v1::AnyResponse { any, position, removed, doubt, next_position, .. } = answer;
             let events_removed = removed.is_some();
-            return output.json(&Found { any, position, events_removed, next_position, failures });
+            return output.json(&Found {
+                any,
+                position,
+                events_removed,
+                doubt,
+                next_position,
+                failures,
+            });
         }
         match answer.position {
             Some(position) => output.line(&format!("yes, at position {position}")),

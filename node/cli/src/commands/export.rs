@@ -22,7 +22,7 @@ use crate::input::lines::LINE_BYTES_MAX;
 use crate::output::Output;
 use crate::output::failures::Failures;
 use crate::output::progress::ProgressLine;
-use crate::output::removed::OVERTAKEN;
+use crate::output::removed::{DOUBT, OVERTAKEN};
 use crate::output::words::count;
 
 /// The file name that means standard output.
@@ -175,9 +175,11 @@ impl Export {
             (erased > 0).then(|| format!("the data of {} is erased", count(erased, "event"))),
         );
         report.notices.extend(events.is_overtaken().then(|| OVERTAKEN.to_owned()));
+        report.notices.extend(events.has_doubt().then(|| DOUBT.to_owned()));
         let events_removed = removed.is_some() || example.is_some();
         if events_removed {
-            let verb = if example.is_some() { "was" } else { "may have been" };
+            let is_certain = example.is_some() || removed.is_some_and(|it| it.position.is_some());
+            let verb = if is_certain { "was" } else { "may have been" };
             report.notices.push(format!(
                 "the beginning of streams {verb} removed{}. An export has neither these events nor the snapshots and \
                  archives that replace them; a backup has the snapshots, and refers to the archives",

@@ -12,7 +12,7 @@ use crate::output::answers::{Counted, print_count};
 use crate::output::events::{Shown, Until, print_all, print_until};
 use crate::output::failures::Failures;
 use crate::output::progress::show_count;
-use crate::output::removed::{OVERTAKEN, print_versions, report_gap, report_removed};
+use crate::output::removed::{OVERTAKEN, print_versions, report_doubt, report_gap, report_removed};
 
 /// Read the events of one stream.
 #[derive(Debug, clap::Args)]
@@ -126,6 +126,7 @@ impl ReadAll {
         report_removed(reading.header().removed, None, output)?;
         print_all(&mut reading, output, Shown::Position).await?;
         output.notices(reading.is_overtaken().then(|| OVERTAKEN.to_owned()))?;
+        report_doubt(reading.has_doubt(), output)?;
         Failures::of_filter(reading.take_filter_failures()).report(output)
     }
 

@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::failures::Failures;
-use crate::output::removed::report_removed;
+use crate::output::removed::report_missing;
 use crate::output::words::count;
 
 /// A count, as it is printed.
@@ -15,6 +15,10 @@ pub struct Counted {
     events: u64,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     events_removed: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    doubt: bool,
+    #[serde(skip)]
+    removed: Option<v1::RemovedEvents>,
     next_position: u64,
     #[serde(flatten)]
     failures: Failures,
@@ -25,6 +29,8 @@ impl From<&v1::CountResponse> for Counted {
         Self {
             events: answer.events,
             events_removed: answer.removed.is_some(),
+            doubt: answer.doubt,
+            removed: answer.removed,
             next_position: answer.next_position,
             failures: Failures::of_filter(answer.filter_failures),
         }
@@ -33,7 +39,7 @@ impl From<&v1::CountResponse> for Counted {
 
 /// Prints a count. The text format has only the number.
 pub fn print_count(counted: &Counted, output: &mut Output) -> Result<(), Failure> {
-    report_removed(counted.events_removed.then(v1::RemovedEvents::default), None, output)?;
+    report_missing(counted.removed, counted.doubt, output)?;
     counted.failures.report(output)?;
     if output.is_json() { output.json(counted) } else { output.line(&counted.events.to_string()) }
 }

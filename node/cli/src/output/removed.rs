@@ -11,7 +11,25 @@ use crate::output::failures::Failures;
 use crate::output::words::count;
 
 /// The notice for a read that a removal has overtaken.
-pub const OVERTAKEN: &str = "events were removed during this read, so some may be missing in it";
+pub const OVERTAKEN: &str =
+    "events were removed before this read has reached them, and are missing in it";
+
+/// The notice for an answer with the field `doubt`.
+pub const DOUBT: &str = "the store cannot tell whether this call selects one of the removed events";
+
+pub fn report_doubt(doubt: bool, output: &mut Output) -> Result<(), Failure> {
+    output.notices(doubt.then(|| DOUBT.to_owned()))
+}
+
+/// Reports what an answer about all streams lacks.
+pub fn report_missing(
+    removed: Option<v1::RemovedEvents>,
+    doubt: bool,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    report_removed(removed, None, output)?;
+    report_doubt(doubt && removed.is_none(), output)
+}
 
 /// Reports the removed events of one stream, or with `None` those of an answer about all streams.
 pub fn report_removed(
@@ -24,11 +42,16 @@ pub fn report_removed(
 
 pub fn describe_removed(removed: v1::RemovedEvents, stream: Option<&str>) -> String {
     let Some(stream) = stream else {
-        return "the beginning of streams may have been removed, so this answer may lack events; `reckon streams` \
-                shows the first version of each, and the stream `$streams` also deletions"
-            .to_owned();
+        // Nodes before version 0.2.4 name no position, and also report removals that the call does not select.
+        let lacks = removed.position.map_or("may lack removed events".to_owned(), |position| {
+            format!("lacks removed events, such as the one at position {position}")
+        });
+        return format!(
+            "this answer {lacks}; `reckon streams` shows the first version of each stream, and the stream `$streams` \
+             also deletions"
+        );
     };
-    let v1::RemovedEvents { first_version, deleted, archived } = removed;
+    let v1::RemovedEvents { first_version, deleted, archived, .. } = removed;
     let how = if deleted { "deleted with the stream" } else { "removed" };
     let archives = if archived { "; `reckon archive read` shows the archived ones" } else { "" };
     format!(

@@ -147,12 +147,12 @@ func (c *Client) reopen(ctx context.Context, call func() (wasOpen bool, err erro
 	}
 }
 
-// markResumed makes the store report the removals that happened while a call was broken.
-func markResumed(ctx context.Context, isResumed bool) context.Context {
-	if !isResumed {
+// markResumed makes the store report the deletions since the position at which a broken call began, if there was one.
+func markResumed(ctx context.Context, position *uint64) context.Context {
+	if position == nil {
 		return ctx
 	}
-	return metadata.AppendToOutgoingContext(ctx, "reckon-resumed", "1")
+	return metadata.AppendToOutgoingContext(ctx, "reckon-resumed", fmt.Sprint(*position))
 }
 
 func randomBackoff(failures int) time.Duration {

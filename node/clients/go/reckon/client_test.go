@@ -128,7 +128,7 @@ func TestRotatedFilesAreReadAgain(t *testing.T) {
 			return follow(t, refuse(codes.Unauthenticated, ErrExpired, nil), "header {}", batch(0))(call)
 		},
 		func(call grpc.ServerStream) error {
-			for name, want := range map[string]string{"authorization": "Bearer new", "reckon-store": "shop/orders", "reckon-resumed": "1"} {
+			for name, want := range map[string]string{"authorization": "Bearer new", "reckon-store": "shop/orders", "reckon-resumed": "0"} {
 				equal(t, metadata.ValueFromIncomingContext(call.Context(), name), []string{want})
 			}
 			return follow(t, nil, "> start_from {at: 101}", "header {}", batch(1), "caught_up {}")(call)

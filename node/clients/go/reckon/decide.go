@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+
+	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
 
 // Decider computes a state from events, and new events from that state. Its functions run again after a conflict, so
@@ -25,8 +27,14 @@ type Decider[State any] struct {
 	SnapshotSchemaVersion uint32
 	// Upcast converts each event to the current schema version of its type. A failed upcast is an error.
 	Upcast bool
-	// AllowIncomplete decides although events are removed or erased.
+	// AllowIncomplete sets both AllowRemoved and AllowErased.
 	AllowIncomplete bool
+	// AllowRemoved decides although events are removed.
+	AllowRemoved bool
+	// AllowErased decides although the data of events is erased.
+	AllowErased bool
+	// RefuseDoubt makes [DecideByQuery] fail if the store cannot tell whether a removed event matched.
+	RefuseDoubt bool
 }
 
 // Decision is the result of [Decide] and [DecideByQuery].
@@ -37,6 +45,8 @@ type Decision[State any] struct {
 	Last *Event
 	// Appended is nil if the decision had no events.
 	Appended *Appended
+	// Doubt is true if the store could not tell whether a removed event matched the query.
+	Doubt bool
 }
 
 // Decide reads a stream, decides, and appends with the version that it has read. After a conflict it begins again.
@@ -63,9 +73,6 @@ func Decide[State any](ctx context.Context, c *Client, stream string, decider De
 
 // DecideByQuery is [Decide] for the events of all streams that match a query. It appends to stream, on the condition
 // that no further event matches.
-//
-// The store does not know the types and tags of removed events. So after a truncation or scavenge of any stream, it
-// needs [Decider.AllowIncomplete].
 func DecideByQuery[State any](
 	ctx context.Context, c *Client, query Query, stream string, decider Decider[State],
 ) (Decision[State], error) {
@@ -78,7 +85,11 @@ func DecideByQuery[State any](
 	return decider.run(ctx, c, stream, func(decision *Decision[State]) (Guard, error) {
 		condition := Condition{Query: query}
 		options := &ReadOptions{Upcast: decider.Upcast, OnOpen: func(next uint64) { condition.FromPosition = next }}
+		options.OnDoubt = func() { decision.Doubt = true }
 		err := decider.fold(decision, 0, c.ReadAll(ctx, Filter{Query: query}, options))
+		if err == nil && decision.Doubt && decider.RefuseDoubt {
+			err = &IncompleteError{Removed: &reckonv1.RemovedEvents{}}
+		}
 		return condition, err
 	})
 }
@@ -148,14 +159,14 @@ func (d Decider[State]) fold(decision *Decision[State], included uint64, events 
 			*decision = d.begin()
 		case lack != nil:
 			isIncluded := included > 0 && lack.Removed.GetFirstVersion() == included
-			if !isIncluded && !d.AllowIncomplete {
-				return refuseIncomplete(lack)
+			if !isIncluded && !d.AllowRemoved && !d.AllowIncomplete {
+				return refuseIncomplete(lack, "AllowRemoved")
 			}
 		case err != nil:
 			return err
 		case event.Version < included:
-		case event.Erased && !d.AllowIncomplete:
-			return refuseIncomplete(&IncompleteError{Erased: event.Event})
+		case event.Erased && !d.AllowErased && !d.AllowIncomplete:
+			return refuseIncomplete(&IncompleteError{Erased: event.Event}, "AllowErased")
 		case event.UpcastError != "":
 			return fmt.Errorf("cannot upcast version %d of %q: %s", event.Version, event.StreamId, event.UpcastError)
 		default:
@@ -168,6 +179,6 @@ func (d Decider[State]) fold(decision *Decision[State], included uint64, events 
 	return nil
 }
 
-func refuseIncomplete(lack *IncompleteError) error {
-	return fmt.Errorf("%w; set Decider.AllowIncomplete if the decision does not depend on these events", lack)
+func refuseIncomplete(lack *IncompleteError, option string) error {
+	return fmt.Errorf("%w; set Decider.%s if the decision does not depend on these events", lack, option)
 }

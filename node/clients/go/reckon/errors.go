@@ -121,9 +121,9 @@ func (e *OutcomeUnknownError) Unwrap() error {
 
 // IncompleteError says what an answer lacks. It is the only error after which an iterator continues, if its loop does.
 type IncompleteError struct {
-	// Removed is set if a truncation, scavenge or deletion may have removed selected events before the call.
+	// Removed is set if a truncation, scavenge or deletion has removed selected events.
 	Removed *reckonv1.RemovedEvents
-	// Overtaken is true if that happened during the call.
+	// Overtaken is true if the store has found such events after the beginning of the call.
 	Overtaken bool
 	// FuturePositions is the distance from the end of the store to the start of a follower. These events are skipped.
 	FuturePositions uint64
@@ -144,8 +144,11 @@ func (e *IncompleteError) Error() string {
 	}
 	first := e.Removed.GetFirstVersion()
 	add(first > 0, "the events below version %d were removed", first)
-	add(e.Removed != nil && first == 0, "a stream has removed events, and the store cannot tell whether they were selected")
-	add(e.Overtaken, "events were removed during the call")
+	hasPosition := e.Removed != nil && e.Removed.Position != nil
+	add(hasPosition, "selected events were removed, such as the one at position %d", e.Removed.GetPosition())
+	add(e.Removed != nil && first == 0 && !hasPosition,
+		"a stream has removed events, and the store cannot tell whether they were selected")
+	add(e.Overtaken, "events were removed before the call has reached them")
 	add(e.FuturePositions > 0, "the start is after the end of the store (skipped positions: %d)", e.FuturePositions)
 	add(e.FutureVersions > 0, "the start is after the end of the stream (skipped versions: %d)", e.FutureVersions)
 	add(e.FilterFailures != nil, "the filter could not be evaluated for %d events", e.FilterFailures.GetEvents())

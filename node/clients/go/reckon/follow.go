@@ -23,6 +23,8 @@ type FollowOptions struct {
 	UntilCaughtUp bool
 	// OnCaughtUp is called whenever the store reports that all events below nextPosition, its end, are delivered.
 	OnCaughtUp func(nextPosition uint64)
+	// OnDoubt is called if the store cannot tell whether a removed event was selected. This is not an error.
+	OnDoubt func()
 }
 
 // Follow returns the stored events, and then new ones until the loop or ctx ends. Once it has begun, it continues after
@@ -35,7 +37,7 @@ func (c *Client) Follow(ctx context.Context, options *FollowOptions) iter.Seq2[E
 	return func(yield func(Event, error) bool) {
 		f := following{FollowOptions: initial, client: c, yield: yield, sinceUs: initial.From.message.GetTimeUs()}
 		err := c.reopen(ctx, func() (bool, error) {
-			call, err := open(ctx, markResumed(ctx, f.hasBegun), c, f.start)
+			call, err := open(ctx, markResumed(ctx, f.deletedSince), c, f.start)
 			if err != nil {
 				return false, err
 			}
@@ -53,9 +55,10 @@ func (c *Client) Follow(ctx context.Context, options *FollowOptions) iter.Seq2[E
 // following is the progress of a follower. From is where the next call continues.
 type following struct {
 	FollowOptions
-	client   *Client
-	yield    loopBody
-	hasBegun bool
+	client *Client
+	yield  loopBody
+	// deletedSince is from the last header.
+	deletedSince *uint64
 	// sinceUs is the time of the start, or 0. A call that continues at a position can return earlier events.
 	sinceUs uint64
 	// last identifies the last delivered event. It is a copy, because the caller may change the event.
@@ -93,7 +96,8 @@ func (f *following) receive(ctx context.Context, call openCall[*reckonv1.FollowR
 		return err
 	}
 	header := call.first.GetHeader()
-	f.hasBegun = true
+	deletedSince := header.GetDeletedSince()
+	f.deletedSince = &deletedSince
 	leftOut := header.GetLeftOut()
 	lack := IncompleteError{
 		Removed:         f.From.selectRemoved(leftOut.GetRemoved()),
@@ -132,7 +136,7 @@ func (f *following) checkHistory(ctx context.Context) error {
 		return nil
 	}
 	probe := following{FollowOptions: FollowOptions{Stream: f.last.stream, From: At(f.last.version)}, client: f.client}
-	call, err := open(ctx, markResumed(ctx, true), f.client, probe.start)
+	call, err := open(ctx, markResumed(ctx, new(uint64)), f.client, probe.start)
 	if err != nil {
 		return err
 	}
@@ -167,7 +171,7 @@ func (f *following) recordFailure(ctx context.Context, err error) {
 }
 
 func (f *following) deliver(ctx context.Context, batch *reckonv1.EventBatch) (bool, error) {
-	if !f.yield.report(IncompleteError{Overtaken: batch.GetOvertaken(), FilterFailures: batch.GetFilterFailures()}) {
+	if !f.yield.reportBatch(batch, f.OnDoubt) {
 		return false, nil
 	}
 	for _, event := range batch.GetEvents() {

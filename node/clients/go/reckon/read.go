@@ -20,6 +20,8 @@ type ReadOptions struct {
 	Upcast bool
 	// OnOpen is called before the first event. The read reflects all writes below nextPosition.
 	OnOpen func(nextPosition uint64)
+	// OnDoubt is called if the store cannot tell whether a removed event was selected. This is not an error.
+	OnDoubt func()
 }
 
 // Read returns the events that a stream has when the loop begins. After a broken connection it continues without a gap
@@ -38,6 +40,13 @@ type loopBody func(Event, error) bool
 
 func (yield loopBody) report(lack IncompleteError) bool {
 	return lack == IncompleteError{} || yield(Event{}, &lack)
+}
+
+func (yield loopBody) reportBatch(batch *reckonv1.EventBatch, onDoubt func()) bool {
+	if batch.GetDoubt() && onDoubt != nil {
+		onDoubt()
+	}
+	return yield.report(IncompleteError{Overtaken: batch.GetOvertaken(), FilterFailures: batch.GetFilterFailures()})
 }
 
 // selectRemoved returns nil for a deleted and reused stream, unless the start is a version of the deleted one.
@@ -59,6 +68,7 @@ type reading struct {
 
 	// header is that of the first call, because all calls must reflect the same state.
 	header    *readMessage
+	beganAt   *uint64
 	delivered uint64
 }
 
@@ -91,7 +101,7 @@ func (r *reading) events(ctx context.Context, c *Client) iter.Seq2[Event, error]
 func (r *reading) run(ctx context.Context, c *Client) error {
 	start := func(ctx context.Context) (func() (readMessage, error), error) { return r.start(ctx, c) }
 	for failures, advanced := 1, time.Now(); ; failures++ {
-		call, err := open(ctx, markResumed(ctx, r.header != nil), c, start)
+		call, err := open(ctx, markResumed(ctx, r.beganAt), c, start)
 		if err != nil {
 			return err
 		}
@@ -146,7 +156,7 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error {
 	defer call.cancel()
 	if r.header == nil {
-		r.header = &call.first
+		r.header, r.beganAt = &call.first, &call.first.nextPosition
 		// A later call must not continue on a node that is behind this one.
 		if r.Consistency != (Consistency{}) && r.header.nextPosition > 0 {
 			r.Consistency = AtLeast(r.header.nextPosition - 1)
@@ -168,7 +178,7 @@ func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error
 			return err
 		}
 		batch := message.batch
-		if !r.yield.report(IncompleteError{Overtaken: batch.GetOvertaken(), FilterFailures: batch.GetFilterFailures()}) {
+		if !r.yield.reportBatch(batch, r.OnDoubt) {
 			return nil
 		}
 		for _, event := range batch.GetEvents() {

@@ -2,7 +2,6 @@ package reckon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -66,12 +65,6 @@ func TestFollowerContinuesAtTheStartInItsHeader(t *testing.T) {
 	}
 }
 
-func TestFutureStartHoldsAfterAReconnection(t *testing.T) {
-	const events = "events {events {epoch_us: 8} events {version: 1 epoch_us: 9}}"
-	client := scripted(t, follow(t, nil, "header {}"), follow(t, nil, "header {}", events, "caught_up {}"))
-	equal(t, describe(client.Follow(t.Context(), &FollowOptions{From: AtTime(time.UnixMicro(9)), UntilCaughtUp: true})), "1")
-}
-
 func TestReusedStreamIsANewStream(t *testing.T) {
 	const reported = "the events are incomplete: the events below version 2 were removed 2"
 	for _, test := range []struct {
@@ -112,31 +105,28 @@ func TestEachCallRequestsTheUpcast(t *testing.T) {
 	equal(t, fmt.Sprint(err), `cannot upcast version 0 of "": no total`)
 }
 
-func TestQueryAfterARemovalNamesTheOption(t *testing.T) {
-	client := scripted(t, readAll(t, nil, "header {removed {}}"))
-	_, err := DecideByQuery(t.Context(), client, Query{{Tags: []string{"t"}}}, "s", counter)
-	equal(t, strings.Contains(fmt.Sprint(err), "set Decider.AllowIncomplete"), true)
+func TestRemovedAndErasedEventsHaveSeparateOptions(t *testing.T) {
+	for _, option := range []string{"AllowRemoved", "AllowErased"} {
+		client := scripted(t, readAll(t, nil, "header {removed {} next_position: 9}", "events {events {erased: true}}"))
+		decider := counter
+		decider.AllowRemoved, decider.AllowErased = option != "AllowRemoved", option != "AllowErased"
+		_, err := DecideByQuery(t.Context(), client, Query{{Tags: []string{"t"}}}, "s", decider)
+		equal(t, strings.Contains(fmt.Sprint(err), "set Decider."+option), true)
+	}
 }
 
-func TestReopenedFollowerChecksItsLastEvent(t *testing.T) {
-	const last = `events {events {event_id: "a" stream_id: "s" version: 4}}`
-	const current, older = "header {from_version: 4}", "header {}"
-	other := strings.Replace(last, `"a"`, `"b"`, 1)
-	for answers, want := range map[[2]string]error{
-		{current, last}:                       nil,
-		{current, "events {overtaken: true}"}: nil,
-		{current, "caught_up {}"}:             ErrHistoryChanged,
-		{current, other}:                      ErrHistoryChanged,
-		{older, other}:                        ErrHistoryChanged,
-		{older, batch(5)}:                     nil,
-		{older, "caught_up {}"}:               nil,
-	} {
-		client := scripted(t, follow(t, errBroken, "header {}", last), follow(t, nil, "header {}", "caught_up {}"),
-			follow(t, nil, `> selector {stream: "s"} start_from {at: 4}`, answers[0], batch(), answers[1]))
-		var err error
-		for _, err = range client.Follow(t.Context(), &FollowOptions{UntilCaughtUp: true}) {
-		}
-		equal(t, errors.Is(err, want), true)
+func TestDoubtIsRefusedOnRequest(t *testing.T) {
+	client, decider := scripted(t, readAll(t, nil, "header {}", "events {doubt: true}")), counter
+	decider.RefuseDoubt = true
+	_, err := DecideByQuery(t.Context(), client, Query{{Tags: []string{"t"}}}, "s", decider)
+	equal(t, strings.Contains(fmt.Sprint(err), "cannot tell"), true)
+}
+
+func TestNewSubscriptionWarnsAboutRemovedEvents(t *testing.T) {
+	logged, create := captureLog(t), exchange[reckonv1.CreateSubscriptionRequest, reckonv1.CreateSubscriptionResponse]
+	for warnings, removed := range []string{"deleted: true", "position: 7"} {
+		must(scripted(t, create(t, nil, "left_out {removed {"+removed+"}}")).CreateSubscription(t.Context(), &Subscription{}))
+		equal(t, strings.Count(logged.String(), "lacks events"), warnings)
 	}
 }
 

@@ -2,6 +2,7 @@ package reckon
 
 import (
 	"context"
+	"log/slog"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -10,11 +11,21 @@ import (
 type Subscription = reckonv1.SubscriptionDefinition
 
 // CreateSubscription creates a subscription unless it exists. One with another definition is [ErrSubscriptionExists].
-// LeftOut of the answer says if events from its start on were removed.
+// LeftOut of the answer says if events from its start on were removed. That is also logged with [log/slog].
 func (c *Client) CreateSubscription(
 	ctx context.Context, definition *Subscription,
 ) (*reckonv1.CreateSubscriptionResponse, error) {
-	return Call(ctx, c, c.subscriptions.Create, &reckonv1.CreateSubscriptionRequest{Definition: definition})
+	answer, err := Call(ctx, c, c.subscriptions.Create, &reckonv1.CreateSubscriptionRequest{Definition: definition})
+	var start Start
+	if from, isVersion := definition.GetStartFrom().GetKind().(*reckonv1.StartFrom_Version); isVersion {
+		start = At(from.Version)
+	}
+	leftOut := answer.GetLeftOut()
+	lack := IncompleteError{Removed: start.selectRemoved(leftOut.GetRemoved()), FuturePositions: leftOut.GetFuturePositions()}
+	if lack != (IncompleteError{}) {
+		slog.WarnContext(ctx, "reckon: a new subscription lacks events", "subscription", definition.GetName(), "error", &lack)
+	}
+	return answer, err
 }
 
 // SelectAll selects all events.

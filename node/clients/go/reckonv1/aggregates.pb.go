@@ -288,7 +288,9 @@ type CoveredEvents struct {
 	// With `upcast`: the events that were aggregated in an older schema version. Absent: none.
 	UpcastFailures *UpcastFailures `protobuf:"bytes,21,opt,name=upcast_failures,json=upcastFailures,proto3" json:"upcast_failures,omitempty"`
 	// The selected events that were skipped because their data is erased. `events` does not count them.
-	ErasedEvents  uint64 `protobuf:"varint,22,opt,name=erased_events,json=erasedEvents,proto3" json:"erased_events,omitempty"`
+	ErasedEvents uint64 `protobuf:"varint,22,opt,name=erased_events,json=erasedEvents,proto3" json:"erased_events,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,23,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -384,6 +386,13 @@ func (x *CoveredEvents) GetErasedEvents() uint64 {
 		return x.ErasedEvents
 	}
 	return 0
+}
+
+func (x *CoveredEvents) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type UpcastFailures struct {
@@ -956,7 +965,7 @@ const file_reckon_v1_aggregates_proto_rawDesc = "" +
 	"\x06filter\x18\x03 \x01(\v2\x11.reckon.v1.FilterR\x06filter\x12%\n" +
 	"\x0einclude_system\x18\x04 \x01(\bR\rincludeSystemB\x10\n" +
 	"\x0e_from_positionB\x0e\n" +
-	"\f_to_position\"\xd2\x03\n" +
+	"\f_to_position\"\xe8\x03\n" +
 	"\rCoveredEvents\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12/\n" +
 	"\x05first\x18\x02 \x01(\v2\x19.reckon.v1.EventReferenceR\x05first\x12-\n" +
@@ -966,7 +975,8 @@ const file_reckon_v1_aggregates_proto_rawDesc = "" +
 	"\x10snapshot_version\x18\x05 \x01(\x04H\x00R\x0fsnapshotVersion\x88\x01\x01\x12B\n" +
 	"\x0ffilter_failures\x18\x14 \x01(\v2\x19.reckon.v1.FilterFailuresR\x0efilterFailures\x12B\n" +
 	"\x0fupcast_failures\x18\x15 \x01(\v2\x19.reckon.v1.UpcastFailuresR\x0eupcastFailures\x12#\n" +
-	"\rerased_events\x18\x16 \x01(\x04R\ferasedEventsB\x13\n" +
+	"\rerased_events\x18\x16 \x01(\x04R\ferasedEvents\x12\x14\n" +
+	"\x05doubt\x18\x17 \x01(\bR\x05doubtB\x13\n" +
 	"\x11_snapshot_version\"p\n" +
 	"\x0eUpcastFailures\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12%\n" +

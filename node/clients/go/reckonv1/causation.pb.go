@@ -159,8 +159,10 @@ type EffectsResponse struct {
 	Events []*Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Absent: no event was removed that could belong to the answer.
-	Removed       *RemovedEvents `protobuf:"bytes,3,opt,name=removed,proto3" json:"removed,omitempty"`
+	// Absent: no removed event is known to belong to the answer.
+	Removed *RemovedEvents `protobuf:"bytes,3,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,4,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -214,6 +216,13 @@ func (x *EffectsResponse) GetRemoved() *RemovedEvents {
 		return x.Removed
 	}
 	return nil
+}
+
+func (x *EffectsResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type CauseRequest struct {
@@ -391,8 +400,10 @@ type ChainResponse struct {
 	Truncated bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The cause of the first event is another one of these events. So there is no first cause.
 	Cyclic bool `protobuf:"varint,4,opt,name=cyclic,proto3" json:"cyclic,omitempty"`
-	// Absent: no event was removed that could belong to the answer.
-	Removed       *RemovedEvents `protobuf:"bytes,5,opt,name=removed,proto3" json:"removed,omitempty"`
+	// Absent: no removed event is known to belong to the answer.
+	Removed *RemovedEvents `protobuf:"bytes,5,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,6,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -460,6 +471,13 @@ func (x *ChainResponse) GetRemoved() *RemovedEvents {
 		return x.Removed
 	}
 	return nil
+}
+
+func (x *ChainResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type CorrelatedRequest struct {
@@ -546,8 +564,10 @@ type CorrelatedResponse struct {
 	Events []*Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Absent: no event was removed that could belong to the answer.
-	Removed       *RemovedEvents `protobuf:"bytes,3,opt,name=removed,proto3" json:"removed,omitempty"`
+	// Absent: no removed event is known to belong to the answer.
+	Removed *RemovedEvents `protobuf:"bytes,3,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,4,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -601,6 +621,13 @@ func (x *CorrelatedResponse) GetRemoved() *RemovedEvents {
 		return x.Removed
 	}
 	return nil
+}
+
+func (x *CorrelatedResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type GraphRequest struct {
@@ -758,8 +785,10 @@ type GraphResponse struct {
 	// More events belong to the graph than `nodes_max`. The graph has those that are nearest to the event, or the first ones
 	// of the correlation.
 	Truncated bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	// Absent: no event was removed that could belong to the answer.
-	Removed       *RemovedEvents `protobuf:"bytes,6,opt,name=removed,proto3" json:"removed,omitempty"`
+	// Absent: no removed event is known to belong to the answer.
+	Removed *RemovedEvents `protobuf:"bytes,6,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,7,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -834,6 +863,13 @@ func (x *GraphResponse) GetRemoved() *RemovedEvents {
 		return x.Removed
 	}
 	return nil
+}
+
+func (x *GraphResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 // Events with edges from causes to effects.
@@ -1145,11 +1181,12 @@ const file_reckon_v1_causation_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12%\n" +
 	"\x0einclude_system\x18\x04 \x01(\bR\rincludeSystem\x128\n" +
-	"\vconsistency\x18\x05 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"\x97\x01\n" +
+	"\vconsistency\x18\x05 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"\xad\x01\n" +
 	"\x0fEffectsResponse\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\aremoved\x18\x03 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\"\x8a\x01\n" +
+	"\aremoved\x18\x03 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12\x14\n" +
+	"\x05doubt\x18\x04 \x01(\bR\x05doubt\"\x8a\x01\n" +
 	"\fCauseRequest\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12%\n" +
 	"\x0einclude_system\x18\x02 \x01(\bR\rincludeSystem\x128\n" +
@@ -1159,13 +1196,14 @@ const file_reckon_v1_causation_proto_rawDesc = "" +
 	"\fChainRequest\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12%\n" +
 	"\x0einclude_system\x18\x02 \x01(\bR\rincludeSystem\x128\n" +
-	"\vconsistency\x18\x03 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"\xea\x01\n" +
+	"\vconsistency\x18\x03 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"\x80\x02\n" +
 	"\rChainResponse\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12/\n" +
 	"\x11external_cause_id\x18\x02 \x01(\tH\x00R\x0fexternalCauseId\x88\x01\x01\x12\x1c\n" +
 	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x12\x16\n" +
 	"\x06cyclic\x18\x04 \x01(\bR\x06cyclic\x122\n" +
-	"\aremoved\x18\x05 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremovedB\x14\n" +
+	"\aremoved\x18\x05 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12\x14\n" +
+	"\x05doubt\x18\x06 \x01(\bR\x05doubtB\x14\n" +
 	"\x12_external_cause_id\"\xd7\x01\n" +
 	"\x11CorrelatedRequest\x12%\n" +
 	"\x0ecorrelation_id\x18\x01 \x01(\tR\rcorrelationId\x12\x1b\n" +
@@ -1173,11 +1211,12 @@ const file_reckon_v1_causation_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12%\n" +
 	"\x0einclude_system\x18\x04 \x01(\bR\rincludeSystem\x128\n" +
-	"\vconsistency\x18\x05 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"\x9a\x01\n" +
+	"\vconsistency\x18\x05 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"\xb0\x01\n" +
 	"\x12CorrelatedResponse\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\aremoved\x18\x03 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\"\x84\x03\n" +
+	"\aremoved\x18\x03 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12\x14\n" +
+	"\x05doubt\x18\x04 \x01(\bR\x05doubt\"\x84\x03\n" +
 	"\fGraphRequest\x12\x1b\n" +
 	"\bevent_id\x18\x01 \x01(\tH\x00R\aeventId\x12'\n" +
 	"\x0ecorrelation_id\x18\x02 \x01(\tH\x00R\rcorrelationId\x12\x1e\n" +
@@ -1191,7 +1230,7 @@ const file_reckon_v1_causation_proto_rawDesc = "" +
 	"\vconsistency\x18\t \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistencyB\a\n" +
 	"\x05startB\v\n" +
 	"\t_since_usB\v\n" +
-	"\t_until_us\"\xe4\x01\n" +
+	"\t_until_us\"\xfa\x01\n" +
 	"\rGraphResponse\x12/\n" +
 	"\x05graph\x18\x01 \x01(\v2\x19.reckon.v1.CausationGraphR\x05graph\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
@@ -1200,7 +1239,8 @@ const file_reckon_v1_causation_proto_rawDesc = "" +
 	"\n" +
 	"edge_count\x18\x04 \x01(\rR\tedgeCount\x12\x1c\n" +
 	"\ttruncated\x18\x05 \x01(\bR\ttruncated\x122\n" +
-	"\aremoved\x18\x06 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\"\x90\x02\n" +
+	"\aremoved\x18\x06 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12\x14\n" +
+	"\x05doubt\x18\a \x01(\bR\x05doubt\"\x90\x02\n" +
 	"\x0eCausationGraph\x12*\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x14.reckon.v1.GraphNodeR\x05nodes\x12*\n" +
 	"\x05edges\x18\x02 \x03(\v2\x14.reckon.v1.GraphEdgeR\x05edges\x12\x19\n" +

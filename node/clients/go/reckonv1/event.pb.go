@@ -375,9 +375,8 @@ func (x *Event) GetTraceparent() string {
 	return ""
 }
 
-// The answer may lack events, because a scavenge, truncation or deletion removed the beginning of a stream. The store
-// does not know the times, types and data of removed events, so they may have been outside of the request. An answer
-// about all streams does not report streams that are deleted now, and has no field of this message set.
+// The answer lacks events that it selects, because they were removed. An answer about several streams sets only
+// `position`, and does not report the streams that were deleted before it began. One about a single stream sets the rest.
 type RemovedEvents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The stream's first readable version. All events below it are removed.
@@ -385,7 +384,9 @@ type RemovedEvents struct {
 	// The stream was deleted with all these events. An append may have opened it again.
 	Deleted bool `protobuf:"varint,2,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	// `Archives.Read` returns some or all of these events.
-	Archived      bool `protobuf:"varint,3,opt,name=archived,proto3" json:"archived,omitempty"`
+	Archived bool `protobuf:"varint,3,opt,name=archived,proto3" json:"archived,omitempty"`
+	// The position of one of the missing events.
+	Position      *uint64 `protobuf:"varint,4,opt,name=position,proto3,oneof" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -441,6 +442,13 @@ func (x *RemovedEvents) GetArchived() bool {
 	return false
 }
 
+func (x *RemovedEvents) GetPosition() uint64 {
+	if x != nil && x.Position != nil {
+		return *x.Position
+	}
+	return 0
+}
+
 var File_reckon_v1_event_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_event_proto_rawDesc = "" +
@@ -493,11 +501,13 @@ const file_reckon_v1_event_proto_rawDesc = "" +
 	"\r_causation_idB\x11\n" +
 	"\x0f_correlation_idB\v\n" +
 	"\t_actor_idB\x11\n" +
-	"\x0f_occurred_at_us\"j\n" +
+	"\x0f_occurred_at_us\"\x98\x01\n" +
 	"\rRemovedEvents\x12#\n" +
 	"\rfirst_version\x18\x01 \x01(\x04R\ffirstVersion\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\bR\adeleted\x12\x1a\n" +
-	"\barchived\x18\x03 \x01(\bR\barchivedB<\n" +
+	"\barchived\x18\x03 \x01(\bR\barchived\x12\x1f\n" +
+	"\bposition\x18\x04 \x01(\x04H\x00R\bposition\x88\x01\x01B\v\n" +
+	"\t_positionB<\n" +
 	"\rdev.reckon.v1B\n" +
 	"EventProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
 
@@ -534,6 +544,7 @@ func file_reckon_v1_event_proto_init() {
 	}
 	file_reckon_v1_event_proto_msgTypes[0].OneofWrappers = []any{}
 	file_reckon_v1_event_proto_msgTypes[1].OneofWrappers = []any{}
+	file_reckon_v1_event_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

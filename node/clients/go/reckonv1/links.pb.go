@@ -428,6 +428,8 @@ type CreateLinkResponse struct {
 	Removed *RemovedEvents `protobuf:"bytes,3,opt,name=removed,proto3" json:"removed,omitempty"`
 	// For a new link: the number of events that its stream has from an earlier link with this name.
 	EarlierEvents uint64 `protobuf:"varint,4,opt,name=earlier_events,json=earlierEvents,proto3" json:"earlier_events,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,5,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -488,6 +490,13 @@ func (x *CreateLinkResponse) GetEarlierEvents() uint64 {
 		return x.EarlierEvents
 	}
 	return 0
+}
+
+func (x *CreateLinkResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type GetLinkRequest struct {
@@ -707,7 +716,9 @@ type StartLinkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Link  *Link                  `protobuf:"bytes,1,opt,name=link,proto3" json:"link,omitempty"`
 	// Source events were removed before the link has processed them.
-	Removed       *RemovedEvents `protobuf:"bytes,2,opt,name=removed,proto3" json:"removed,omitempty"`
+	Removed *RemovedEvents `protobuf:"bytes,2,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,3,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -754,6 +765,13 @@ func (x *StartLinkResponse) GetRemoved() *RemovedEvents {
 		return x.Removed
 	}
 	return nil
+}
+
+func (x *StartLinkResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type StopLinkRequest struct {
@@ -997,7 +1015,9 @@ type LinkInfoResponse struct {
 	LinkStreamVersion int64 `protobuf:"varint,4,opt,name=link_stream_version,json=linkStreamVersion,proto3" json:"link_stream_version,omitempty"`
 	// Source events were removed before the link has processed them. Events before the checkpoint are reported only for a
 	// link with backfill from one stream.
-	Removed       *RemovedEvents `protobuf:"bytes,5,opt,name=removed,proto3" json:"removed,omitempty"`
+	Removed *RemovedEvents `protobuf:"bytes,5,opt,name=removed,proto3" json:"removed,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,6,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1067,6 +1087,13 @@ func (x *LinkInfoResponse) GetRemoved() *RemovedEvents {
 	return nil
 }
 
+func (x *LinkInfoResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
+}
+
 var File_reckon_v1_links_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_links_proto_rawDesc = "" +
@@ -1108,12 +1135,13 @@ const file_reckon_v1_links_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x19.reckon.v1.LinkDefinitionR\n" +
 	"definition\x12\x14\n" +
-	"\x05start\x18\x02 \x01(\bR\x05start\"\xae\x01\n" +
+	"\x05start\x18\x02 \x01(\bR\x05start\"\xc4\x01\n" +
 	"\x12CreateLinkResponse\x12#\n" +
 	"\x04link\x18\x01 \x01(\v2\x0f.reckon.v1.LinkR\x04link\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x122\n" +
 	"\aremoved\x18\x03 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12%\n" +
-	"\x0eearlier_events\x18\x04 \x01(\x04R\rearlierEvents\"$\n" +
+	"\x0eearlier_events\x18\x04 \x01(\x04R\rearlierEvents\x12\x14\n" +
+	"\x05doubt\x18\x05 \x01(\bR\x05doubt\"$\n" +
 	"\x0eGetLinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"6\n" +
 	"\x0fGetLinkResponse\x12#\n" +
@@ -1122,10 +1150,11 @@ const file_reckon_v1_links_proto_rawDesc = "" +
 	"\x11ListLinksResponse\x12%\n" +
 	"\x05links\x18\x01 \x03(\v2\x0f.reckon.v1.LinkR\x05links\"&\n" +
 	"\x10StartLinkRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"l\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x82\x01\n" +
 	"\x11StartLinkResponse\x12#\n" +
 	"\x04link\x18\x01 \x01(\v2\x0f.reckon.v1.LinkR\x04link\x122\n" +
-	"\aremoved\x18\x02 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\"%\n" +
+	"\aremoved\x18\x02 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12\x14\n" +
+	"\x05doubt\x18\x03 \x01(\bR\x05doubt\"%\n" +
 	"\x0fStopLinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"7\n" +
 	"\x10StopLinkResponse\x12#\n" +
@@ -1136,14 +1165,15 @@ const file_reckon_v1_links_proto_rawDesc = "" +
 	"\x12DeleteLinkResponse\x12%\n" +
 	"\x0estream_deleted\x18\x01 \x01(\bR\rstreamDeleted\"%\n" +
 	"\x0fLinkInfoRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xdf\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xf5\x01\n" +
 	"\x10LinkInfoResponse\x12#\n" +
 	"\x04link\x18\x01 \x01(\v2\x0f.reckon.v1.LinkR\x04link\x12\x1d\n" +
 	"\n" +
 	"lag_events\x18\x02 \x01(\x04R\tlagEvents\x12#\n" +
 	"\rlag_estimated\x18\x03 \x01(\bR\flagEstimated\x12.\n" +
 	"\x13link_stream_version\x18\x04 \x01(\x03R\x11linkStreamVersion\x122\n" +
-	"\aremoved\x18\x05 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved*r\n" +
+	"\aremoved\x18\x05 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12\x14\n" +
+	"\x05doubt\x18\x06 \x01(\bR\x05doubt*r\n" +
 	"\n" +
 	"LinkStatus\x12\x1b\n" +
 	"\x17LINK_STATUS_UNSPECIFIED\x10\x00\x12\x17\n" +

@@ -1284,15 +1284,19 @@ type EventBatch struct {
 	// The failures since the previous message. Absent: none. If `ReadAll` has failures after its last event, it ends
 	// with a batch without events.
 	FilterFailures *FilterFailures `protobuf:"bytes,20,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
-	// Only in `ReadAll` and `Follow`: events were removed during the call, and selected ones may be missing. Such a batch
-	// can be without events. A call that continues a broken one should have the header `reckon-resumed: 1`: earlier
-	// removals and deletions of events from its start on then count too.
+	// Only in `ReadAll` and `Follow`: selected events of this batch or a later one are removed, and the header has not said
+	// so. Such a batch can be without events. A call that continues a broken one should have the header `reckon-resumed`
+	// with `next_position` or `deleted_since` of the first call: deletions from that position on then count too.
 	Overtaken bool `protobuf:"varint,21,opt,name=overtaken,proto3" json:"overtaken,omitempty"`
 	// Only in a batch without events, which `ReadAll` sends while its filter finds none for seconds: the position at
 	// which a broken call can continue.
-	ContinueAt    *uint64 `protobuf:"varint,22,opt,name=continue_at,json=continueAt,proto3,oneof" json:"continue_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ContinueAt *uint64 `protobuf:"varint,22,opt,name=continue_at,json=continueAt,proto3,oneof" json:"continue_at,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt bool `protobuf:"varint,23,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	// With `overtaken`, in a call for several streams: the position of one of the missing events.
+	RemovedPosition *uint64 `protobuf:"varint,24,opt,name=removed_position,json=removedPosition,proto3,oneof" json:"removed_position,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *EventBatch) Reset() {
@@ -1349,6 +1353,20 @@ func (x *EventBatch) GetOvertaken() bool {
 func (x *EventBatch) GetContinueAt() uint64 {
 	if x != nil && x.ContinueAt != nil {
 		return *x.ContinueAt
+	}
+	return 0
+}
+
+func (x *EventBatch) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
+}
+
+func (x *EventBatch) GetRemovedPosition() uint64 {
+	if x != nil && x.RemovedPosition != nil {
+		return *x.RemovedPosition
 	}
 	return 0
 }
@@ -1550,7 +1568,7 @@ func (*ReadAllResponse_Events) isReadAllResponse_Message() {}
 
 type ReadAllHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absent: no selected event was removed before the read began.
+	// Selected events were removed before the read began. A read of several batches may report them in `overtaken` instead.
 	Removed *RemovedEvents `protobuf:"bytes,2,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The read reflects all writes below this position. To continue a forward read later, begin at this position.
 	NextPosition  uint64 `protobuf:"varint,1,opt,name=next_position,json=nextPosition,proto3" json:"next_position,omitempty"`
@@ -1708,7 +1726,9 @@ type CountResponse struct {
 	// Only for a call with the header `reckon-parts: first`, which is answered within about a second: the count covers
 	// the positions below this one. Request the rest from here up to `next_position` - 1, with that position as
 	// `at_least_position`, and with `next_position` of the first answer as the value of the header.
-	ContinueAt    *uint64 `protobuf:"varint,21,opt,name=continue_at,json=continueAt,proto3,oneof" json:"continue_at,omitempty"`
+	ContinueAt *uint64 `protobuf:"varint,21,opt,name=continue_at,json=continueAt,proto3,oneof" json:"continue_at,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,22,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1776,6 +1796,13 @@ func (x *CountResponse) GetContinueAt() uint64 {
 		return *x.ContinueAt
 	}
 	return 0
+}
+
+func (x *CountResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 // The fields have the same meaning as in CountRequest.
@@ -1883,7 +1910,9 @@ type AnyResponse struct {
 	// As in CountResponse, for the events up to the first match.
 	FilterFailures *FilterFailures `protobuf:"bytes,20,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
 	// As in CountResponse: no event below this position matches.
-	ContinueAt    *uint64 `protobuf:"varint,21,opt,name=continue_at,json=continueAt,proto3,oneof" json:"continue_at,omitempty"`
+	ContinueAt *uint64 `protobuf:"varint,21,opt,name=continue_at,json=continueAt,proto3,oneof" json:"continue_at,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,22,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1958,6 +1987,13 @@ func (x *AnyResponse) GetContinueAt() uint64 {
 		return *x.ContinueAt
 	}
 	return 0
+}
+
+func (x *AnyResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type CheckExpressionRequest struct {
@@ -3758,15 +3794,18 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\rfirst_version\x18\x01 \x01(\x03R\ffirstVersion\x12!\n" +
 	"\flast_version\x18\x02 \x01(\x03R\vlastVersion\x122\n" +
 	"\aremoved\x18\x04 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12#\n" +
-	"\rnext_position\x18\x03 \x01(\x04R\fnextPosition\"\xce\x01\n" +
+	"\rnext_position\x18\x03 \x01(\x04R\fnextPosition\"\xa9\x02\n" +
 	"\n" +
 	"EventBatch\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12B\n" +
 	"\x0ffilter_failures\x18\x14 \x01(\v2\x19.reckon.v1.FilterFailuresR\x0efilterFailures\x12\x1c\n" +
 	"\tovertaken\x18\x15 \x01(\bR\tovertaken\x12$\n" +
 	"\vcontinue_at\x18\x16 \x01(\x04H\x00R\n" +
-	"continueAt\x88\x01\x01B\x0e\n" +
-	"\f_continue_at\"\x87\x03\n" +
+	"continueAt\x88\x01\x01\x12\x14\n" +
+	"\x05doubt\x18\x17 \x01(\bR\x05doubt\x12.\n" +
+	"\x10removed_position\x18\x18 \x01(\x04H\x01R\x0fremovedPosition\x88\x01\x01B\x0e\n" +
+	"\f_continue_atB\x13\n" +
+	"\x11_removed_position\"\x87\x03\n" +
 	"\x0eReadAllRequest\x122\n" +
 	"\tdirection\x18\x01 \x01(\x0e2\x14.reckon.v1.DirectionR\tdirection\x12-\n" +
 	"\n" +
@@ -3799,14 +3838,15 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\x0e_from_positionB\x0e\n" +
 	"\f_to_positionB\v\n" +
 	"\t_since_usB\v\n" +
-	"\t_until_us\"\xfa\x01\n" +
+	"\t_until_us\"\x90\x02\n" +
 	"\rCountResponse\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x122\n" +
 	"\aremoved\x18\x03 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12#\n" +
 	"\rnext_position\x18\x02 \x01(\x04R\fnextPosition\x12B\n" +
 	"\x0ffilter_failures\x18\x14 \x01(\v2\x19.reckon.v1.FilterFailuresR\x0efilterFailures\x12$\n" +
 	"\vcontinue_at\x18\x15 \x01(\x04H\x00R\n" +
-	"continueAt\x88\x01\x01B\x0e\n" +
+	"continueAt\x88\x01\x01\x12\x14\n" +
+	"\x05doubt\x18\x16 \x01(\bR\x05doubtB\x0e\n" +
 	"\f_continue_at\"\xe4\x02\n" +
 	"\n" +
 	"AnyRequest\x12(\n" +
@@ -3821,7 +3861,7 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\x0e_from_positionB\x0e\n" +
 	"\f_to_positionB\v\n" +
 	"\t_since_usB\v\n" +
-	"\t_until_us\"\xa0\x02\n" +
+	"\t_until_us\"\xb6\x02\n" +
 	"\vAnyResponse\x12\x10\n" +
 	"\x03any\x18\x01 \x01(\bR\x03any\x12\x1f\n" +
 	"\bposition\x18\x02 \x01(\x04H\x00R\bposition\x88\x01\x01\x122\n" +
@@ -3829,7 +3869,8 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\rnext_position\x18\x03 \x01(\x04R\fnextPosition\x12B\n" +
 	"\x0ffilter_failures\x18\x14 \x01(\v2\x19.reckon.v1.FilterFailuresR\x0efilterFailures\x12$\n" +
 	"\vcontinue_at\x18\x15 \x01(\x04H\x01R\n" +
-	"continueAt\x88\x01\x01B\v\n" +
+	"continueAt\x88\x01\x01\x12\x14\n" +
+	"\x05doubt\x18\x16 \x01(\bR\x05doubtB\v\n" +
 	"\t_positionB\x0e\n" +
 	"\f_continue_at\"8\n" +
 	"\x16CheckExpressionRequest\x12\x1e\n" +

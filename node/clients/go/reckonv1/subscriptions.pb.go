@@ -381,7 +381,9 @@ type CreateSubscriptionResponse struct {
 	// False: the subscription existed already.
 	Created bool `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"`
 	// Only for a new subscription.
-	LeftOut       *LeftOut `protobuf:"bytes,3,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	LeftOut *LeftOut `protobuf:"bytes,3,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,4,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,6 +437,13 @@ func (x *CreateSubscriptionResponse) GetLeftOut() *LeftOut {
 		return x.LeftOut
 	}
 	return nil
+}
+
+func (x *CreateSubscriptionResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type UpdateSubscriptionRequest struct {
@@ -979,9 +988,11 @@ func (x *ResetSubscriptionRequest) GetTo() *StartFrom {
 }
 
 type ResetSubscriptionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Subscription  *Subscription          `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	LeftOut       *LeftOut               `protobuf:"bytes,2,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Subscription *Subscription          `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	LeftOut      *LeftOut               `protobuf:"bytes,2,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// The store cannot tell whether a removed event was selected. This is not an error.
+	Doubt         bool `protobuf:"varint,3,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1028,6 +1039,13 @@ func (x *ResetSubscriptionResponse) GetLeftOut() *LeftOut {
 		return x.LeftOut
 	}
 	return nil
+}
+
+func (x *ResetSubscriptionResponse) GetDoubt() bool {
+	if x != nil {
+		return x.Doubt
+	}
+	return false
 }
 
 type AckRequest struct {
@@ -2284,7 +2302,9 @@ type FollowHeader struct {
 	FromPosition uint64   `protobuf:"varint,1,opt,name=from_position,json=fromPosition,proto3" json:"from_position,omitempty"`
 	LeftOut      *LeftOut `protobuf:"bytes,2,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// With the selector `stream`: the version with which the follower stream begins, after any removed ones.
-	FromVersion   *uint64 `protobuf:"varint,3,opt,name=from_version,json=fromVersion,proto3,oneof" json:"from_version,omitempty"`
+	FromVersion *uint64 `protobuf:"varint,3,opt,name=from_version,json=fromVersion,proto3,oneof" json:"from_version,omitempty"`
+	// Streams that were deleted below this position are gone, and not missing. The value for the header `reckon-resumed`.
+	DeletedSince  uint64 `protobuf:"varint,4,opt,name=deleted_since,json=deletedSince,proto3" json:"deleted_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2336,6 +2356,13 @@ func (x *FollowHeader) GetLeftOut() *LeftOut {
 func (x *FollowHeader) GetFromVersion() uint64 {
 	if x != nil && x.FromVersion != nil {
 		return *x.FromVersion
+	}
+	return 0
+}
+
+func (x *FollowHeader) GetDeletedSince() uint64 {
+	if x != nil {
+		return x.DeletedSince
 	}
 	return 0
 }
@@ -3249,11 +3276,12 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x19CreateSubscriptionRequest\x12A\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2!.reckon.v1.SubscriptionDefinitionR\n" +
-	"definition\"\xa2\x01\n" +
+	"definition\"\xb8\x01\n" +
 	"\x1aCreateSubscriptionResponse\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x12-\n" +
-	"\bleft_out\x18\x03 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\"^\n" +
+	"\bleft_out\x18\x03 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\x12\x14\n" +
+	"\x05doubt\x18\x04 \x01(\bR\x05doubt\"^\n" +
 	"\x19UpdateSubscriptionRequest\x12A\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2!.reckon.v1.SubscriptionDefinitionR\n" +
@@ -3284,10 +3312,11 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x06exists\x18\x01 \x01(\bR\x06exists\"\x80\x01\n" +
 	"\x18ResetSubscriptionRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12$\n" +
-	"\x02to\x18\x02 \x01(\v2\x14.reckon.v1.StartFromR\x02to\"\x87\x01\n" +
+	"\x02to\x18\x02 \x01(\v2\x14.reckon.v1.StartFromR\x02to\"\x9d\x01\n" +
 	"\x19ResetSubscriptionResponse\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12-\n" +
-	"\bleft_out\x18\x02 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\"\xb5\x01\n" +
+	"\bleft_out\x18\x02 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\x12\x14\n" +
+	"\x05doubt\x18\x03 \x01(\bR\x05doubt\"\xb5\x01\n" +
 	"\n" +
 	"AckRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x1c\n" +
@@ -3373,11 +3402,12 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x17.reckon.v1.FollowHeaderH\x00R\x06header\x12/\n" +
 	"\x06events\x18\x02 \x01(\v2\x15.reckon.v1.EventBatchH\x00R\x06events\x122\n" +
 	"\tcaught_up\x18\x03 \x01(\v2\x13.reckon.v1.CaughtUpH\x00R\bcaughtUpB\t\n" +
-	"\amessage\"\x9b\x01\n" +
+	"\amessage\"\xc0\x01\n" +
 	"\fFollowHeader\x12#\n" +
 	"\rfrom_position\x18\x01 \x01(\x04R\ffromPosition\x12-\n" +
 	"\bleft_out\x18\x02 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\x12&\n" +
-	"\ffrom_version\x18\x03 \x01(\x04H\x00R\vfromVersion\x88\x01\x01B\x0f\n" +
+	"\ffrom_version\x18\x03 \x01(\x04H\x00R\vfromVersion\x88\x01\x01\x12#\n" +
+	"\rdeleted_since\x18\x04 \x01(\x04R\fdeletedSinceB\x0f\n" +
 	"\r_from_version\"\x91\x01\n" +
 	"\aLeftOut\x122\n" +
 	"\aremoved\x18\x01 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12)\n" +

@@ -21,7 +21,7 @@ func checkFollowers() {
 	equal(as[*reckon.IncompleteError](failure(versions(store.Follow(ctx, future)))).FutureVersions, 2)
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	is(failure(versions(store.Follow(running, &reckon.FollowOptions{OnCaughtUp: func(uint64) { stop() }}))), context.Canceled)
+	is(failure(versions(store.Follow(running, &reckon.FollowOptions{From: reckon.End, OnCaughtUp: func(uint64) { stop() }}))), context.Canceled)
 }
 
 func checkConsumers() {

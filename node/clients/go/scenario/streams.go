@@ -127,7 +127,7 @@ func checkDecisions() {
 func checkRemovals() {
 	streams := reckonv1.NewStreamsClient(store.Conn())
 	restoring, tolerant := counter, counter
-	restoring.SnapshotSchemaVersion, tolerant.AllowIncomplete = 1, true
+	restoring.SnapshotSchemaVersion, tolerant.AllowRemoved = 1, true
 	equal(must(reckon.Decide(ctx, store, "new", restoring)).State, 0)
 	is(store.SaveSnapshot(ctx, "ticks", 1, 20, nil), nil)
 	equal(must(reckon.Decide(ctx, store, "ticks", restoring)).State, 23)
@@ -146,8 +146,10 @@ func checkRemovals() {
 	is(store.SaveSnapshot(ctx, "ticks", 2, 30, nil), nil)
 	is(store.SaveSnapshot(ctx, "ticks", 4, "other", &reckon.SaveSnapshotOptions{SchemaVersion: 2, Keep: 2}), nil)
 	equal(must(reckon.Decide(ctx, store, "ticks", restoring)).State, 33)
-	as[*reckon.IncompleteError](failure(reckon.DecideByQuery(ctx, store, counted, "elsewhere", counter)))
-	equal(must(reckon.DecideByQuery(ctx, store, counted, "elsewhere", tolerant)).State, 12)
+	equal(must(reckon.DecideByQuery(ctx, store, counted, "elsewhere", counter)).State, 12)
+	ticked := reckon.Query{{Types: []string{"Tick"}}}
+	as[*reckon.IncompleteError](failure(reckon.DecideByQuery(ctx, store, ticked, "elsewhere", counter)))
+	must(reckon.DecideByQuery(ctx, store, ticked, "elsewhere", tolerant))
 
 	must(reckon.Call(ctx, store, streams.Delete, &reckonv1.DeleteRequest{StreamId: "ticks"}))
 	equal(must(reckon.Decide(ctx, store, "ticks", restoring)).State, 0)

@@ -178,7 +178,7 @@ def check_removals(store, _, name):
     def state(**options):
         return store.decide(name, [], collect, lambda _: [], **options).state
 
-    store.append(name, numbers(0, 1, 2), expect="no_stream")
+    store.append(name, numbers(0, 1, 2, tags=[name]), expect="no_stream")
     equal(store.load_snapshot(name), None)
     store.save_snapshot(name, 0, ["old"], schema_version=2)
     store.save_snapshot(name, 1, ["saved"])
@@ -186,7 +186,7 @@ def check_removals(store, _, name):
     equal(state(from_snapshot=reckon.Snapshot.json), ["saved", 2])
     store.call(streams_pb2.TruncateRequest(stream_id=name, before_version=2), streams_pb2.TruncateResponse)
     equal(state(from_snapshot=reckon.Snapshot.json), ["saved", 2])
-    equal(state(allow_incomplete=True), [2])
+    equal(state(allow_removed=True), [2])
     for incomplete in (
         state,
         lambda: state(from_snapshot=reckon.Snapshot.json, snapshot_schema_version=2),

@@ -1,12 +1,15 @@
 """The core against scripted answers, without network or clock."""
 
+import json
 import os
 import pickle
 from copy import deepcopy
 from datetime import datetime
+from pathlib import Path
 from uuid import UUID
 
 import pytest
+from google.protobuf.json_format import ParseDict
 
 import reckon
 from reckon import NewEvent
@@ -23,6 +26,7 @@ DENIED = reckon.AccessDeniedError("revoked", "REVOKED")
 APPENDED = AppendResponse(streams=[{"stream_id": "s"}])
 OPENED = ConsumeResponse(opened={})
 DELIVERED = ConsumeResponse(deliveries={"deliveries": [{"id": 1}]})
+FOLLOW_CASES = json.loads((Path(__file__).parents[2] / "follow-cases.json").read_text())["cases"]
 
 
 class Script:
@@ -153,7 +157,7 @@ def test_broken_read_resumes_within_its_first_header(options, answers, versions,
     script = Script(header(3), *answers)
     assert [event.version for event in script.store.read("s", **options)] == versions
     assert [(request.start_from.at, request.limit) for request in script.requests[1:]] == [resumed]
-    assert script.headers == {"reckon-resumed": "1"}
+    assert script.headers == {"reckon-resumed": "100"}
 
 
 def test_filtered_read_resumes_after_examined_events():
@@ -181,10 +185,25 @@ def test_reused_stream_is_a_new_stream(deleted, start, reports):
         assert (next(call("s", start=start, on_incomplete=lacks.append)).version, len(lacks)) == (2, reports)
 
 
-def test_query_after_a_removal_names_the_option():
-    store = Script(ReadAllResponse(header={"removed": {}})).store
-    with pytest.raises(reckon.IncompleteError, match="allow_incomplete=True"):
-        store.decide_by_query([reckon.QueryItem(tags=["t"])], "s", 0, pytest.fail, pytest.fail)
+def test_removed_and_erased_events_have_separate_options():
+    def decide(**options):
+        events = ReadAllResponse(events={"events": [{"erased": True}], "doubt": True})
+        store = Script(ReadAllResponse(header={"removed": {"position": 7}, "next_position": 9}), events, None).store
+        return store.decide_by_query([reckon.QueryItem(tags=["t"])], "s", 0, lambda *_: 1, lambda _: [], **options)
+
+    with pytest.raises(reckon.IncompleteError, match=r"position 7\n.*allow_removed=True"):
+        decide(allow_erased=True)
+    with pytest.raises(reckon.IncompleteError, match="allow_erased=True"):
+        decide(allow_removed=True)
+    assert decide(allow_incomplete=True).doubt
+    with pytest.raises(reckon.IncompleteError, match="cannot tell"):
+        decide(allow_incomplete=True, refuse_doubt=True)
+
+
+def test_new_subscription_warns_about_removed_events(caplog):
+    for removed in ({"deleted": True}, {"position": 7}):
+        Script(CreateSubscriptionResponse(left_out={"removed": removed})).store.create_subscription("s")
+    assert ["position 7" in message for message in caplog.messages] == [True]
 
 
 def test_read_without_progress_gives_up():
@@ -215,14 +234,6 @@ def test_follower_outlasts_an_outage(stream, starts, cause, start):
     assert [event.version for event in script.store.follow(stream, start=start, until_caught_up=True)] == [7]
     assert [request.start_from.at for request in script.requests[-3:-1]] == starts
     assert script.time_s > 30
-
-
-def test_future_start_holds_after_a_reconnection():
-    first, end = FollowResponse(header={}), FollowResponse(caught_up={})
-    events = [batch(version, kind=FollowResponse, epoch_us=999_999 + version) for version in (0, 1)]
-    start = datetime.fromisoformat("1970-01-01T00:00:01+00:00")
-    following = Script(first, BROKEN, first, *events, end).store.follow(start=start, until_caught_up=True)
-    assert [event.version for event in following] == [1]
 
 
 def test_follower_beyond_its_stream_is_incomplete():
@@ -265,25 +276,29 @@ def test_content_type_follows_the_data(data, kind):
     assert _encode_event(NewEvent("T", data)).data_content_type == f"application/{kind}"
 
 
-@pytest.mark.parametrize(
-    ("from_version", "answer", "error"),
-    [
-        (4, batch(4, kind=FollowResponse, event_id="a"), reckon.AccessDeniedError),
-        (4, FollowResponse(events={"overtaken": True}), reckon.AccessDeniedError),
-        (4, batch(4, kind=FollowResponse, event_id="b"), reckon.HistoryChangedError),
-        (4, FollowResponse(caught_up={}), reckon.HistoryChangedError),
-        (None, batch(4, kind=FollowResponse, event_id="b"), reckon.HistoryChangedError),
-        (None, batch(5, kind=FollowResponse, event_id="b"), reckon.AccessDeniedError),
-        (None, FollowResponse(caught_up={}), reckon.AccessDeniedError),
-    ],
-)
-def test_reopened_follower_checks_its_last_event(from_version, answer, error):
-    first = FollowResponse(header={"from_version": from_version})
-    last = batch(4, kind=FollowResponse, event_id="a", stream_id="s")
-    script = Script(first, last, *[BROKEN, first, first] * 2, answer, DENIED)
-    with pytest.raises(error):
-        list(script.store.follow())
-    assert (script.requests[-1].selector.stream, script.requests[-1].start_from.at, script.open_calls) == ("s", 4, 0)
+@pytest.mark.parametrize("case", FOLLOW_CASES, ids=lambda case: case["name"])
+def test_follower_passes_the_shared_cases(case):
+    calls = [Script(*(ParseDict(it, FollowResponse()) for it in answers), BROKEN) for answers in case["answers"]]
+    script, requests, words = Script(), [], []
+
+    async def open_call(request, headers):
+        at = f"@{request.start_from.at}" if request.start_from.HasField("at") else ""
+        requests.append(request.selector.stream + at + "".join(f" since {value}" for _, value in headers))
+        return await calls[len(requests) - 1].open(request, headers)
+
+    script.open = open_call
+    following = script.store.follow(
+        case["stream"] or None,
+        start=datetime.fromisoformat("1970-01-01T00:00:00.009+00:00") if case["start"] == "time" else case["start"],
+        until_caught_up=True,
+        on_incomplete=lambda lack: words.append("overtaken" if lack.overtaken else "removed"),
+    )
+    try:
+        words.extend(str(event.version) for event in following)
+    except reckon.HistoryChangedError:
+        words.append("history-changed")
+    assert (" ".join(words + ["doubt"] * following.doubt), requests) == (case["outcome"], case["requests"])
+    assert not any(call.open_calls for call in calls)
 
 
 @pytest.mark.parametrize(("failures", "warnings"), [(2, 0), (100, 2)])

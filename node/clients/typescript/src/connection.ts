@@ -30,6 +30,8 @@ export interface AttemptOptions extends Abortable {
   timeoutMs?: number | undefined;
   /** The call continues a broken read. */
   resumed?: boolean;
+  /** The position at which that read began. The store reports the deletions since. */
+  beganAt?: bigint | undefined;
 }
 
 /** One gRPC call of any kind. Its owner must always cancel it, which releases its channel. */
@@ -83,13 +85,13 @@ export class Connection {
   start<I extends DescMessage, O extends DescMessage>(
     method: Method<I, O>,
     request: Uint8Array | undefined,
-    { signal, timeoutMs, resumed }: AttemptOptions,
+    { signal, timeoutMs, resumed, beganAt = 0n }: AttemptOptions,
   ): Call<I, O> {
     signal?.throwIfAborted();
     // grpc-js ends a connection whose ping waits behind data. So a long upload gets its own, with only its deadline.
     const isLongUpload = (request?.length ?? 0) > PINGED_REQUEST_BYTES_MAX && (timeoutMs ?? 0) > KEEPALIVE_TIMEOUT_MS;
     const { shared, channel, headers } = this.#prepare(isLongUpload);
-    if (resumed) headers.set("reckon-resumed", "1");
+    if (resumed) headers.set("reckon-resumed", String(beganAt));
     const stream = channel.client.makeBidiStreamRequest(
       `/${method.parent.typeName}/${method.name}`,
       (bytes: Uint8Array) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),

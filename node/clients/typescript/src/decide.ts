@@ -9,7 +9,7 @@ import type { EventBody, NewEvent, RecordedEvent } from "./event.js";
 import { DECIDE_ATTEMPTS_DEFAULT, DECIDE_ATTEMPTS_MAX } from "./limits.js";
 import { Reading } from "./read.js";
 import { backOff } from "./retry.js";
-import { LACK_TEXTS, type Lack, type Query } from "./selection.js";
+import { nameLack, type Lack, type Query } from "./selection.js";
 import { loadSnapshot } from "./snapshot.js";
 
 /** The functions run again after each conflict, so they should have no side effects. */
@@ -21,10 +21,11 @@ export interface Decider<S, E extends EventBody, Output> extends Abortable {
   decide: (state: S) => readonly Output[] | Promise<readonly Output[]>;
   /** After this number of conflicts, the last one is thrown. Default: 10. */
   attempts?: number | undefined;
-  /**
-   * Decides although events are removed or erased, or their upcast failed. A query needs this once any stream is
-   * truncated or scavenged, because the store does not know the types and tags of removed events.
-   */
+  /** Decides although events are removed. */
+  allowRemoved?: boolean | undefined;
+  /** Decides although the data of events is erased. */
+  allowErased?: boolean | undefined;
+  /** Sets both, and also decides although an upcast failed. */
   allowIncomplete?: boolean | undefined;
   /** Converts each event to the current schema version of its type. */
   upcast?: boolean | undefined;
@@ -35,13 +36,18 @@ export interface StreamDecider<S, E extends EventBody = EventBody> extends Decid
   snapshot?: boolean | { schemaVersion?: number; restore?: (saved: unknown) => S } | undefined;
 }
 
-export type QueryDecider<S, E extends EventBody = EventBody> = Decider<S, E, StreamAppend<NoInfer<E>>>;
+export type QueryDecider<S, E extends EventBody = EventBody> = Decider<S, E, StreamAppend<NoInfer<E>>> & {
+  /** Also fails if the store cannot tell whether a removed event matched the query. */
+  refuseDoubt?: boolean | undefined;
+};
 
 export interface Decision<S, A> {
   /** The state that `decide` received, without the new events. */
   state: S;
   /** Undefined: `decide` returned an empty array. */
   appended: A | undefined;
+  /** The store could not tell whether a removed event matched the query. */
+  doubt?: true;
 }
 
 export interface StreamDecision<S> extends Decision<S, Appended> {
@@ -49,7 +55,9 @@ export interface StreamDecision<S> extends Decision<S, Appended> {
   stateVersion: bigint | undefined;
 }
 
-const DECIDER_KEYS = ["initial", "evolve", "decide", "attempts", "allowIncomplete", "upcast", "signal"] as const;
+const ALLOWANCES = ["allowRemoved", "allowErased", "allowIncomplete"] as const;
+type Allowance = (typeof ALLOWANCES)[number];
+const DECIDER_KEYS = ["initial", "evolve", "decide", "attempts", ...ALLOWANCES, "upcast", "signal"] as const;
 
 export async function decide<S, E extends EventBody>(
   connection: Connection,
@@ -72,14 +80,19 @@ export async function decideByQuery<S, E extends EventBody>(
   query: Query,
   decider: QueryDecider<S, E>,
 ): Promise<Decision<S, AppendedMany>> {
-  checkKeys("decider", decider, DECIDER_KEYS);
+  checkKeys("decider", decider, [...DECIDER_KEYS, "refuseDoubt"]);
   checkList("query", query);
   const { signal, upcast } = decider;
-  const onLack = () => {
-    refuseIncomplete(decider, "a stream has removed events, and the store cannot tell whether they matched the query");
+  const onLack = (lack: Lack) => {
+    refuseIncomplete(decider, "allowRemoved", `the query lacks ${nameLack(lack)}`);
+  };
+  const reports: { doubt?: true } = {};
+  const onDoubt = () => {
+    if (decider.refuseDoubt) throw new IncompleteHistoryError("cannot decide: a removed event may match the query");
+    reports.doubt = true;
   };
   const fold = async () => {
-    const reading = new Reading<E>(connection, { filter: { query } }, { signal, upcast, onLack });
+    const reading = new Reading<E>(connection, { filter: { query } }, { signal, upcast, onLack, onDoubt });
     let state = decider.initial();
     for await (const event of reading) state = evolve(decider, state, event);
     return { state, fromPosition: reading.nextPosition };
@@ -87,7 +100,7 @@ export async function decideByQuery<S, E extends EventBody>(
   const { state, appended } = await untilNoConflict(decider, fold, (appends, { fromPosition }) =>
     appendMany(connection, appends, { condition: { query, fromPosition }, signal }),
   );
-  return { state, appended };
+  return { state, appended, ...reports };
 }
 
 async function untilNoConflict<S, E extends EventBody, Output, Folded extends { state: S }, A>(
@@ -96,7 +109,7 @@ async function untilNoConflict<S, E extends EventBody, Output, Folded extends { 
   write: (output: readonly Output[], folded: Folded) => Promise<A>,
 ): Promise<Folded & { appended: A | undefined }> {
   for (const name of ["initial", "evolve", "decide"] as const) checkType(name, decider[name], "function");
-  checkType("allowIncomplete", decider.allowIncomplete ?? false, "boolean");
+  for (const name of ALLOWANCES) checkType(name, decider[name] ?? false, "boolean");
   const attempts = integer("attempts", decider.attempts ?? DECIDE_ATTEMPTS_DEFAULT, 1, DECIDE_ATTEMPTS_MAX);
   for (let attempt = 1; ; attempt++) {
     const folded = await fold();
@@ -124,7 +137,11 @@ async function foldStream<S, E extends EventBody>(
     // A deleted stream begins anew, as for the expectation "no-stream".
     if (lack.kind === "removed" && lack.deleted) state = decider.initial();
     else if (lack.kind !== "removed" || lack.firstVersion > covered + 1n) {
-      refuseIncomplete(decider, `${stream} lacks ${LACK_TEXTS[lack.kind]}, and no loaded snapshot includes them`);
+      refuseIncomplete(
+        decider,
+        "allowRemoved",
+        `${stream} lacks ${nameLack(lack)}, and no loaded snapshot includes them`,
+      );
     }
   };
   // The read includes the snapshot's last event, so that it reports a deletion since the snapshot was loaded.
@@ -158,18 +175,21 @@ async function restoreSnapshot<S, E extends EventBody>(
 
 function evolve<S, E extends EventBody>(decider: Decider<S, E, unknown>, state: S, event: RecordedEvent<E>): S {
   const { stream, version, erased, upcastError } = event;
-  if (erased || upcastError) {
-    const problem = erased ? "is erased" : `has no current schema version: ${upcastError}`;
-    refuseIncomplete(decider, `${stream}@${version} ${problem}`);
-  }
+  if (erased) refuseIncomplete(decider, "allowErased", `${stream}@${version} is erased`);
+  else if (upcastError)
+    refuseIncomplete(decider, "allowIncomplete", `${stream}@${version} has no current schema version: ${upcastError}`);
   const next = decider.evolve(state, event);
   if (types.isPromise(next)) throw invalid("the result of evolve", next, "a state; evolve cannot be async");
   return next;
 }
 
-function refuseIncomplete({ allowIncomplete }: { allowIncomplete?: boolean | undefined }, problem: string): void {
-  if (!allowIncomplete)
+function refuseIncomplete(
+  allowed: Partial<Record<Allowance, boolean | undefined>>,
+  option: Allowance,
+  problem: string,
+): void {
+  if (!allowed[option] && !allowed.allowIncomplete)
     throw new IncompleteHistoryError(
-      `cannot decide: ${problem}; set allowIncomplete: true if the decision does not depend on these events`,
+      `cannot decide: ${problem}; set ${option}: true if the decision does not depend on these events`,
     );
 }

@@ -37,6 +37,7 @@ export async function* follow<E extends EventBody>(
     "onCaughtUp",
     "onError",
     "onLack",
+    "onDoubt",
     "signal",
   ]);
   const { stream = "$all", from = "start", untilCaughtUp = false, upcast, signal, onCaughtUp } = options;
@@ -86,6 +87,7 @@ async function* answers(
   onError: (error: ReckonError) => void,
 ): AsyncGenerator<v1.FollowResponse, void> {
   let last: v1.Event | undefined;
+  let beganAt: bigint | undefined;
   let outage: { since: number; isReported: boolean } | undefined;
   try {
     for (let resumed = false; ; resumed = true) {
@@ -93,11 +95,12 @@ async function* answers(
         connection,
         v1.Subscriptions.method.follow,
         request,
-        { signal, resumed },
+        { signal, resumed, beganAt },
         onError,
       );
       try {
         if (last) await checkHistory(connection, last, signal);
+        if (first.message.case === "header") beganAt = first.message.value.deletedSince;
         yield first;
         for (let answer; (answer = await call.next()); outage = undefined) {
           if (answer.message.case === "events") last = answer.message.value.events.at(-1) ?? last;

@@ -36,7 +36,16 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
   #left: bigint | undefined;
 
   constructor(connection: Connection, source: Source, options: ReadOptions) {
-    checkKeys("options", options, ["from", "backward", "limit", "upcast", "consistency", "onLack", "signal"]);
+    checkKeys("options", options, [
+      "from",
+      "backward",
+      "limit",
+      "upcast",
+      "consistency",
+      "onLack",
+      "onDoubt",
+      "signal",
+    ]);
     const { backward = false, from = backward ? "end" : "start", limit } = options;
     checkType("backward", backward, "boolean");
     this.#connection = connection;
@@ -148,7 +157,7 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
   #open(): Promise<{ call: ReadCall; first: v1.ReadResponse | v1.ReadAllResponse }> {
     const { backward, upcast, signal, consistency } = this.#options;
     const applied = this.#header?.nextPosition;
-    const options = { signal, resumed: applied !== undefined };
+    const options = { signal, resumed: applied !== undefined, beganAt: applied };
     // Events that were appended after the first call must not use up the limit of a backward read from a time.
     const bounded = options.resumed && backward && this.#from.case === "timeUs";
     const range = {

@@ -30,9 +30,9 @@ export type From = "start" | "end" | bigint | number | Date;
 
 /** Selected events that an answer may lack. */
 export type Lack =
-  /** Removed before the call. The fields are set only for one stream. */
-  | { kind: "removed"; firstVersion: bigint; deleted: boolean; archived: boolean }
-  /** Removed during the call. */
+  /** Removed before the call. A call for several streams sets only `position`, that of one missing event. */
+  | { kind: "removed"; firstVersion: bigint; deleted: boolean; archived: boolean; position?: bigint }
+  /** Removed events that the store has found after the beginning of the call. */
   | { kind: "overtaken" }
   /** The start is after the end of the store. */
   | { kind: "futurePositions"; positions: bigint }
@@ -47,17 +47,19 @@ export interface LackOptions {
    * `IncompleteHistoryError`, and `createSubscription` emits a process warning.
    */
   onLack?: ((lack: Lack) => void) | undefined;
+  /** Called if the store cannot tell whether a removed event was selected. This is not an error. */
+  onDoubt?: (() => void) | undefined;
 }
 
 /** Any message of the store that can report a lack. */
 type LackFields = Partial<
   Pick<v1.LeftOut, "removed" | "futurePositions" | "futureVersions"> &
-    Pick<v1.EventBatch, "overtaken" | "filterFailures">
+    Pick<v1.EventBatch, "overtaken" | "filterFailures" | "doubt">
 >;
 
-export const LACK_TEXTS: Record<Lack["kind"], string> = {
+const LACK_TEXTS: Record<Lack["kind"], string> = {
   removed: "events that were removed",
-  overtaken: "events that were removed during the call",
+  overtaken: "events that were removed before the call has reached them",
   futurePositions: "the events before its start, which is after the end of the store",
   futureVersions: "the events before its start, which is after the end of the stream",
   filterFailures: "events for which the filter could not be evaluated",
@@ -66,18 +68,19 @@ export const LACK_TEXTS: Record<Lack["kind"], string> = {
 /** Returns a function that passes the lacks in a message to the caller. `from` is the start of the message's call. */
 export function lackReporter(
   subject: string,
-  { onLack }: LackOptions,
+  { onLack, onDoubt }: LackOptions,
 ): (message: LackFields | undefined, from?: v1.ReadFrom["kind"]) => void {
   const report =
     onLack ??
     ((lack: Lack) => {
       throw new IncompleteHistoryError(describeLack(subject, lack));
     });
-  return ({ removed, overtaken, futurePositions, futureVersions, filterFailures } = {}, from) => {
+  return ({ removed, overtaken, futurePositions, futureVersions, filterFailures, doubt } = {}, from) => {
+    if (doubt) onDoubt?.();
     // A deleted and reused stream is a new stream, unless the call starts at a version of the deleted one.
     if (removed && (!removed.deleted || (from?.case === "at" && from.value < removed.firstVersion))) {
-      const { firstVersion, deleted, archived } = removed;
-      report({ kind: "removed", firstVersion, deleted, archived });
+      const { firstVersion, deleted, archived, position } = removed;
+      report({ kind: "removed", firstVersion, deleted, archived, ...(position !== undefined && { position }) });
     }
     if (overtaken) report({ kind: "overtaken" });
     if (futurePositions) report({ kind: "futurePositions", positions: futurePositions });
@@ -89,8 +92,12 @@ export function lackReporter(
   };
 }
 
-export function describeLack(subject: string, { kind }: Lack): string {
-  return `${subject} may lack ${LACK_TEXTS[kind]}; pass a function as onLack to accept that`;
+export function nameLack(lack: Lack): string {
+  return LACK_TEXTS[lack.kind] + ("position" in lack ? `, such as the one at position ${lack.position}` : "");
+}
+
+export function describeLack(subject: string, lack: Lack): string {
+  return `${subject} may lack ${nameLack(lack)}; pass a function as onLack to accept that`;
 }
 
 export function encodeQuery(query: Query): { items: Query } {

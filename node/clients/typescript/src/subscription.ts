@@ -42,8 +42,8 @@ export async function createSubscription(
   selector: Selector,
   options: SubscriptionOptions,
 ): Promise<{ created: boolean }> {
-  checkKeys("options", options, ["from", "onLack", "signal", ...SETTINGS]);
-  const { from = "start", onLack, signal, ...settings } = options;
+  checkKeys("options", options, ["from", "onLack", "onDoubt", "signal", ...SETTINGS]);
+  const { from = "start", onLack, onDoubt, signal, ...settings } = options;
   const kind = encodeSelector(selector);
   const time = (name: Time) => (settings[name] === undefined ? undefined : integer(name, settings[name], 1));
   const definition = {
@@ -55,10 +55,11 @@ export async function createSubscription(
     retryBackoffMsMin: time("retryBackoffMsMin"),
     retryBackoffMsMax: time("retryBackoffMsMax"),
   };
-  const { created, leftOut } = await ask(connection, v1.Subscriptions.method.create, { definition }, signal);
+  const { created, leftOut, doubt } = await ask(connection, v1.Subscriptions.method.create, { definition }, signal);
   // The subscription exists now, so the default must not fail the call.
   const subject = `the subscription ${name}`;
   lackReporter(subject, { onLack: onLack ?? ((lack) => warn(describeLack(subject, lack))) })(leftOut, encodeFrom(from));
+  if (doubt) onDoubt?.();
   return { created };
 }
 

@@ -97,7 +97,7 @@ test("resumed read keeps its end and limit", async (t) => {
     [0n, 1n, 8n],
   );
   const { startFrom, limit, consistency } = requests[1] ?? assert.fail();
-  assert.deepEqual([startFrom?.kind.value, limit, consistency?.kind.value, resumed], [5n, 4n, 8n, [false, true]]);
+  assert.deepEqual([startFrom?.kind.value, limit, consistency?.kind.value, resumed], [5n, 4n, 8n, ["", "9"]]);
 });
 
 test("backward read resumes at its first end", async (t) => {
@@ -206,10 +206,16 @@ test("removal throws unless the stream is new", async (t) => {
   }
 });
 
-test("query after a removal names the option", async (t) => {
-  const { store } = await scripted(t, readAll, [{ answers: [message("header", { removed: {} })] }]);
-  const decider = { initial: () => 0, evolve: () => 0, decide: () => [] };
-  await assert.rejects(store.decideByQuery([{ tags: ["t"] }], decider), /allowIncomplete: true/);
+test("removed and erased events have separate options", async (t) => {
+  const header = message("header", { removed: { position: 7n }, nextPosition: 9n });
+  const events = message("events", { events: [{ erased: true }], doubt: true });
+  const { store } = await scripted(t, readAll, [{ answers: [header, events] }]);
+  const decide = (options: object) =>
+    store.decideByQuery([{ tags: ["t"] }], { initial: () => 0, evolve: () => 0, decide: () => [], ...options });
+  await assert.rejects(decide({ allowErased: true }), /position 7.*allowRemoved: true/);
+  await assert.rejects(decide({ allowRemoved: true }), /allowErased: true/);
+  assert.equal((await decide({ allowIncomplete: true })).doubt, true);
+  await assert.rejects(decide({ allowIncomplete: true, refuseDoubt: true }), /may match/);
 });
 
 test("untilCaughtUp waits for a retry", async (t) => {
@@ -225,38 +231,6 @@ test("untilCaughtUp waits for a retry", async (t) => {
   const options = { untilCaughtUp: true, onError: () => undefined };
   await store.consume("c", (_, { attempt }) => assert.ok(attempts.push(attempt) > 1), options);
   assert.deepEqual(attempts, [1, 2]);
-});
-
-test("reopened follower checks its last event", async (t) => {
-  const [current, older] = [message("header", { fromVersion: 4n }), message("header", {})];
-  const last = (eventId: string) => message("events", { events: [{ eventId, streamId: "s", version: 4n }] });
-  for (const [header, answer, throws] of [
-    [current, last("a"), false],
-    [current, message("events", { overtaken: true }), false],
-    [current, last("b"), true],
-    [current, message("caughtUp", {}), true],
-    [older, last("b"), true],
-    [older, batch(5n), false],
-    [older, message("caughtUp", {}), false],
-  ] as const) {
-    const { store, requests } = await scripted(t, follow, [
-      { answers: [header, last("a")] },
-      { answers: [header, batch(5n)] },
-      { answers: [header, batch(), answer] },
-    ]);
-    const events = store.follow();
-    await events.next();
-    if (throws) await assert.rejects(events.next(), { name: "HistoryChangedError" });
-    else assert.equal((await events.next()).value?.version, 5n);
-    assert.deepEqual([requests[2]?.selector?.kind.value, requests[2]?.startFrom?.kind.value], ["s", 4n]);
-  }
-});
-
-test("future start holds after a reconnection", async (t) => {
-  const header = message("header", {});
-  const events = message("events", { events: [{ epochUs: 999n }, { version: 1n, epochUs: 1000n }] });
-  const { store } = await scripted(t, follow, [{ answers: [header] }, { answers: [header, events] }]);
-  assert.equal((await store.follow({ from: new Date(1) }).next()).value?.version, 1n);
 });
 
 test("failing follower warns once", async (t) => {

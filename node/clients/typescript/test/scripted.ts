@@ -28,12 +28,12 @@ export async function scripted<I extends DescMessage, O extends DescMessage>(
   scripts: NoInfer<Script<I, O>>[],
 ) {
   const requests: MessageShape<I>[] = [];
-  const resumed: boolean[] = [];
+  const resumed: string[] = [];
   const serve = (stream: Stream<I, O>) =>
     stream.once("data", (request: MessageShape<I>) => {
       const script = scripts[requests.length] ?? scripts.at(-1) ?? {};
       requests.push(request);
-      resumed.push(stream.metadata.get("reckon-resumed").length > 0);
+      resumed.push(stream.metadata.get("reckon-resumed").join());
       if (typeof script === "function") {
         script(stream);
         return;

@@ -3,11 +3,17 @@
 use maud::{Markup, Render, html};
 use reckon_api::v1;
 
-use super::{Tone, badge, counted, data, link, table, time};
+use super::{Tone, badge, counted, data, link, notice, table, time};
 use crate::limits;
 use crate::query::event_address;
 
-pub const REMOVED: &str = "Old events were removed from the store. Some of them may belong here.";
+/// Says that a list lacks removed events, or may lack them.
+pub fn missing(is_certain: bool, doubt: bool) -> Markup {
+    html! {
+        @if is_certain { (notice("Old events were removed from the store, and are missing here.")) }
+        @else if doubt { p.muted { "The store cannot tell whether removed events belong here." } }
+    }
+}
 
 /// Events of several streams, and further rows behind them.
 pub fn of_store(events: &[v1::Event], unfolds: bool, last_rows: impl Render) -> Markup {

@@ -18,7 +18,7 @@ pub fn render(answer: &v1::GraphResponse, current: &str) -> Markup {
         @if answer.truncated {
             (notice(format!("The graph has only the nearest {} events. Open one to see its neighbours.", answer.node_count)))
         }
-        @if answer.removed.is_some() { (notice(events::REMOVED)) }
+        (events::missing(answer.removed.is_some(), answer.doubt))
         section.card.graph aria-label="Causes and effects, from left to right" {
             ul {
                 @for id in graph.root_ids.iter().chain(in_cycles) {

@@ -68,7 +68,7 @@ pub async fn list_related(console: Console, query: Query) -> Result<Page, Failur
     let service =
         |node| CausationClient::new(node).max_decoding_message_size(limits::MESSAGE_BYTES_MAX);
     let (page_size, page_token) = (limits::PAGE_ROWS, query.text("page"));
-    let (title, found, token, removed) = if let Some(id) = query.get("cause") {
+    let (title, found, token, removed, doubt) = if let Some(id) = query.get("cause") {
         let request = v1::EffectsRequest {
             event_id: id.to_owned(),
             page_size,
@@ -77,7 +77,7 @@ pub async fn list_related(console: Console, query: Query) -> Result<Page, Failur
         };
         let send = |node, request| async move { service(node).effects(request).await };
         let page = ask_any(&console.client, request, send).await?;
-        (format!("Effects of {id}"), page.events, page.next_page_token, page.removed)
+        (format!("Effects of {id}"), page.events, page.next_page_token, page.removed, page.doubt)
     } else {
         let id = query.require("correlation")?;
         let request = v1::CorrelatedRequest {
@@ -88,11 +88,11 @@ pub async fn list_related(console: Console, query: Query) -> Result<Page, Failur
         };
         let send = |node, request| async move { service(node).correlated(request).await };
         let page = ask_any(&console.client, request, send).await?;
-        (format!("Correlation {id}"), page.events, page.next_page_token, page.removed)
+        (format!("Correlation {id}"), page.events, page.next_page_token, page.removed, page.doubt)
     };
     let body = html! {
         p.muted { "Oldest first, without system streams." }
-        @if removed.is_some() { (notice(events::REMOVED)) }
+        (events::missing(removed.is_some(), doubt))
         @if !found.is_empty() { (events::of_store(&found, false, "")) }
         @else if token.is_empty() { (empty("No events", "No further event names this id.")) }
         (pager(&query, "/related", &token))

@@ -95,7 +95,7 @@ fn form(query: &Query, further_fields: &Markup, action: &str) -> Markup {
 
 fn lacks(found: &Found) -> Markup {
     html! {
-        @if found.lacks_removed { (notice(events::REMOVED)) }
+        (events::missing(found.lacks_removed, found.doubt))
         (events::filter_failures(found.filter_failures))
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::point::Point;
-use crate::engine::{RemainingRemovals, RemovedEvents};
+use crate::engine::{FeatureLevel, RemainingRemovals, RemovedEvents, level_of_state};
 use crate::storage::{
     Amount, FixedFilter, MergePlan, ReadError, Reclaimed, Sealed, SealedLayer, Share, Store,
     StoreError,
@@ -64,7 +64,14 @@ impl Task {
         match &self.file {
             File::Records { name, positions, .. } => {
                 let removed = self.removed.in_file(positions)?;
-                store.reclaim_records(name, self.share, &|stored| removed.part_of(stored))
+                let level = store.checkpoint().and_then(|last| level_of_state(&last.state).ok());
+                let is_traced = level >= Some(FeatureLevel::HOLDS);
+                store.rewrite_records(
+                    name,
+                    self.share,
+                    &|stored| removed.part_of(stored),
+                    is_traced,
+                )
             }
             File::Run { name } => store.reclaim_run(name, self.share),
         }

@@ -76,6 +76,7 @@ mod tests {
                 })
                 .collect(),
             key_runs: Vec::new(),
+            traces: None,
             runs: runs
                 .iter()
                 .enumerate()

@@ -66,6 +66,7 @@ impl Engine {
     /// in the files of this member.
     pub fn replace_files_from_member(&mut self, sealed: Arc<Sealed>) {
         self.removals = Arc::new(self.removals.with_other_files(sealed_end(&sealed)));
+        self.survey = Arc::default();
         self.replace_files(sealed);
     }
 
@@ -118,6 +119,7 @@ impl CheckpointState {
         Ok(Engine {
             active: Overlay::starting_at(state.next_position),
             removals: Arc::new(Removals::unread(state.next_position)),
+            removals_end: state.next_position,
             layers: Layers::sealed(sealed),
             state,
             ..Engine::default()

@@ -12,6 +12,7 @@ use super::error::ReadError;
 use super::head::Head;
 use super::snapshots::SnapshotList;
 use crate::event::StoredRecord;
+use crate::storage::keys;
 
 /// An index over the first positions of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -28,6 +29,20 @@ pub enum Posting<'a> {
     Created,
     /// Records of the streams in this category. Only a layer that [has categories](Layer::has_categories) finds them.
     Category(&'a str),
+}
+
+impl<'a> Posting<'a> {
+    /// The kind and the text of its keys in a run; `None` if they have no text.
+    pub(super) const fn in_run(self) -> Option<(keys::Posting, &'a str)> {
+        Some(match self {
+            Self::Type(name) => (keys::Posting::Type, name),
+            Self::Tag(tag) => (keys::Posting::Tag, tag),
+            Self::Causation(id) => (keys::Posting::Causation, id),
+            Self::Correlation(id) => (keys::Posting::Correlation, id),
+            Self::Category(name) => (keys::Posting::Category, name),
+            Self::Created => return None,
+        })
+    }
 }
 
 /// The location of an event.

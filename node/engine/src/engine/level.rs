@@ -51,7 +51,8 @@ impl FeatureLevel {
     /// replicas in the membership, the trace context in records, categories and tallies in runs, and the metadata streams
     /// of the KurrentDB protocol.
     pub const SEALED_KEYS: Self = Self(7);
-    /// Adds holds of removed events: in heads, runs and the small state, and the command that releases them.
+    /// Adds holds of removed events: in heads, runs and the small state, and the command that releases them. Also adds
+    /// the traces of reclaimed events.
     pub const HOLDS: Self = Self(8);
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::HOLDS;

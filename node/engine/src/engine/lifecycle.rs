@@ -95,7 +95,7 @@ impl Engine {
                 let gone = before_version - head.first_version;
                 head.first_version = before_version;
                 self.state.count_removed(stream_id, gone, false);
-                self.hold(stream_id, &mut head, gone, true);
+                self.hide(stream_id, &mut head, gone, true);
                 let removed =
                     self.write_stream_notice(StreamChange::Truncated, stream_id, head, notices);
                 return Ok(Outcome::Truncated(removed));
@@ -133,7 +133,7 @@ impl Engine {
         head.status = status;
         head.first_version = head.next_version;
         head.first_epoch_us = 0;
-        self.hold(stream_id, &mut head, events, true);
+        self.hide(stream_id, &mut head, events, true);
         let change = match status {
             StreamStatus::Tombstoned => StreamChange::Tombstoned,
             StreamStatus::Deleted | StreamStatus::Live => StreamChange::Deleted,
@@ -144,6 +144,23 @@ impl Engine {
             self.delete_snapshots_of_stream(stream_id, &snapshots, next_version);
         }
         Ok(removed)
+    }
+
+    /// Registers the events that a removal has just taken from a head. For the arguments, see [`Self::hold`].
+    pub(super) fn hide(
+        &mut self,
+        stream_id: &str,
+        head: &mut Head,
+        events: u64,
+        may_be_needed: bool,
+    ) {
+        if head.next_version > 0 {
+            let notice = self.state.next_position;
+            self.removals.add(stream_id);
+            self.removals_end = notice + 1;
+            self.active.add_removal(notice, stream_id, head.first_version - events);
+        }
+        self.hold(stream_id, head, events, may_be_needed);
     }
 
     /// Stores the stream's new head and writes the notice of the removal. Cannot fail. `notices` is the head of the
@@ -159,9 +176,6 @@ impl Engine {
         head.noticed_at = Some(position);
         let record = notice_record(change, stream_id, &head, position);
         self.active.set_head(stream_id, head);
-        if head.next_version > 0 {
-            self.removals.add(stream_id);
-        }
         // The changed stream may be the stream of notices itself.
         let notices = self.active.head_here(NOTICES_STREAM).copied().or(notices);
         self.active.add_record_bytes(record.bytes().len());

@@ -83,9 +83,9 @@ pub use page::{Direction, Page, RecordedEvent, StreamPage, StreamSummary};
 pub use prefetch::prefetch;
 pub use query::{AppendCondition, Query, QueryItem};
 pub use reader::{
-    AllRead, ConditionScan, Counted, Found, Listing, NoticePage, NoticeScope, Recent, RecentStream,
-    Referrers, Snapshot, SnapshotInfo, SnapshotPage, StateReader, StreamRead, StreamState, Tallied,
-    Totals,
+    AllRead, ConditionScan, Counted, Found, Listing, LossWatch, Missing, NoticePage, NoticeScope,
+    Recent, RecentStream, Referrers, Snapshot, SnapshotInfo, SnapshotPage, StateReader, StreamRead,
+    StreamState, Tallied, Totals,
 };
 pub use refusal::Refusal;
 use removals::Removals;
@@ -93,8 +93,10 @@ pub use removals::{RemainingRemovals, Removal, UnreadRemovals};
 pub use removed_events::{RemovedEvents, RemovedInFile};
 pub use scavenging::{CutOutcome, Scavenge, ScavengeNotice, StreamCut};
 pub use sealing::Sealing;
-pub use select::{Select, SelectError};
+pub use select::{HasKey, Select, SelectError};
+pub(crate) use select::{all_of, any_of};
 use small_state::SmallState;
+pub(crate) use small_state::level_of_state;
 pub use small_state::{CorruptState, StateSummary, restored_state, with_restore_time};
 pub use snapshots::{
     DeletedSnapshots, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotChange, SnapshotCommand,
@@ -117,6 +119,9 @@ pub struct Engine {
     active: Overlay,
     layers: Layers,
     removals: Arc<Removals>,
+    /// The notices of all removals are below this position. Like the survey, it is not part of the replicated state.
+    removals_end: u64,
+    survey: Arc<reader::Survey>,
     state: SmallState,
     /// Whether a command was applied since the last seal, also if it was refused. The log after a seal can be purged
     /// only once there is a newer seal.
@@ -138,6 +143,8 @@ impl Default for Engine {
             active: Overlay::default(),
             layers: Layers::default(),
             removals: Arc::default(),
+            removals_end: 0,
+            survey: Arc::default(),
             state: SmallState::default(),
             changed: false,
             sealings: VecDeque::new(),

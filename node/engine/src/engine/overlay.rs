@@ -57,6 +57,8 @@ pub struct Overlay {
     /// The sizes of the snapshots that were removed, by the position of their first record. The records may be in older
     /// layers.
     removed_snapshots: BTreeMap<u64, u64>,
+    /// The notice, the stream and the first removed version of each removal, in ascending order.
+    removals: Vec<(u64, Box<str>, u64)>,
     /// The holds that began in this overlay, and have not ended in it.
     holds: BTreeSet<HoldId>,
     /// The streams of which held events were released.

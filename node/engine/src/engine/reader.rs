@@ -14,6 +14,7 @@ mod condition;
 mod decryption;
 mod gather;
 mod listing;
+mod losses;
 mod notices;
 mod recent;
 mod removed;
@@ -47,6 +48,8 @@ pub use causation::Referrers;
 pub use condition::ConditionScan;
 pub(super) use decryption::WatchedKey;
 pub use listing::Listing;
+pub(super) use losses::Survey;
+pub use losses::{LossWatch, Missing};
 pub use notices::{NoticePage, NoticeScope};
 pub use recent::{Recent, RecentStream};
 use sight::Sight;
@@ -63,6 +66,7 @@ pub struct StateReader {
     /// Whether reads decrypt events.
     decrypts: bool,
     sight: Sight,
+    watch: Option<Arc<LossWatch>>,
 }
 
 /// The state of a stream's name.
@@ -114,7 +118,7 @@ struct View {
 impl StateReader {
     /// Reads this engine, also after its state was replaced. Encrypted events need [`Self::with_keyring`].
     pub const fn new(engine: SharedEngine) -> Self {
-        Self { engine, keyring: None, decrypts: true, sight: Sight::None }
+        Self { engine, keyring: None, decrypts: true, sight: Sight::None, watch: None }
     }
 
     /// The position of the next event. Every event below it can be read.
@@ -194,7 +198,10 @@ impl StateReader {
 
     /// The event with this id; `None` if there is none or it was removed.
     pub fn event(&self, event_id: Uuid) -> Result<Option<RecordedEvent>, ReadError> {
-        self.stored_event(event_id)?.map(|event| self.decrypt(event)).transpose()
+        match self.stored_event(event_id)? {
+            Some(event) => self.decrypt(event).map(Some),
+            None => self.find_removed_id(event_id.as_bytes()).map(|()| None),
+        }
     }
 
     /// Like [`Self::event`], but an event of another stream stays encrypted, so its key cannot fail the look-up.

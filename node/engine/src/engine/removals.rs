@@ -1,7 +1,7 @@
 //! Removals: the streams whose removed events may still be in the files. Reads of the whole store skip these events.
 //!
 //! The head of a stream alone determines which of its events are removed. To look it up for every record would take
-//! long, so this list excludes most streams that have no removed events. It is a filter of fixed size: with millions of
+//! long, so this list excludes most streams that have no removed events. It is a filter of bounded size: beyond 12 million
 //! removals it excludes fewer streams, and reads look up more heads. Until the removals in the files are read, it
 //! excludes none, so a node starts without reading them.
 //!
@@ -225,7 +225,7 @@ pub(super) fn visit_removals(
 }
 
 /// Decodes a removal of a run, or returns an error that names the run as damaged.
-pub(super) fn decode_removal(run: &RunReader, value: &[u8]) -> Result<Removal, ReadError> {
+fn decode_removal(run: &RunReader, value: &[u8]) -> Result<Removal, ReadError> {
     Removal::decode(value).map_err(|_malformed| invalid_entry(run, "removal"))
 }
 

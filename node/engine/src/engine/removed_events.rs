@@ -8,10 +8,11 @@ use std::collections::HashMap;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use super::head::Head;
-use super::removals::{Removal, decode_removal, invalid_entry, visit_removals};
+use super::head::{Head, StreamStatus};
+use super::removals::{Removal, invalid_entry, visit_removals};
+use super::snapshots::SnapshotList;
 use super::snapshots::removed::{has_removed_snapshots, is_indexed, visit_removed_snapshots};
-use crate::event::StoredRecord;
+use crate::event::{Malformed, StoredRecord};
 use crate::storage::{
     Amount, FixedFilter, ReadError, RemovedPart, RunReader, Sealed, SealedLayer, keys,
 };
@@ -27,7 +28,7 @@ pub struct RemovedEvents {
 #[derive(Debug)]
 pub struct RemovedInFile<'a> {
     removed: &'a RemovedEvents,
-    first_versions: RefCell<HashMap<String, u64>>,
+    parts: RefCell<HashMap<String, RemovedPart>>,
     /// The sizes of the removed snapshots, by the position of their first record.
     snapshots: HashMap<u64, u64>,
 }
@@ -62,21 +63,40 @@ impl RemovedEvents {
                 Ok(())
             })?;
         }
-        Ok(RemovedInFile { removed: self, first_versions: RefCell::default(), snapshots })
+        Ok(RemovedInFile { removed: self, parts: RefCell::default(), snapshots })
     }
 
-    /// The first version of a stream that was not removed.
-    fn first_version(&self, stream_id: &str) -> Result<u64, ReadError> {
-        Ok(self.newest(stream_id)?.map_or(0, |removal| removal.first_version))
+    /// What is removed of a stream. The run with a deletion also has the head and the snapshots after it.
+    fn part_of_stream(&self, stream_id: &str) -> Result<RemovedPart, ReadError> {
+        let Some(removal) = self.newest(stream_id)? else { return Ok(RemovedPart::default()) };
+        let head = self.find(&keys::head(stream_id), "stream head", Head::decode)?;
+        let life_start = if let Some(head) = head.filter(|head| head.status != StreamStatus::Live) {
+            head.first_version
+        } else {
+            let snapshots =
+                self.find(&keys::snapshots(stream_id), "snapshots", SnapshotList::decode)?;
+            snapshots.map_or(0, |snapshots| snapshots.first_version())
+        };
+        let removed_at = removal.before_position;
+        Ok(RemovedPart { life_start, removed_at, ..RemovedPart::before(removal.first_version) })
     }
 
     fn newest(&self, stream_id: &str) -> Result<Option<Removal>, ReadError> {
-        let key = keys::removed(stream_id);
+        self.find(&keys::removed(stream_id), "removal", Removal::decode)
+    }
+
+    /// The newest value of a key.
+    fn find<T>(
+        &self,
+        key: &[u8],
+        what: &str,
+        decode: fn(&[u8]) -> Result<T, Malformed>,
+    ) -> Result<Option<T>, ReadError> {
         for run in &self.runs {
-            if run.may_contain(keys::filter_key(&key))?
-                && let Some(value) = run.get(&key)?
+            if run.may_contain(keys::filter_key(key))?
+                && let Some(value) = run.get(key)?
             {
-                return decode_removal(run, &value).map(Some);
+                return decode(&value).map(Some).map_err(|_malformed| invalid_entry(run, what));
             }
         }
         Ok(None)
@@ -138,20 +158,19 @@ impl RemovedInFile<'_> {
             return Ok(self.part_of_snapshot(stored.first_position));
         }
         let stream_id = stored.record.stream_id();
-        let known = self.first_versions.borrow().get(stream_id).copied();
-        if let Some(first_version) = known {
-            return Ok(RemovedPart::before(first_version));
+        if let Some(part) = self.parts.borrow().get(stream_id) {
+            return Ok(*part);
         }
-        let first_version = self.removed.first_version(stream_id)?;
-        self.first_versions.borrow_mut().insert(stream_id.to_owned(), first_version);
-        Ok(RemovedPart::before(first_version))
+        let part = self.removed.part_of_stream(stream_id)?;
+        self.parts.borrow_mut().insert(stream_id.to_owned(), part);
+        Ok(part)
     }
 
     /// The version of a snapshot's record is its position, and the data follow the description.
     fn part_of_snapshot(&self, position: u64) -> RemovedPart {
         let size_at = |position: u64| self.snapshots.get(&position).copied();
         if let Some(snapshot_bytes) = size_at(position) {
-            RemovedPart { first_version: u64::MAX, snapshot_bytes }
+            RemovedPart { snapshot_bytes, ..RemovedPart::before(u64::MAX) }
         } else if position.checked_sub(1).and_then(size_at).is_some() {
             RemovedPart::before(u64::MAX)
         } else {
@@ -168,7 +187,7 @@ fn file_at(layer: &SealedLayer, position: u64) -> Option<usize> {
 
 /// Visits the records of a stream that have versions below `first_version`: their positions, and how many such versions
 /// they have.
-pub(super) fn visit_removed_records(
+fn visit_removed_records(
     layer: &SealedLayer,
     stream_id: &str,
     first_version: u64,

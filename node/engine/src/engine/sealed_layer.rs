@@ -209,14 +209,9 @@ impl SealedLayer {
 }
 
 fn posting_key(posting: Posting<'_>, position: u64) -> Vec<u8> {
-    match posting {
-        Posting::Type(name) => keys::posting(keys::Posting::Type, name, position),
-        Posting::Tag(tag) => keys::posting(keys::Posting::Tag, tag, position),
-        Posting::Causation(id) => keys::posting(keys::Posting::Causation, id, position),
-        Posting::Correlation(id) => keys::posting(keys::Posting::Correlation, id, position),
-        Posting::Created => keys::created(position),
-        Posting::Category(name) => keys::posting(keys::Posting::Category, name, position),
-    }
+    posting
+        .in_run()
+        .map_or_else(|| keys::created(position), |(kind, text)| keys::posting(kind, text, position))
 }
 
 /// Whether two keys are equal except for the number at their end.

@@ -4,8 +4,12 @@ use std::fmt::Debug;
 
 use memchr::memmem::Finder;
 
+use super::layer::Posting;
 use super::page::RecordedEvent;
 use super::query::QueryItem;
+
+/// Whether a removed event had a type, a tag or an id; `None`: unknown.
+pub type HasKey<'a> = dyn Fn(Posting<'_>) -> Option<bool> + 'a;
 
 /// Selects events. The filters of reads implement it.
 pub trait Select: Debug + Send + Sync {
@@ -34,6 +38,12 @@ pub trait Select: Debug + Send + Sync {
         false
     }
 
+    /// Whether a removed event would be selected, by its stream, if that is known, and its keys. `None`: these do not
+    /// decide it.
+    fn selects_by_keys(&self, _stream_id: Option<&str>, _has_key: &HasKey<'_>) -> Option<bool> {
+        None
+    }
+
     /// Whether the event is selected. It is called for every candidate, because the indexes refer to records, not
     /// events, and may return too many.
     fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError>;
@@ -47,4 +57,22 @@ pub enum SelectError {
         "the expression needs more than {steps_max} steps on the event at position {position}; use fewer or smaller loops"
     )]
     TooCostly { position: u64, steps_max: u64 },
+}
+
+/// Whether any of the values is true. `None` stands for an unknown value.
+pub(crate) fn any_of(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
+    let mut any = Some(false);
+    for value in values {
+        match value {
+            Some(true) => return value,
+            Some(false) => {}
+            None => any = None,
+        }
+    }
+    any
+}
+
+/// Whether all values are true. `None` stands for an unknown value.
+pub(crate) fn all_of(values: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
+    any_of(values.into_iter().map(|value| Some(!value?))).map(|any_is_false| !any_is_false)
 }

@@ -102,6 +102,22 @@ pub struct StateSummary {
     pub streams: u64,
 }
 
+/// The feature level in the state of a checkpoint. Does not decode the rest.
+pub(crate) fn level_of_state(state: &[u8]) -> Result<FeatureLevel, CorruptState> {
+    Ok(read_level(&mut Reader::new(state))?.1)
+}
+
+/// Reads the format version and the feature level.
+fn read_level(reader: &mut Reader<'_>) -> Result<(u8, FeatureLevel), CorruptState> {
+    let version = reader.u8()?;
+    let level = match version {
+        STATE_FORMAT_VERSION | STATE_FORMAT_VERSION_SUBSCRIPTIONS => FeatureLevel::FIRST,
+        STATE_FORMAT_VERSION_LEVEL => FeatureLevel::from_number(reader.varint_u32()?),
+        unknown => return Err(CorruptState::UnknownVersion(unknown)),
+    };
+    Ok((version, level))
+}
+
 impl StateSummary {
     /// Decodes the summary from the state of a checkpoint.
     pub fn of(state: &[u8]) -> Result<Self, CorruptState> {
@@ -253,12 +269,7 @@ impl SmallState {
     /// Decodes a state from exactly its bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, CorruptState> {
         let mut reader = Reader::new(bytes);
-        let version = reader.u8()?;
-        let level = match version {
-            STATE_FORMAT_VERSION | STATE_FORMAT_VERSION_SUBSCRIPTIONS => FeatureLevel::FIRST,
-            STATE_FORMAT_VERSION_LEVEL => FeatureLevel::from_number(reader.varint_u32()?),
-            unknown => return Err(CorruptState::UnknownVersion(unknown)),
-        };
+        let (version, level) = read_level(&mut reader)?;
         if level > FeatureLevel::NEWEST {
             return Err(CorruptState::UnknownLevel { level, known: FeatureLevel::NEWEST });
         }

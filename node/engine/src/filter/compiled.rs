@@ -10,7 +10,7 @@ use super::error::{FilterError, Limit};
 use super::expression::{EventValues, OverBudget};
 use super::failures::Failures;
 use super::term::{Condition, Term};
-use crate::engine::{QueryItem, RecordedEvent, Select, SelectError};
+use crate::engine::{HasKey, QueryItem, RecordedEvent, Select, SelectError, all_of};
 use crate::limits;
 
 const TERMS: Limit = Limit { name: "filter_terms_max", maximum: limits::FILTER_TERMS_MAX };
@@ -135,6 +135,10 @@ impl Select for Filter {
             || self.json_needle.as_ref().is_some_and(lacks)
                 && memchr(b'\\', event).is_none()
                 && UTF16_COLON.find(event).is_none()
+    }
+
+    fn selects_by_keys(&self, stream_id: Option<&str>, has_key: &HasKey<'_>) -> Option<bool> {
+        all_of(self.terms.iter().map(|term| term.holds_by_keys(stream_id, has_key)))
     }
 
     fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {

@@ -18,7 +18,7 @@ use reckon_api::v1::selector::Kind;
 pub use error::SelectorError;
 pub use kind::SelectorKind;
 
-use crate::engine::{QueryItem, RecordedEvent, Select, SelectError};
+use crate::engine::{HasKey, QueryItem, RecordedEvent, Select, SelectError, all_of};
 use crate::event::is_system_stream;
 use crate::filter::{Filter, FilterError, Limit, Term, check_constants, check_name};
 use crate::limits;
@@ -188,6 +188,11 @@ impl Select for Selector {
 
     fn rules_out(&self, event: &[u8]) -> bool {
         self.filter.rules_out(event)
+    }
+
+    fn selects_by_keys(&self, stream_id: Option<&str>, has_key: &HasKey<'_>) -> Option<bool> {
+        let is_included = self.stream().map_or(Some(true), |own| Some(own == stream_id?));
+        all_of([is_included, self.filter.selects_by_keys(stream_id, has_key)])
     }
 
     fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {

@@ -12,7 +12,7 @@ use super::pattern::Pattern;
 use super::payload::{Payload, Selectivity};
 use super::query;
 use super::stream_names::{check_affix, compile_pattern, compile_regex};
-use crate::engine::QueryItem;
+use crate::engine::{HasKey, Posting, QueryItem, all_of, any_of};
 use crate::event::EventView;
 
 /// A condition on events, which may be negated.
@@ -106,6 +106,28 @@ impl Term {
         values: &EventValues<'_>,
     ) -> Result<bool, OverBudget> {
         Ok(self.condition.holds(stream_id, view, values)? != self.negate)
+    }
+
+    /// See [`crate::engine::Select::selects_by_keys`].
+    pub fn holds_by_keys(&self, stream_id: Option<&str>, has_key: &HasKey<'_>) -> Option<bool> {
+        let has_tag = |tag: &String| has_key(Posting::Tag(tag));
+        let has_type = |types: &[String]| {
+            any_of(
+                types.iter().map(|it| has_key(Posting::Type(it))).chain([Some(types.is_empty())]),
+            )
+        };
+        let holds = match &self.condition {
+            Condition::Types(types) => has_type(types),
+            Condition::AnyTag(tags) => any_of(tags.iter().map(has_tag)),
+            Condition::AllTags(tags) => all_of(tags.iter().map(has_tag)),
+            Condition::Query(items) => any_of(
+                items
+                    .iter()
+                    .map(|it| all_of(it.tags.iter().map(has_tag).chain([has_type(&it.types)]))),
+            ),
+            other => other.holds_for_stream(stream_id?),
+        };
+        Some(holds? != self.negate)
     }
 }
 

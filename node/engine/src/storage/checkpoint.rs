@@ -11,12 +11,15 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::{Deserialize, Serialize};
 
 use super::names;
+use super::traces::Traces;
 use crate::event::Malformed;
 use crate::event::codec::{Reader, put_prefixed, put_varint};
 
 const FORMAT_VERSION: u8 = 1;
 /// The same format, followed by the key runs.
 const FORMAT_VERSION_KEY_RUNS: u8 = 2;
+/// That format, followed by the traces.
+const FORMAT_VERSION_TRACES: u8 = 3;
 /// Bytes of the checksum at the end of an encoded checkpoint.
 const CHECKSUM_BYTES: usize = 4;
 /// Approximate size of one file's entry in an encoded checkpoint.
@@ -92,13 +95,15 @@ pub struct Checkpoint {
     pub runs: Vec<RunMeta>,
     /// The runs with the encryption keys, oldest first. Backups do not contain them.
     pub key_runs: Vec<FileMeta>,
+    /// `None` until the first reclaim from feature level 8 on.
+    pub traces: Option<Traces>,
 }
 
 /// Why bytes cannot be decoded as a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CorruptCheckpoint {
     #[error(
-        "the checkpoint has format version {0}, this build supports versions up to {FORMAT_VERSION_KEY_RUNS}"
+        "the checkpoint has format version {0}, this build supports versions up to {FORMAT_VERSION_TRACES}"
     )]
     UnknownVersion(u8),
     #[error("the checkpoint does not match its checksum")]
@@ -115,7 +120,16 @@ impl Checkpoint {
     /// All sealed files of the state.
     pub fn files(&self) -> impl Iterator<Item = &FileMeta> {
         let records = self.records.iter().map(|records| &records.file);
-        records.chain(self.runs.iter().map(|run| &run.file)).chain(&self.key_runs)
+        records.chain(self.all_runs())
+    }
+
+    /// The runs of all kinds.
+    pub(super) fn all_runs(&self) -> impl Iterator<Item = &FileMeta> {
+        self.runs.iter().map(|run| &run.file).chain(&self.key_runs).chain(self.trace_runs())
+    }
+
+    pub(super) fn trace_runs(&self) -> &[FileMeta] {
+        self.traces.as_ref().map_or(&[], |traces| &traces.runs)
     }
 
     /// The total size of all files.
@@ -147,7 +161,12 @@ impl Checkpoint {
         let start = buf.len();
         let texts = self.membership.len() + self.state.len() + self.local_state.len();
         buf.reserve(texts + FILE_BYTES * (self.files().count() + 1));
-        buf.push(if self.key_runs.is_empty() { FORMAT_VERSION } else { FORMAT_VERSION_KEY_RUNS });
+        let version = match (&self.traces, self.key_runs.len()) {
+            (None, 0) => FORMAT_VERSION,
+            (None, _) => FORMAT_VERSION_KEY_RUNS,
+            (Some(_), _) => FORMAT_VERSION_TRACES,
+        };
+        buf.push(version);
         for number in [self.seal, self.end_position, self.applied.term, self.applied.index] {
             put_varint(buf, number);
         }
@@ -170,11 +189,12 @@ impl Checkpoint {
             put_varint(buf, *run.seals.end());
             put_range(buf, &run.positions);
         }
-        if !self.key_runs.is_empty() {
-            put_varint(buf, self.key_runs.len() as u64);
-            for file in &self.key_runs {
-                put_file(buf, file);
-            }
+        if version >= FORMAT_VERSION_KEY_RUNS {
+            put_runs(buf, &self.key_runs);
+        }
+        if let Some(traces) = &self.traces {
+            put_runs(buf, &traces.runs);
+            put_range(buf, &traces.untraced);
         }
         let crc = crc32c::crc32c(&buf[start..]);
         buf.put_u32_le(crc);
@@ -189,9 +209,8 @@ impl Checkpoint {
             return Err(CorruptCheckpoint::Checksum);
         }
         let mut reader = Reader::new(body);
-        let has_key_runs = match reader.u8()? {
-            FORMAT_VERSION => false,
-            FORMAT_VERSION_KEY_RUNS => true,
+        let version = match reader.u8()? {
+            known @ FORMAT_VERSION..=FORMAT_VERSION_TRACES => known,
             unknown => return Err(CorruptCheckpoint::UnknownVersion(unknown)),
         };
         let (seal, end_position) = (reader.varint()?, reader.varint()?);
@@ -217,9 +236,14 @@ impl Checkpoint {
                 positions: reader.varint()?..reader.varint()?,
             });
         }
-        let mut key_runs = Vec::new();
-        for _ in 0..if has_key_runs { reader.varint()? } else { 0 } {
-            key_runs.push(read_file(&mut reader, names::RUNS_FOLDER)?);
+        let key_runs =
+            if version >= FORMAT_VERSION_KEY_RUNS { read_runs(&mut reader)? } else { Vec::new() };
+        let mut traces = None;
+        if version >= FORMAT_VERSION_TRACES {
+            traces = Some(Traces {
+                runs: read_runs(&mut reader)?,
+                untraced: reader.varint()?..reader.varint()?,
+            });
         }
         reader.finish()?;
         let checkpoint = Self {
@@ -233,6 +257,7 @@ impl Checkpoint {
             records,
             runs,
             key_runs,
+            traces,
         };
         if checkpoint.is_in_order() { Ok(checkpoint) } else { Err(CorruptCheckpoint::OutOfOrder) }
     }
@@ -271,6 +296,17 @@ fn put_file(buf: &mut Vec<u8>, file: &FileMeta) {
     put_prefixed(buf, file.name.as_bytes());
     put_varint(buf, file.bytes);
     buf.put_slice(&file.digest);
+}
+
+fn put_runs(buf: &mut Vec<u8>, runs: &[FileMeta]) {
+    put_varint(buf, runs.len() as u64);
+    for file in runs {
+        put_file(buf, file);
+    }
+}
+
+fn read_runs(reader: &mut Reader<'_>) -> Result<Vec<FileMeta>, CorruptCheckpoint> {
+    (0..reader.varint()?).map(|_| read_file(reader, names::RUNS_FOLDER)).collect()
 }
 
 fn put_range(buf: &mut Vec<u8>, range: &Range<u64>) {

@@ -38,39 +38,46 @@ pub(super) struct FilterPage {
     pub bits: Vec<u8>,
 }
 
-/// The size of a [`FixedFilter`]. It suffices for 600,000 keys at the usual number of bits.
-const FIXED_BYTES: usize = 1 << 20;
+/// The sizes of the parts of a [`FixedFilter`]. They suffice for 12 million keys at the usual number of bits.
+const FIXED_PART_BYTES: [usize; 3] = [1 << 20, 4 << 20, 16 << 20];
 
-/// A filter in memory, to which keys are added in any order. Its size is fixed: the more keys it has, the fewer absent
-/// keys it excludes.
+/// A filter in memory, to which keys are added in any order. It grows up to a fixed size. Beyond that, the more keys it
+/// has, the fewer absent keys it excludes.
 #[derive(Debug, Default)]
 pub struct FixedFilter {
-    /// Empty until the first key is added.
-    words: Vec<u32>,
+    parts: Vec<Vec<[u32; WORDS]>>,
+    /// The number of further keys for which the last part suffices.
+    room: usize,
 }
 
 impl FixedFilter {
     /// Adds a key.
     pub fn insert(&mut self, key: &[u8]) {
-        if self.words.is_empty() {
-            self.words.resize(FIXED_BYTES / size_of::<u32>(), 0);
+        if self.may_contain(key) {
+            return;
         }
-        let hash = XxHash3_64::oneshot(key);
-        let start = block_of(hash, self.words.len() / WORDS) * WORDS;
-        for (word, mask) in self.words[start..start + WORDS].iter_mut().zip(word_masks(hash)) {
+        if self.room == 0
+            && let Some(bytes) = FIXED_PART_BYTES.get(self.parts.len())
+        {
+            self.parts.push(vec![[0; WORDS]; bytes / BLOCK_BYTES]);
+            self.room = bytes * 8 / BITS_PER_KEY;
+        }
+        self.room = self.room.saturating_sub(1);
+        let (hash, part) =
+            (XxHash3_64::oneshot(key), self.parts.last_mut().expect("a part was added"));
+        let block = block_of(hash, part.len());
+        for (word, mask) in part[block].iter_mut().zip(word_masks(hash)) {
             *word |= mask;
         }
     }
 
     /// Whether the filter may contain a key. `false` is certain.
     pub fn may_contain(&self, key: &[u8]) -> bool {
-        if self.words.is_empty() {
-            return false;
-        }
-        let hash = XxHash3_64::oneshot(key);
-        let start = block_of(hash, self.words.len() / WORDS) * WORDS;
-        let words = &self.words[start..start + WORDS];
-        words.iter().zip(word_masks(hash)).all(|(word, mask)| word & mask != 0)
+        self.parts.iter().any(|part| {
+            let hash = XxHash3_64::oneshot(key);
+            let words = part[block_of(hash, part.len())];
+            words.iter().zip(word_masks(hash)).all(|(word, mask)| word & mask != 0)
+        })
     }
 }
 
@@ -191,7 +198,10 @@ mod tests {
         let mut filter = FixedFilter::default();
         assert!(!filter.may_contain(b"stream-1"));
         let keys = |from: u32| (from..from + 10_000).map(|number| format!("stream-{number}"));
+        keys(0).take(100).for_each(|key| filter.insert(key.as_bytes()));
+        filter.room = 0;
         keys(0).for_each(|key| filter.insert(key.as_bytes()));
+        assert_eq!(filter.parts.len(), 2);
         assert!(keys(0).all(|key| filter.may_contain(key.as_bytes())));
         let mistaken = keys(10_000).filter(|key| filter.may_contain(key.as_bytes())).count();
         assert!(mistaken < 100, "{mistaken} of 10,000 absent keys are not excluded");

@@ -34,6 +34,8 @@
 
 use bytes::BufMut as _;
 
+use super::traces;
+use crate::event::EventView;
 use crate::event::codec::{Reader, put_varint};
 
 const HEAD: u8 = b'H';
@@ -164,6 +166,21 @@ pub fn posting(kind: Posting, value: &str, position: u64) -> Vec<u8> {
     with_number(text_key(kind as u8, value), position)
 }
 
+/// The postings that an event gives to its record.
+pub(super) fn postings_of<'a>(
+    event: &'a EventView<'_>,
+) -> impl Iterator<Item = (Posting, &'a str)> {
+    let tags = event.tags.iter().map(|tag| (Posting::Tag, tag));
+    tags.chain([(Posting::Type, event.event_type)])
+        .chain(event.causation_id.map(|id| (Posting::Causation, id)))
+        .chain(event.correlation_id.map(|id| (Posting::Correlation, id)))
+}
+
+/// Whether a key is that of such a posting.
+pub(super) const fn is_of_event(key: &[u8]) -> bool {
+    matches!(key, [TYPE | TAG | CAUSATION | CORRELATION, ..])
+}
+
 /// The key of an event's id.
 pub fn event_id(id: &[u8; 16]) -> [u8; 17] {
     let mut key = [EVENT_ID; 17];
@@ -214,8 +231,9 @@ pub fn filter_key(key: &[u8]) -> &[u8] {
         None | Some(&(HEAD | EVENT_ID | REMOVED | SNAPSHOTS | KEY_OF_ID | KEY | KEY_OF_NAME)) => {
             key
         }
-        // Holds are only listed.
-        Some(&HOLD) => &key[..1],
+        // No look-up of these asks the filter.
+        Some(&(HOLD | traces::ALL | traces::LIFE | traces::OF_STREAM)) => &key[..1],
+        Some(&traces::OF_KEY) => key.get(..traces::KEY_PREFIX_BYTES).unwrap_or(key),
         Some(_) => &key[..key.len().saturating_sub(NUMBER_BYTES)],
     }
 }

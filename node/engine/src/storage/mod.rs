@@ -31,6 +31,7 @@ mod store;
 mod table;
 #[cfg(test)]
 mod tests;
+pub mod traces;
 pub mod volume;
 mod waiting;
 

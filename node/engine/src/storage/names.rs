@@ -36,6 +36,11 @@ pub(super) fn key_run_prefix(origin: &str) -> String {
     format!("{RUNS_FOLDER}/keys-{origin}")
 }
 
+/// The prefix of a trace run's name.
+pub(super) fn trace_run_prefix() -> String {
+    format!("{RUNS_FOLDER}/traces")
+}
+
 /// The name of a file while it is written.
 pub(super) fn unfinished_name(prefix: &str) -> String {
     format!("{prefix}{UNFINISHED}")

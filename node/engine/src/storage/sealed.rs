@@ -1,7 +1,7 @@
 //! An immutable view of the sealed files for readers.
 
 use std::ops::{ControlFlow, Range};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::error::ReadError;
 use super::records::RecordsReader;
@@ -40,12 +40,37 @@ pub struct Sealed {
     pub key_runs: Vec<Arc<RunReader>>,
     /// The number of the last seal in these files.
     pub seal: u64,
+    /// The runs with the traces of reclaimed events.
+    pub trace_runs: Vec<Arc<RunReader>>,
+    /// `None`: no reclaim has left traces yet.
+    pub(super) untraced: Option<Range<u64>>,
+    reclaimed: OnceLock<Range<u64>>,
 }
 
 impl Sealed {
-    /// All runs, including key runs.
+    /// Contains all events that were reclaimed without a trace. A file that cannot be read may lack events.
+    pub fn untraced(&self) -> Range<u64> {
+        if let Some(known) = self.untraced.as_ref().or(self.reclaimed.get()) {
+            return known.clone();
+        }
+        let (mut untraced, mut whole_end, mut is_certain) = (0..0, 0, true);
+        for SealedRecords { positions, reader, .. } in self.layers.iter().flat_map(|it| &it.records)
+        {
+            let events = reader.events(positions).ok();
+            is_certain &= events.is_some();
+            if events == Some(positions.end - positions.start) {
+                untraced = cover(untraced, whole_end..positions.start);
+                whole_end = positions.end;
+            }
+        }
+        let untraced =
+            cover(untraced, whole_end..self.layers.last().map_or(0, |it| it.positions.end));
+        if is_certain { self.reclaimed.get_or_init(|| untraced).clone() } else { untraced }
+    }
+
+    /// The runs of all kinds.
     pub(super) fn runs(&self) -> impl Iterator<Item = &Arc<RunReader>> {
-        self.layers.iter().map(|layer| &layer.run).chain(&self.key_runs)
+        self.layers.iter().map(|layer| &layer.run).chain(&self.key_runs).chain(&self.trace_runs)
     }
 
     /// All record files.
@@ -103,4 +128,10 @@ impl SealedLayer {
         }
         Ok(None)
     }
+}
+
+/// The smallest range that contains both.
+pub(super) fn cover(one: Range<u64>, other: Range<u64>) -> Range<u64> {
+    let ranges = [one, other].into_iter().filter(|range| !range.is_empty());
+    ranges.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end)).unwrap_or(0..0)
 }

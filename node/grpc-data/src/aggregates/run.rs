@@ -64,7 +64,6 @@ impl Run<'_> {
                 aggregate,
                 covered: v1::CoveredEvents {
                     next_position: events.next_position,
-                    removed: events.removed,
                     snapshot_version,
                     ..v1::CoveredEvents::default()
                 },
@@ -75,11 +74,14 @@ impl Run<'_> {
             self.metrics.aggregates().count_events(partial.covered.events);
             let all_events = Arc::clone(&events);
             let checked = self.look(move |reader| {
+                let gap = events.gap(reader).map_err(wire::read_failed);
                 let are_complete = events.are_complete(reader, partial.streams.as_ref());
-                (partial, are_complete.map_err(wire::read_failed))
+                (partial, gap, are_complete.map_err(wire::read_failed))
             });
-            let (mut partial, are_complete) = checked.await?;
+            let (mut partial, gap, are_complete) = checked.await?;
             if are_complete? {
+                let gap = gap?;
+                (partial.covered.removed, partial.covered.doubt) = (gap.removed, gap.doubt);
                 partial.covered.filter_failures = all_events.take_filter_failures();
                 // Without removals, an error cannot be their consequence.
                 return outcome.map(|()| (partial.aggregate, partial.covered));

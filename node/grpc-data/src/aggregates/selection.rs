@@ -13,6 +13,7 @@ use tonic::Status;
 use v1::event_selection::Source;
 
 use super::snapshot::FromSnapshot;
+use crate::gaps::{Coverage, EVERYWHERE, Gap, Gaps};
 use crate::streams::scan::Scan;
 use crate::streams::stream_part::StreamPart;
 
@@ -40,8 +41,8 @@ pub(super) struct Events {
     /// The version or position at which to begin. `None`: there are no events.
     pub first: Option<u64>,
     pub next_position: u64,
-    /// Selected events that were removed earlier.
-    pub removed: Option<v1::RemovedEvents>,
+    /// The selected events of a single stream that were removed earlier.
+    removed: Option<v1::RemovedEvents>,
     /// The state before the first event.
     pub snapshot: Option<Snapshot>,
 }
@@ -51,6 +52,7 @@ enum Range {
     Stream(StreamPart),
     Store {
         scan: Scan,
+        gaps: Gaps,
         /// The number of removals from streams before the events were read.
         removals: u64,
     },
@@ -117,10 +119,11 @@ impl Selection {
                 scan.filter.clone_from(filter);
                 scan.include_system = *include_system;
                 let first = scan.begin(reader, start).map_err(wire::read_failed)?;
-                let removed = scan.removed(reader, start, None).map_err(wire::read_failed)?;
+                // A stream that is deleted before it is read is not a part of the aggregated state.
+                let gaps = scan.gaps(start, u64::MAX);
                 Ok(Events {
-                    range: Range::Store { scan, removals },
-                    removed,
+                    range: Range::Store { scan, gaps, removals },
+                    removed: None,
                     first,
                     next_position,
                     snapshot: None,
@@ -156,7 +159,17 @@ impl Events {
     pub fn page(&self, reader: &StateReader, from: u64) -> Result<Page, Status> {
         match &self.range {
             Range::Stream(part) => part.page(reader, from, limits::READ_PAGE_EVENTS_MAX),
-            Range::Store { scan, .. } => scan.page(reader, from, limits::READ_PAGE_EVENTS_MAX),
+            Range::Store { scan, gaps, .. } => {
+                scan.page(&gaps.watch(reader), from, limits::READ_PAGE_EVENTS_MAX)
+            }
+        }
+    }
+
+    /// The removed events that the aggregate lacks, after all pages were read.
+    pub fn gap(&self, reader: &StateReader) -> Result<Gap, ReadError> {
+        match &self.range {
+            Range::Stream(_) => Ok(Gap { removed: self.removed, doubt: false }),
+            Range::Store { gaps, .. } => gaps.check(reader, EVERYWHERE, Coverage::Read),
         }
     }
 
@@ -169,7 +182,7 @@ impl Events {
     ) -> Result<bool, ReadError> {
         let (scan, removals) = match &self.range {
             Range::Stream(part) => return part.is_complete(reader),
-            Range::Store { scan, removals } => (scan, *removals),
+            Range::Store { scan, removals, .. } => (scan, *removals),
         };
         let Some(first_position) = scan.first() else { return Ok(true) };
         let was_removed = reader.was_removed_since(removals, &mut |stream| {

@@ -1,6 +1,7 @@
 //! `Chain`: an event with all its causes.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use prost::Message as _;
 use reckon_api::v1;
@@ -12,7 +13,8 @@ use tokio::time::Instant;
 use tonic::Status;
 use uuid::Uuid;
 
-use super::{find_event, named_cause};
+use super::{find_event, named_cause, watch_losses};
+use crate::gaps::Gap;
 
 /// A chain in progress, from an event to its causes.
 #[derive(Debug)]
@@ -40,14 +42,17 @@ pub(super) async fn find(
         bytes: 0,
         found: HashSet::new(),
     };
+    let losses = watch_losses();
     while chain.next.is_some() {
+        let watch = Arc::clone(&losses);
         chain = admission::read_state(member, deadline, move |reader| {
-            chain.step(reader)?;
+            chain.step(&reader.with_watch(&watch))?;
             Ok(chain)
         })
         .await?;
     }
-    let mut answer = chain.answer;
+    let Gap { removed, doubt } = losses.take().into();
+    let mut answer = v1::ChainResponse { removed, doubt, ..chain.answer };
     if answer.events.is_empty() {
         return Err(wire::unknown_event(event_id));
     }

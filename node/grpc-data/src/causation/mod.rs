@@ -8,14 +8,17 @@ use std::time::Duration;
 use reckon_api::v1;
 use reckon_base::metrics::ReadKind;
 use reckon_data::causation::{Explorer, Start};
-use reckon_engine::engine::{AllRead, Page, ReadError, RecordedEvent, Referrers, StateReader};
-use reckon_engine::event::is_system_stream;
+use reckon_engine::engine::{
+    AllRead, LossWatch, Page, ReadError, RecordedEvent, Referrers, StateReader,
+};
 use reckon_raft::Member;
 use reckon_requests::admission::Admission;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::{admission, serve, wire};
 use tokio::time::Instant;
 use tonic::{Request, Status};
+
+use crate::gaps::{EVERYWHERE, Gap};
 
 /// The causation service of one node.
 #[derive(Debug, Clone)]
@@ -74,10 +77,10 @@ impl CausationService {
         let referrers = Referrers::of_cause(&event_id);
         let asked = Asked { referrers, include_system, events_max, from };
         self.answer(ReadKind::Effects, consistency, deadline, move |member| async move {
-            let mut page = asked.page(&member, deadline).await?;
+            let (mut page, Gap { removed, doubt }) = asked.page(&member, deadline).await?;
             page.events.retain(|event| named_cause(event).is_some());
             let has_none = page.events.is_empty() && page.next.is_none() && page_token.is_empty();
-            if has_none {
+            if has_none && removed.is_none() {
                 let id = event_id.clone();
                 let event = admission::read_state(&member, deadline, move |reader| {
                     find_event(reader, &id, include_system)
@@ -86,8 +89,7 @@ impl CausationService {
             }
             let (events, next_page_token) = converted(&page);
             let count = events.len();
-            let removed = removed_from(&member, from, include_system, deadline).await?;
-            Ok((v1::EffectsResponse { events, next_page_token, removed }, count))
+            Ok((v1::EffectsResponse { events, next_page_token, removed, doubt }, count))
         })
         .await
     }
@@ -111,10 +113,7 @@ impl CausationService {
         let v1::ChainRequest { event_id, include_system, consistency } = request.into_inner();
         wire::check_reference_id("event_id", &event_id)?;
         self.answer(ReadKind::Chain, consistency, deadline, move |member| async move {
-            let mut chain = chain::find(&member, &event_id, include_system, deadline).await?;
-            if chain.external_cause_id.is_some() {
-                chain.removed = removed_from(&member, 0, include_system, deadline).await?;
-            }
+            let chain = chain::find(&member, &event_id, include_system, deadline).await?;
             let count = chain.events.len();
             Ok((chain, count))
         })
@@ -138,11 +137,10 @@ impl CausationService {
         let referrers = Referrers::of_correlation(&correlation_id);
         let asked = Asked { referrers, include_system, events_max, from };
         self.answer(ReadKind::Correlated, consistency, deadline, move |member| async move {
-            let page = asked.page(&member, deadline).await?;
+            let (page, Gap { removed, doubt }) = asked.page(&member, deadline).await?;
             let (events, next_page_token) = converted(&page);
             let count = events.len();
-            let removed = removed_from(&member, from, include_system, deadline).await?;
-            Ok((v1::CorrelatedResponse { events, next_page_token, removed }, count))
+            Ok((v1::CorrelatedResponse { events, next_page_token, removed, doubt }, count))
         })
         .await
     }
@@ -164,10 +162,11 @@ impl CausationService {
                 let bounds = positions_within(reader, times)?;
                 Ok(Explorer::new(start, bounds, include_system, nodes_max))
             });
-            let mut explorer = begun.await?;
+            let (mut explorer, losses) = (begun.await?, watch_losses());
             loop {
+                let watch = Arc::clone(&losses);
                 let stepping = admission::read_state(&member, deadline, move |reader| {
-                    let is_complete = explorer.step(reader)?;
+                    let is_complete = explorer.step(&reader.with_watch(&watch))?;
                     Ok((explorer, is_complete))
                 });
                 let (stepped, is_complete) = stepping.await?;
@@ -180,8 +179,10 @@ impl CausationService {
             if let Some(id) = event_id.filter(|_| graph.nodes().is_empty()) {
                 return Err(wire::unknown_event(&id));
             }
-            let removed = removed_from(&member, 0, include_system, deadline).await?;
-            Ok((wire::graph_response(&graph, format, removed), graph.nodes().len()))
+            let Gap { removed, doubt } = losses.take().into();
+            let answer =
+                v1::GraphResponse { doubt, ..wire::graph_response(&graph, format, removed) };
+            Ok((answer, graph.nodes().len()))
         })
         .await
     }
@@ -190,21 +191,21 @@ impl CausationService {
 impl Asked {
     /// Returns the next events. Skips removed ones until the deadline. The page can then be empty, but contains the point
     /// at which to continue.
-    async fn page(self, member: &Member, deadline: Instant) -> Result<Page, Status> {
+    async fn page(self, member: &Member, deadline: Instant) -> Result<(Page, Gap), Status> {
         let Self { referrers, include_system, events_max, mut from } = self;
-        let referrers = Arc::new(referrers);
+        let (referrers, losses) = (Arc::new(referrers), watch_losses());
         loop {
-            let referrers = Arc::clone(&referrers);
+            let (referrers, watch) = (Arc::clone(&referrers), Arc::clone(&losses));
             let reading = admission::read_state(member, deadline, move |reader| {
                 let read = AllRead { from, include_system, events_max, ..AllRead::default() };
-                reader.referrers(&referrers, &read)
+                reader.with_watch(&watch).referrers(&referrers, &read)
             });
             let page = reading.await?;
             match page.next {
                 Some(next) if page.events.is_empty() && Instant::now() + ANSWER_TIME < deadline => {
                     from = next;
                 }
-                _ => return Ok(page),
+                _ => return Ok((page, losses.take().into())),
             }
         }
     }
@@ -213,18 +214,9 @@ impl Asked {
 /// The part of the deadline that is reserved for sending the answer.
 const ANSWER_TIME: Duration = Duration::from_millis(200);
 
-/// Reports removed events from a position on. Related events may have been in any stream.
-async fn removed_from(
-    member: &Member,
-    position: u64,
-    include_system: bool,
-    deadline: Instant,
-) -> Result<Option<v1::RemovedEvents>, Status> {
-    let may_lack = admission::read_state(member, deadline, move |reader| {
-        let is_selected = |stream_id: &str| include_system || !is_system_stream(stream_id);
-        reader.may_lack_events_from(position, 0, &is_selected)
-    });
-    Ok(may_lack.await?.then(v1::RemovedEvents::default))
+/// Notes the removed events that the look-ups of one call miss. Deleted streams are gone.
+fn watch_losses() -> Arc<LossWatch> {
+    LossWatch::new(EVERYWHERE, u64::MAX)
 }
 
 /// Converts a page to its events and the token of the next page.

@@ -98,6 +98,6 @@ pub(super) fn removed_below(
     stream_id: &str,
 ) -> Result<Option<u64>, ReadError> {
     let state = reader.stream(stream_id)?;
-    let opened_at = reader.snapshots(stream_id)?.first_version();
+    let opened_at = reader.life_start(stream_id)?;
     Ok(state.summary().map(|it| it.first_version).filter(|first| *first > opened_at))
 }

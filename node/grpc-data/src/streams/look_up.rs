@@ -17,8 +17,8 @@ use tokio::time::Instant;
 use tonic::{Request, Status};
 
 use super::StreamsService;
-use super::stream_part::removed_below;
 use crate::archives::archived_ranges;
+use crate::gaps::Gap;
 
 impl StreamsService {
     pub(super) async fn get_stream(
@@ -35,7 +35,7 @@ impl StreamsService {
             let deleted_below = if archived.is_empty() {
                 0
             } else {
-                reader.snapshots(&stream_id).map_err(wire::read_failed)?.first_version()
+                reader.life_start(&stream_id).map_err(wire::read_failed)?
             };
             Ok(v1::GetStreamResponse { stream, archived, deleted_below })
         })
@@ -54,8 +54,9 @@ impl StreamsService {
             let first_version = wire::require_live_stream(&stream_id, &state)?.first_version;
             let version = reader.version_at(&stream_id, time_us).map_err(wire::read_failed)?;
             let removed = (version.is_none() && first_version > 0)
-                .then(|| removed_below(reader, &stream_id, first_version));
-            let removed = removed.transpose().map_err(wire::read_failed)?;
+                .then(|| Gap::in_times(reader, &stream_id, 0..=time_us, false));
+            let removed =
+                removed.transpose().map_err(wire::read_failed)?.and_then(|gap| gap.removed);
             Ok(v1::VersionAtResponse { removed, version: version.map_or(-1, u64::cast_signed) })
         })
         .await

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::event_form::{EventForm, ReadBatch};
+use crate::gaps::Gap;
 
 /// A page in the form of the protocol.
 #[derive(Debug)]
@@ -22,15 +23,8 @@ pub(super) struct SentPage<E> {
     pub events: Vec<E>,
     /// Where the next page begins. `None`: this is the last page.
     pub next: Option<u64>,
-    /// A removal may have taken events of this page, or of later ones.
-    pub overtaken: bool,
-}
-
-impl<E: EventForm> SentPage<E> {
-    /// The position of the last event, if this page has all events that the limit of a read permits.
-    pub fn limited_at(&self, limit: u64) -> Option<u64> {
-        self.events.last().filter(|_| self.events.len() as u64 == limit).map(E::position)
-    }
+    /// The removed events of this page, or of later ones.
+    pub gap: Gap,
 }
 
 impl<E: EventForm> From<Page> for SentPage<E> {
@@ -38,7 +32,7 @@ impl<E: EventForm> From<Page> for SentPage<E> {
         Self {
             events: page.events.into_iter().map(E::of).collect(),
             next: page.next,
-            overtaken: false,
+            gap: Gap::default(),
         }
     }
 }
@@ -75,11 +69,7 @@ where
             // A complete answer needs no task, and leaves in one frame.
             observed.events(first.events.len());
             observed.finish(&Ok(()));
-            let notes = v1::EventBatch {
-                filter_failures: self.filter.and_then(|filter| filter.take_failures()),
-                overtaken: first.overtaken,
-                ..Default::default()
-            };
+            let notes = first.gap.to_batch(self.filter.and_then(|filter| filter.take_failures()));
             let is_empty = first.events.is_empty() && notes == v1::EventBatch::default();
             let events = (!is_empty).then(|| batch(ReadBatch { events: first.events, notes }));
             return Box::pin(stream::iter([header].into_iter().chain(events).map(Ok)));
@@ -115,11 +105,10 @@ where
         let mut last_sent = Instant::now();
         loop {
             left = left.saturating_sub(page.events.len() as u64);
-            let overtaken = page.overtaken;
             let is_silent =
                 page.events.is_empty() && last_sent.elapsed() >= limits::SCAN_REPORT_INTERVAL;
             let continue_at = page.next.filter(|_| is_silent);
-            if page.events.is_empty() && !overtaken && continue_at.is_none() {
+            if page.events.is_empty() && page.gap.is_empty() && continue_at.is_none() {
                 // All events of the page were filtered out. Other tasks must be able to run in between.
                 tokio::task::yield_now().await;
                 if answer.is_closed() {
@@ -127,13 +116,7 @@ where
                 }
             } else {
                 observed.events(page.events.len());
-                let filter_failures = take_failures();
-                let notes = v1::EventBatch {
-                    filter_failures,
-                    overtaken,
-                    continue_at,
-                    ..Default::default()
-                };
+                let notes = v1::EventBatch { continue_at, ..page.gap.to_batch(take_failures()) };
                 answer.send(batch(ReadBatch { events: page.events, notes })).await?;
                 last_sent = Instant::now();
             }

@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use reckon_api::proxy::RESUMED_HEADER;
 use reckon_api::v1;
 use reckon_base::metrics::{ReadKind, ReadObserved};
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::{Page, ReadError, RecordedEvent, StateReader};
+use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, StateReader};
 use reckon_requests::answer::Pages;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire::Positions;
@@ -19,7 +17,7 @@ use super::event_form::{EventForm, ReadBatch};
 use super::pages::{PageSource, SentPage, page_events_max};
 use super::scan::Scan;
 use super::stream_part::StreamPart;
-use crate::overtaking::Overtaking;
+use crate::gaps::{Coverage, Gap, Gaps, resumed_since};
 
 impl StreamsService {
     pub(super) fn read(
@@ -42,6 +40,7 @@ impl StreamsService {
         of_batch: fn(ReadBatch<E>) -> T,
     ) -> Result<Pages<T>, Status> {
         let deadline = self.admission.deadline(&request);
+        let is_resumed = resumed_since(request.metadata()).is_some();
         let request = request.into_inner();
         wire::check_stream_id(&request.stream_id)?;
         let direction = wire::direction(request.direction)?;
@@ -63,12 +62,13 @@ impl StreamsService {
                 // Must be read first, so that the following reads include all events below this position.
                 let next_position = reader.try_next_position()?;
                 let before = reader.stream(&stream_id)?;
-                let part = match wire::require_live_stream(&stream_id, &before) {
+                let mut part = match wire::require_live_stream(&stream_id, &before) {
                     Ok(summary) => {
                         StreamPart::new(reader, stream_id.clone(), direction, summary, times)?
                     }
                     Err(status) => return Ok(Err(status)),
                 };
+                part.with_deleted = is_resumed;
                 let first = first_page(part.begin(reader, start)?, limit, |from, events_max| {
                     part.page(reader, from, events_max).map(&*convert_first)
                 });
@@ -115,7 +115,16 @@ impl StreamsService {
         of_batch: fn(ReadBatch<E>) -> T,
     ) -> Result<Pages<T>, Status> {
         let deadline = self.admission.deadline(&request);
-        let is_resumed = request.metadata().contains_key(RESUMED_HEADER);
+        let resumed_since = match (
+            resumed_since(request.metadata()),
+            request.get_ref().consistency.and_then(|it| it.kind),
+        ) {
+            // Clients before version 0.2.4 always send 1, and may wait for the last position of their first call.
+            (Some(1), Some(v1::consistency::Kind::AtLeastPosition(last))) => {
+                Some(last.saturating_add(1))
+            }
+            (since, _) => since,
+        };
         let request = request.into_inner();
         let direction = wire::direction(request.direction)?;
         let start = wire::start(request.from, direction)?;
@@ -132,49 +141,78 @@ impl StreamsService {
         let limit = wire::limit(request.limit);
         let opened = admission::read_state(&member, deadline, move |reader| {
             let next_position = reader.next_position();
-            let mut overtaking = Overtaking::begin(reader, None)?;
             let mut scan = Scan::new(reader, next_position, Positions::default(), times)?;
             scan.direction = direction;
             scan.include_system = request.include_system;
             scan.filter = filter;
             let from = scan.begin(reader, start)?;
-            if let Some(from) = from.filter(|_| is_resumed) {
-                overtaking = Overtaking::resume(reader, scan.unread_from(from))?;
-            }
-            let first = first_page(from, limit, |from, events_max| {
-                watched_page(&scan, &mut overtaking, reader, from, events_max, &convert)
-            });
-            let limited_at = first.as_ref().ok().and_then(|first| first.limited_at(limit));
-            let removed = scan.removed(reader, start, limited_at)?;
-            let header = v1::ReadAllHeader { removed, next_position };
-            Ok(first.map(|first| (header, scan, Mutex::new(overtaking), convert, first)))
+            let gaps = scan.gaps(start, resumed_since.unwrap_or(next_position));
+            let read = WatchedRead { scan, gaps, is_limited: limit < next_position, convert };
+            let first =
+                first_page(from, limit, |from, events_max| read.page(reader, from, events_max))
+                    .and_then(|page| read.check(reader, page, None, page_events_max(limit)));
+            Ok(first.map(|mut first| {
+                let header = v1::ReadAllHeader { removed: first.gap.removed, next_position };
+                // Clients use only the header of their first call.
+                first.gap.removed.take_if(|_| resumed_since.is_none());
+                (header, read, first)
+            }))
         });
-        let (observed, (header, scan, overtaking, convert, first)) =
-            continue_read(observed, opened.await.flatten())?;
+        let (observed, (header, read, first)) = continue_read(observed, opened.await.flatten())?;
         let pages = PageSource {
             member,
             limit,
-            filter: scan.filter.clone(),
+            filter: read.scan.filter.clone(),
             read: move |reader: &_, from, events_max| {
-                watched_page(&scan, &mut overtaking.lock(), reader, from, events_max, &convert)
+                read.check(reader, read.page(reader, from, events_max)?, Some(from), events_max)
             },
         };
         Ok(pages.stream(slot, observed, of_header(header), first, of_batch))
     }
 }
 
-/// Reads a page of all streams, and notes whether a removal has overtaken the read.
-fn watched_page<E>(
-    scan: &Scan,
-    overtaking: &mut Overtaking,
-    reader: &StateReader,
-    from: u64,
-    events_max: usize,
-    convert: impl Fn(Page) -> SentPage<E>,
-) -> Result<SentPage<E>, Status> {
-    let page = convert(scan.page(reader, from, events_max)?);
-    let overtaken = scan.is_overtaken(reader, from, overtaking).map_err(wire::read_failed)?;
-    Ok(SentPage { overtaken, ..page })
+/// A read of all streams, and its gaps.
+struct WatchedRead<C> {
+    scan: Scan,
+    gaps: Gaps,
+    /// Whether the read may end before the end of the scan.
+    is_limited: bool,
+    convert: C,
+}
+
+impl<E: EventForm, C: Fn(Page) -> SentPage<E>> WatchedRead<C> {
+    fn page(
+        &self,
+        reader: &StateReader,
+        from: u64,
+        events_max: usize,
+    ) -> Result<SentPage<E>, Status> {
+        self.scan.page(&self.gaps.watch(reader), from, events_max).map(&self.convert)
+    }
+
+    /// Adds the gap to a page that was just read from a position. `None`: it is the first page.
+    fn check(
+        &self,
+        reader: &StateReader,
+        mut page: SentPage<E>,
+        from: Option<u64>,
+        events_max: usize,
+    ) -> Result<SentPage<E>, Status> {
+        let step = if self.scan.direction == Direction::Forward { 1 } else { -1 };
+        let (to, coverage) = if self.is_limited {
+            // The limit may end the read at the last event of a full page.
+            if let Some(last) = page.events.last().filter(|_| page.events.len() == events_max) {
+                page.next = last.position().checked_add_signed(step);
+            }
+            (page.next.map(|next| next.saturating_add_signed(-step)), Coverage::Part)
+        } else if from.is_none() && page.next.is_some() {
+            (None, Coverage::Ahead)
+        } else {
+            (None, Coverage::Read)
+        };
+        let gap = self.gaps.check(reader, self.scan.between(from, to), coverage);
+        Ok(SentPage { gap: gap.map_err(wire::read_failed)?, ..page })
+    }
 }
 
 /// Returns a function that upcasts a page, if the read requests that. If it shortens the page, the next one begins at
@@ -189,7 +227,7 @@ fn page_converter<E: EventForm>(
             SentPage {
                 events: events.into_iter().map(upcast_message).map(E::from).collect(),
                 next,
-                overtaken: false,
+                gap: Gap::default(),
             }
         }
         None => page.into(),

@@ -1,26 +1,25 @@
 //! A scan over all streams: the range of positions and the filter of `ReadAll`, `Count`, `Any` and aggregations.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::{AllRead, Direction, Page, ReadError, Select, StateReader, Tallied};
-use reckon_engine::event::is_system_stream;
 use reckon_engine::filter::Filter;
 use reckon_requests::wire::{self, Positions, Start, Times};
 use tonic::Status;
 
-use crate::overtaking::Overtaking;
+use crate::gaps::{Gaps, Scope};
 
 /// The events that a scan over all streams selects.
 #[derive(Debug, Clone)]
 pub(crate) struct Scan {
     /// The first and the last position of the range. `None`: the range is empty.
     bounds: Option<(u64, u64)>,
-    /// The lower bounds as they were requested. Removed events may be outside of `bounds`.
-    from_position: u64,
-    since_us: u64,
+    /// The positions and times as they were requested. Removed events may be outside of `bounds`.
+    requested: RangeInclusive<u64>,
+    times: RangeInclusive<u64>,
     pub direction: Direction,
     pub include_system: bool,
     /// `None`: all events.
@@ -36,11 +35,11 @@ impl Scan {
         times: Times,
     ) -> Result<Self, ReadError> {
         let bounds = bounds(reader, next_position, positions, times)?;
-        let (from_position, since_us) = (positions.from.unwrap_or(0), times.since_us.unwrap_or(0));
+        let last = positions.to.unwrap_or(u64::MAX).min(next_position.saturating_sub(1));
         Ok(Self {
             bounds,
-            from_position,
-            since_us,
+            requested: positions.from.unwrap_or(0)..=last,
+            times: times.since_us.unwrap_or(0)..=times.until_us.unwrap_or(u64::MAX),
             direction: Direction::Forward,
             include_system: false,
             filter: None,
@@ -61,45 +60,29 @@ impl Scan {
         Ok(from.filter(|&from| if forward { from <= last } else { from >= first }))
     }
 
-    /// Reports removed events that the scan may have selected from `start` on. `limited_at` is the position at which
-    /// the limit of a read ends it, if that is known.
-    pub fn removed(
-        &self,
-        reader: &StateReader,
-        start: Start,
-        limited_at: Option<u64>,
-    ) -> Result<Option<v1::RemovedEvents>, ReadError> {
-        let (position, since_us) = match (self.direction, start) {
-            (Direction::Backward, _) => (limited_at.unwrap_or(0), 0),
-            (Direction::Forward, Start::First) => (0, 0),
-            (Direction::Forward, Start::At(position)) => (position, 0),
-            (Direction::Forward, Start::Time(time_us)) => (0, time_us),
-            (Direction::Forward, Start::Last) => return Ok(None),
+    /// The gaps of the scan from `start` on. For `deleted_since`, see [`Scope`].
+    pub fn gaps(&self, start: Start, deleted_since: u64) -> Gaps {
+        let narrow = |range: &mut RangeInclusive<u64>, from: u64| {
+            *range = match self.direction {
+                Direction::Forward => from.max(*range.start())..=*range.end(),
+                Direction::Backward => *range.start()..=from.min(*range.end()),
+            };
         };
-        let (position, since_us) = (position.max(self.from_position), since_us.max(self.since_us));
-        let may_lack =
-            reader.may_lack_events_from(position, since_us, &|it| self.may_select(it))?;
-        Ok(may_lack.then(v1::RemovedEvents::default))
-    }
-
-    /// After a page from a position on: whether a removal may have taken events that the scan had not read before.
-    pub fn is_overtaken(
-        &self,
-        reader: &StateReader,
-        from: u64,
-        overtaking: &mut Overtaking,
-    ) -> Result<bool, ReadError> {
-        overtaking.check_store(reader, self.unread_from(from), &|it| self.may_select(it), None)
-    }
-
-    /// The lowest position that the scan has not read when it is at `position`.
-    pub fn unread_from(&self, position: u64) -> u64 {
-        if self.direction == Direction::Forward { position } else { self.first().unwrap_or(0) }
-    }
-
-    fn may_select(&self, stream_id: &str) -> bool {
-        (self.include_system || !is_system_stream(stream_id))
-            && self.filter.as_ref().is_none_or(|filter| !filter.rules_out_stream(stream_id))
+        let (mut positions, mut times) = (self.requested.clone(), self.times.clone());
+        match start {
+            Start::First => narrow(&mut positions, 0),
+            Start::Last => narrow(&mut positions, u64::MAX),
+            Start::At(position) => narrow(&mut positions, position),
+            Start::Time(time_us) => narrow(&mut times, time_us),
+        }
+        let select = self.filter.clone().map(|filter| filter as Arc<dyn Select>);
+        Gaps::new(Scope {
+            select,
+            include_system: self.include_system,
+            positions,
+            times,
+            deleted_since,
+        })
     }
 
     /// Returns the first position of the range, for a forward scan.
@@ -140,6 +123,13 @@ impl Scan {
     /// The events since the last call for which the filter could not be evaluated.
     pub fn take_failures(&self) -> Option<v1::FilterFailures> {
         self.filter.as_ref()?.take_failures()
+    }
+
+    /// The positions from one to another in the direction of the scan. `None`: from its beginning, or to its end.
+    pub fn between(&self, from: Option<u64>, to: Option<u64>) -> RangeInclusive<u64> {
+        let (first, last) =
+            if self.direction == Direction::Forward { (from, to) } else { (to, from) };
+        first.unwrap_or(0)..=last.unwrap_or(u64::MAX)
     }
 
     /// Reads a page from a position on.

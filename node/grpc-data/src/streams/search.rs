@@ -1,6 +1,6 @@
 //! The scan of a `Count` or `Any`, in bounded steps. A caller that accepts parts gets an answer about once a second.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use futures::future::try_join;
@@ -19,7 +19,7 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use super::scan::Scan;
-use crate::overtaking::Overtaking;
+use crate::gaps::{Coverage, EVERYWHERE, Gap, Gaps};
 
 /// The parameters that `Count` and `Any` have in common.
 pub(super) struct Asked {
@@ -76,10 +76,9 @@ pub(super) struct Search<'a> {
 struct Opened {
     scan: Arc<Scan>,
     next_position: u64,
-    removed: Option<v1::RemovedEvents>,
     /// The number of events, if the engine can return it without a scan.
     known: Option<u64>,
-    overtaking: Overtaking,
+    gaps: Arc<Gaps>,
 }
 
 impl<'a> Search<'a> {
@@ -92,10 +91,6 @@ impl<'a> Search<'a> {
         let costly_filter = asked.filter.filter(|_| filter.as_deref().is_some_and(is_costly));
         let (slot, member) = admission.admit_read(asked.consistency, deadline.next()).await?;
         let opening = admission::read_state(&member, deadline.next(), move |reader| {
-            let overtaking = match part {
-                Part::Later(position) => Overtaking::resume(reader, position)?,
-                Part::Whole | Part::First => Overtaking::begin(reader, None)?,
-            };
             let totals = reader.totals();
             let everything = filter.is_none()
                 && positions == Positions::default()
@@ -104,12 +99,13 @@ impl<'a> Search<'a> {
             let mut scan = Scan::new(reader, totals.next_position, positions, times)?;
             scan.include_system = include_system;
             scan.filter = filter;
+            let began_at =
+                if let Part::Later(position) = part { position } else { totals.next_position };
             Ok(Opened {
-                removed: scan.removed(reader, Start::First, None)?,
+                gaps: Arc::new(scan.gaps(Start::First, began_at)),
                 scan: Arc::new(scan),
                 next_position: totals.next_position,
                 known: everything.then_some(totals.events),
-                overtaking,
             })
         });
         let opened = opening.await?;
@@ -130,10 +126,11 @@ impl<'a> Search<'a> {
     }
 
     pub async fn count(mut self) -> Result<v1::CountResponse, Status> {
-        let Opened { next_position, removed, known, .. } = self.opened;
-        let mut answer = v1::CountResponse { next_position, removed, ..Default::default() };
+        let Opened { next_position, known, .. } = self.opened;
+        let mut answer = v1::CountResponse { next_position, ..Default::default() };
         if let Some(events) = known {
-            return Ok(v1::CountResponse { events, ..answer });
+            let Gap { removed, doubt } = self.gap(EVERYWHERE, Coverage::Unread).await?;
+            return Ok(v1::CountResponse { events, removed, doubt, ..answer });
         }
         let scan = Arc::clone(&self.opened.scan);
         let in_parts = self.part_end.is_some();
@@ -144,8 +141,8 @@ impl<'a> Search<'a> {
             let may_stop = range.end == end;
             self.count_range(range, may_stop, &mut answer).await?;
         }
-        answer.removed = self.removed().await?;
-        Ok(answer)
+        let Gap { removed, doubt } = self.gap(EVERYWHERE, Coverage::Read).await?;
+        Ok(v1::CountResponse { removed, doubt, ..answer })
     }
 
     pub async fn find(self) -> Result<v1::AnyResponse, Status> {
@@ -160,8 +157,17 @@ impl<'a> Search<'a> {
             }
         }
         let (any, filter_failures) = (position.is_some(), scan.take_failures());
-        let removed = self.removed().await?;
-        Ok(v1::AnyResponse { any, position, removed, next_position, filter_failures, continue_at })
+        let Gap { removed, doubt } =
+            self.gap(scan.between(None, position.or(continue_at)), Coverage::Part).await?;
+        Ok(v1::AnyResponse {
+            any,
+            position,
+            removed,
+            next_position,
+            filter_failures,
+            continue_at,
+            doubt,
+        })
     }
 
     /// Adds the events of a range to the answer. With `may_stop`, the end of the part leaves the rest to the next one.
@@ -240,14 +246,9 @@ impl<'a> Search<'a> {
         .await
     }
 
-    /// The removals before and during the scan.
-    async fn removed(self) -> Result<Option<v1::RemovedEvents>, Status> {
-        let Opened { scan, removed, mut overtaking, .. } = self.opened;
-        let Some(first) = scan.first().filter(|_| removed.is_none()) else { return Ok(removed) };
-        let checking = admission::read_state(&self.member, self.deadline.next(), move |reader| {
-            scan.is_overtaken(reader, first, &mut overtaking)
-        });
-        Ok(checking.await?.then(v1::RemovedEvents::default))
+    async fn gap(&self, within: RangeInclusive<u64>, coverage: Coverage) -> Result<Gap, Status> {
+        let gaps = Arc::clone(&self.opened.gaps);
+        self.step(&self.opened.scan, move |_, reader| gaps.check(reader, within, coverage)).await
     }
 
     fn is_part_complete(&self) -> bool {
@@ -259,8 +260,11 @@ impl<'a> Search<'a> {
         scan: &Arc<Scan>,
         read: impl FnOnce(&Scan, &StateReader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, Status> {
-        let scan = Arc::clone(scan);
-        admission::read_state(&self.member, self.deadline.next(), move |it| read(&scan, it)).await
+        let (scan, gaps) = (Arc::clone(scan), Arc::clone(&self.opened.gaps));
+        admission::read_state(&self.member, self.deadline.next(), move |it| {
+            read(&scan, &gaps.watch(it))
+        })
+        .await
     }
 }
 

@@ -8,6 +8,8 @@ use reckon_engine::engine::{
 use reckon_requests::wire::{self, Start, Times, Versions};
 use tonic::Status;
 
+use crate::gaps::Gap;
+
 /// A range of versions in an existing stream.
 #[derive(Debug, Clone)]
 pub(crate) struct StreamPart {
@@ -18,8 +20,11 @@ pub(crate) struct StreamPart {
     last_version: u64,
     /// The first and the last version of the range. `None`: the range is empty.
     bounds: Option<(u64, u64)>,
-    /// No removed event is younger, in microseconds since 1970 UTC. `None`: the range has no removed events.
-    removed_until_us: Option<u64>,
+    times: Times,
+    /// Whether the range includes removed versions, as far as the times do not exclude them.
+    has_removed: bool,
+    /// Whether a deletion counts as a removal: a bound is a removed version, or the call continues a broken one.
+    pub with_deleted: bool,
 }
 
 impl StreamPart {
@@ -36,17 +41,27 @@ impl StreamPart {
         let last_version = summary.last_version.unwrap_or(0);
         let bounds = bounds(reader, &stream_id, (summary.first_version, last_version), times)?;
         let first_version = summary.first_version;
-        let removed_until_us =
-            removed_until_us(summary).filter(|&until_us| times.since_us.unwrap_or(0) <= until_us);
-        Ok(Self { stream_id, direction, first_version, last_version, bounds, removed_until_us })
+        let has_removed = first_version > 0;
+        Ok(Self {
+            stream_id,
+            direction,
+            first_version,
+            last_version,
+            bounds,
+            times,
+            has_removed,
+            with_deleted: false,
+        })
     }
 
     /// Excludes events outside of these versions.
     pub fn limit_versions(&mut self, versions: Versions) {
         let (first_version, from) = (self.first_version, versions.from.unwrap_or(0));
         if from >= first_version || versions.to.is_some_and(|to| to < from) {
-            self.removed_until_us = None;
+            self.has_removed = false;
         }
+        self.with_deleted =
+            versions.from.or(versions.to).is_some_and(|version| version < first_version);
         self.bounds = self.bounds.and_then(|(first, last)| {
             let first = versions.from.map_or(first, |from| first.max(from));
             let last = versions.to.map_or(last, |to| last.min(to));
@@ -68,18 +83,29 @@ impl StreamPart {
         start: Start,
         limit: u64,
     ) -> Result<Option<v1::RemovedEvents>, ReadError> {
-        let Some(until_us) = self.removed_until_us else { return Ok(None) };
+        if !self.has_removed {
+            return Ok(None);
+        }
         let first_version = self.first_version;
         let is_reached = match (self.direction, start) {
-            (Direction::Forward, Start::First) => true,
+            (Direction::Forward, Start::First | Start::Time(_)) => true,
             (Direction::Forward, Start::At(version)) => version < first_version,
-            (Direction::Forward, Start::Time(time_us)) => time_us <= until_us,
             (Direction::Forward, Start::Last) => false,
             (Direction::Backward, _) => {
                 self.begin(reader, start)?.is_none_or(|from| from - first_version + 1 < limit)
             }
         };
-        is_reached.then(|| removed_below(reader, &self.stream_id, first_version)).transpose()
+        let (since_us, until_us) =
+            (self.times.since_us.unwrap_or(0), self.times.until_us.unwrap_or(u64::MAX));
+        let times = match (self.direction, start) {
+            _ if !is_reached => return Ok(None),
+            (Direction::Forward, Start::Time(time_us)) => since_us.max(time_us)..=until_us,
+            (Direction::Backward, Start::Time(time_us)) => since_us..=until_us.min(time_us),
+            _ => since_us..=until_us,
+        };
+        let with_deleted =
+            self.with_deleted || matches!(start, Start::At(version) if version < first_version);
+        Ok(Gap::in_times(reader, &self.stream_id, times, with_deleted)?.removed)
     }
 
     pub fn header(&self, next_position: u64, removed: Option<v1::RemovedEvents>) -> v1::ReadHeader {
@@ -134,25 +160,6 @@ impl StreamPart {
         }
         Ok(page)
     }
-}
-
-/// No removed event of the stream is younger, in microseconds since 1970 UTC. `None`: it has none.
-pub(crate) fn removed_until_us(stream: &StreamSummary) -> Option<u64> {
-    let until_us = if stream.events == 0 { stream.last_epoch_us } else { stream.first_epoch_us };
-    (stream.first_version > 0).then_some(until_us)
-}
-
-/// Describes the removed events of a stream that begins above version 0.
-pub(crate) fn removed_below(
-    reader: &StateReader,
-    stream_id: &str,
-    first_version: u64,
-) -> Result<v1::RemovedEvents, ReadError> {
-    Ok(v1::RemovedEvents {
-        first_version,
-        deleted: reader.snapshots(stream_id)?.first_version() == first_version,
-        archived: reader.last_archive(stream_id)?.is_some(),
-    })
 }
 
 fn bounds(

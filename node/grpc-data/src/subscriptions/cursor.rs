@@ -5,17 +5,18 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_delivery::source::{Source, SourcePage, Start};
-use reckon_engine::engine::{ReadError, RecordedEvent, Select as _, StateReader};
+use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, StreamState};
 use reckon_engine::filter::selector::Selector;
 use reckon_requests::wire;
 
-use crate::left_out::left_out_by_follower;
-use crate::overtaking::Overtaking;
+use crate::gaps::{Coverage, Gap, Gaps, first_version, left_out};
 
 /// The read position of a follower stream.
 pub(super) struct Cursor {
     pub source: Source,
-    overtaking: Overtaking,
+    gaps: Gaps,
+    /// With a single stream: its removed versions below this one are reported.
+    checked_version: u64,
     /// All further events were appended while the follower was connected.
     has_caught_up: bool,
 }
@@ -26,33 +27,42 @@ pub(super) struct WirePage {
     /// Instead of `events`, if the stream upcasts them.
     pub to_upcast: Vec<RecordedEvent>,
     pub caught_up: bool,
-    pub overtaken: bool,
+    pub gap: Gap,
     pub next_position: u64,
 }
 
 impl Cursor {
+    /// Also returns the gap for the first batch.
     pub fn open(
         reader: &StateReader,
         selector: Arc<Selector>,
         start: Start,
-        is_resumed: bool,
-    ) -> Result<(Self, v1::FollowHeader), ReadError> {
+        resumed_since: Option<u64>,
+    ) -> Result<(Self, v1::FollowHeader, Gap), ReadError> {
         let end = reader.next_position();
-        let mut overtaking = Overtaking::begin(reader, selector.stream())?;
-        let left_out = left_out_by_follower(reader, &selector, start, is_resumed)?;
+        let stream = selector.stream().map(|stream_id| reader.stream(stream_id)).transpose()?;
+        let versions = stream
+            .as_ref()
+            .and_then(StreamState::summary)
+            .map_or(0..0, |it| it.first_version..it.first_version + it.events);
+        // A follower with a saved position can have earlier events of a stream that is deleted now.
+        let deleted_since =
+            resumed_since.unwrap_or(if matches!(start, Start::Position(1..)) { 0 } else { end });
+        let (gaps, mut gap) =
+            Gaps::from_start(reader, &selector, start, deleted_since, Coverage::Ahead)?;
+        let in_header = match resumed_since {
+            None => gap.removed.take(),
+            Some(_) => gap.removed.filter(|_| stream.is_some()),
+        };
+        let version = if let Start::Version(version) = start { version } else { 0 };
+        let left_out = left_out(reader, start, in_header, version.saturating_sub(versions.end));
         let mut source = Source::new(selector, start);
         let from_position = source.begin(reader)?;
-        if is_resumed {
-            overtaking = Overtaking::resume(reader, from_position)?;
-            if let (Some(stream), Start::Time(time_us)) = (source.selector().stream(), start) {
-                overtaking.check_time(reader, stream, time_us)?;
-            }
-        }
-        let from_version = source.next_version().map(|it| it.max(overtaking.first_version()));
-        // A start at a removed version is also at the end, and its first page must report the loss.
-        let has_caught_up = from_position >= end && left_out.is_none() && !is_resumed;
-        let header = v1::FollowHeader { from_position, left_out, from_version };
-        Ok((Self { source, overtaking, has_caught_up }, header))
+        let from_version = source.next_version().map(|it| it.max(versions.start));
+        // A start at a removed version is also at the end, but must not get that version.
+        let has_caught_up = from_position >= end && left_out.is_none() && resumed_since.is_none();
+        let header = v1::FollowHeader { from_position, left_out, from_version, deleted_since };
+        Ok((Self { source, gaps, checked_version: versions.start, has_caught_up }, header, gap))
     }
 
     /// The reader that knows where the events of the next page are.
@@ -64,13 +74,10 @@ impl Cursor {
         }
     }
 
-    /// Whether the next page may be read on any thread. After a removal, many records can need a comparison.
+    /// Whether the next page may be read on any thread.
     pub fn is_cheap(&self, reader: &StateReader) -> bool {
-        let selector = self.source.selector();
-        let compares_records = selector.stream().is_none() && selector.candidates().is_some();
-        !selector.is_costly()
+        !self.source.selector().is_costly()
             && self.source.is_short_and_in_memory(&self.locator(reader))
-            && (!compares_records || self.overtaking.is_current(reader))
     }
 
     pub fn read(
@@ -79,9 +86,14 @@ impl Cursor {
         events_max: usize,
         upcast: bool,
     ) -> Result<WirePage, ReadError> {
-        let (page, overtaken) = match self.read_with_removed(reader, events_max)? {
-            Some(page) => (page, false),
-            None => self.read_without_removed(reader, events_max)?,
+        let (selector, position) =
+            (Arc::clone(self.source.selector()), self.source.next_position());
+        let (page, gap) = if let Some(stream_id) = selector.stream() {
+            self.read_stream(reader, stream_id, events_max)?
+        } else {
+            let watched = self.gaps.watch(&self.locator(reader));
+            let page = self.source.page(&watched, events_max, limits::READ_PAGE_BYTES_MAX)?;
+            (page, self.gaps.check(reader, position..=u64::MAX, Coverage::Read)?)
         };
         self.has_caught_up |= page.caught_up;
         let (events, to_upcast) = if upcast {
@@ -92,63 +104,35 @@ impl Cursor {
         Ok(WirePage {
             events,
             to_upcast,
-            overtaken,
+            gap,
             caught_up: page.caught_up,
             next_position: self.source.next_position(),
         })
     }
 
-    /// The next page of a follower that has caught up. `None`: it has not, or a reclaim has reached its position since.
-    fn read_with_removed(
+    /// The next page of a follower of one stream, whose versions show whether an event is missing.
+    fn read_stream(
         &mut self,
         reader: &StateReader,
+        stream_id: &str,
         events_max: usize,
-    ) -> Result<Option<SourcePage>, ReadError> {
-        let (position, version) = (self.source.next_position(), self.source.next_version());
-        // An idle follower of one stream has an old position, but its versions show whether an event is missing.
-        let is_stored =
-            || Ok::<_, ReadError>(version.is_some() || reader.has_all_events_from(position)?);
-        if !self.has_caught_up || !is_stored()? {
-            return Ok(None);
-        }
-        let mut source = self.source.clone();
-        let so_far = version.is_none().then(|| Overtaking::begin(reader, None)).transpose()?;
-        let reader = &reader.with_removed_from(position);
-        let page = source.page(reader, events_max, limits::READ_PAGE_BYTES_MAX);
-        let has_gap = match source.selector().stream().zip(version) {
-            Some((stream, version)) => {
-                page.is_err() || self.overtaking.clone().check_stream(reader, stream, version)?
+    ) -> Result<(SourcePage, Gap), ReadError> {
+        let position = self.source.next_position();
+        let expected = self.checked_version.max(self.source.next_version().unwrap_or(0));
+        if self.has_caught_up {
+            let (with_removed, mut source) = (self.locator(reader), self.source.clone());
+            // Fails or has a gap if a reclaim has reached the position.
+            if let Ok(page) = source.page(&with_removed, events_max, limits::READ_PAGE_BYTES_MAX)
+                && first_version(&with_removed, stream_id)? <= expected
+            {
+                self.source = source;
+                return Ok((page, Gap::default()));
             }
-            None => !is_stored()?,
-        };
-        if has_gap {
-            return Ok(None);
         }
-        let page = page?;
-        self.source = source;
-        if let Some(so_far) = so_far.filter(|_| page.caught_up) {
-            self.overtaking = so_far;
-        }
-        Ok(Some(page))
-    }
-
-    /// The next page, and whether a removal may have taken events from it or after it.
-    fn read_without_removed(
-        &mut self,
-        reader: &StateReader,
-        events_max: usize,
-    ) -> Result<(SourcePage, bool), ReadError> {
-        let Self { source, overtaking, .. } = self;
-        let (position, version) = (source.next_position(), source.next_version());
-        let page = source.page(reader, events_max, limits::READ_PAGE_BYTES_MAX)?;
-        let selector = source.selector();
-        let is_selected = |stream: &str| !selector.rules_out_stream(stream);
-        let overtaken = match selector.stream().zip(version) {
-            Some((stream, version)) => overtaking.check_stream(reader, stream, version)?,
-            None => {
-                overtaking.check_store(reader, position, &is_selected, selector.candidates())?
-            }
-        };
-        Ok((page, overtaken))
+        let page = self.source.page(reader, events_max, limits::READ_PAGE_BYTES_MAX)?;
+        self.checked_version = first_version(reader, stream_id)?;
+        let gap = (self.checked_version > expected)
+            .then(|| self.gaps.check_versions(reader, stream_id, position));
+        Ok((page, gap.transpose()?.unwrap_or_default()))
     }
 }

@@ -17,7 +17,7 @@ use tonic::Status;
 
 use super::SubscriptionsService;
 use super::on_leader::{Leading, decide};
-use crate::left_out::left_out;
+use crate::gaps::{left_out, subscription_gaps};
 
 /// A subscription and its state.
 #[derive(Debug, Clone)]
@@ -82,11 +82,12 @@ impl SubscriptionsService {
         let name = definition.name.clone();
         let encoded = definition.encode_to_vec().into();
         let start = start_of(&definition.start_from.unwrap_or_default());
-        let left_out = if is_new { locate(&leading, definition, start).await?.1 } else { None };
+        let (_, left_out, doubt) =
+            if is_new { locate(&leading, definition, start).await? } else { Default::default() };
         let command = SubscriptionCommand::Create { name: name.clone(), definition: encoded };
         let (state, created) = changed_state(decide(&leading, command).await?)?;
         let subscription = Some(self.describe(&name, &state).await?);
-        Ok(v1::CreateSubscriptionResponse { subscription, created, left_out })
+        Ok(v1::CreateSubscriptionResponse { subscription, created, left_out, doubt })
     }
 
     pub(super) async fn update_here(
@@ -216,11 +217,11 @@ impl SubscriptionsService {
         let message = found.definition()?;
         let to = wire::start_from(request.to, message.selector.as_ref(), "to")?;
         let target = found.target();
-        let (next_position, left_out) = locate(&leading, message, start_of(&to)).await?;
+        let (next_position, left_out, doubt) = locate(&leading, message, start_of(&to)).await?;
         let command = SubscriptionCommand::Reset { target, next_position };
         let (state, _) = changed_state(self.change(&leading, &found.name, command).await?)?;
         let subscription = Some(self.describe(&found.name, &state).await?);
-        Ok(v1::ResetSubscriptionResponse { subscription, left_out })
+        Ok(v1::ResetSubscriptionResponse { subscription, left_out, doubt })
     }
 
     /// Validates a definition and fills in all defaults.
@@ -270,14 +271,19 @@ async fn locate(
     leading: &Leading,
     definition: v1::SubscriptionDefinition,
     start: Start,
-) -> Result<(u64, Option<v1::LeftOut>), Status> {
+) -> Result<(u64, Option<v1::LeftOut>, bool), Status> {
     let located = admission::read_state(&leading.member, leading.deadline, move |reader| {
         let selector = match Definition::compile(definition) {
             Ok(definition) => definition.selector,
             Err(error) => return Ok(Err(Reason::Internal.plain(error.to_string()))),
         };
-        let left_out = left_out(reader, &selector, start)?;
-        Ok(Ok((Source::new(selector, start).begin(&reader.with_claim(Claim::ALL))?, left_out)))
+        let gap = subscription_gaps(reader, &selector, start)?;
+        let left_out = left_out(reader, start, gap.removed, 0);
+        Ok(Ok((
+            Source::new(selector, start).begin(&reader.with_claim(Claim::ALL))?,
+            left_out,
+            gap.doubt,
+        )))
     });
     located.await.flatten()
 }

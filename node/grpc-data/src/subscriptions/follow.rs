@@ -8,7 +8,6 @@
 use std::sync::Arc;
 
 use futures::stream;
-use reckon_api::proxy::RESUMED_HEADER;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::FollowerObserved;
@@ -29,6 +28,7 @@ use v1::follow_response::Message;
 
 use super::SubscriptionsService;
 use super::cursor::{Cursor, WirePage};
+use crate::gaps::{Gap, resumed_since};
 use crate::silence::{silence_ticks, with_repetitions};
 use crate::stall_guard::StallGuard;
 
@@ -38,7 +38,7 @@ impl SubscriptionsService {
         request: Request<v1::FollowRequest>,
     ) -> Result<Pages<v1::FollowResponse>, Status> {
         let deadline = self.admission.deadline(&request);
-        let is_resumed = request.metadata().contains_key(RESUMED_HEADER);
+        let resumed_since = resumed_since(request.metadata());
         let request = request.into_inner();
         let slot = self.admission.count_refusal(self.followers.enter())?;
         let from = wire::start(request.from, Direction::Forward)?;
@@ -63,9 +63,9 @@ impl SubscriptionsService {
         let start = begin(from, &selector);
         let selecting = Arc::clone(&selector);
         let opened = admission::read_state(&member, deadline, move |reader| {
-            Cursor::open(reader, selecting, start, is_resumed)
+            Cursor::open(reader, selecting, start, resumed_since)
         });
-        let (source, header) = opened.await?;
+        let (source, header, gap) = opened.await?;
         let follower = Follower {
             node: self.admission.node().clone(),
             member,
@@ -75,7 +75,7 @@ impl SubscriptionsService {
             upcasts,
             to_upcast: Vec::new(),
             is_caught_up: false,
-            is_overtaken: false,
+            gap,
             reported_position: 0,
             progress_ticks: silence_ticks(),
             next: Step::Header(header),
@@ -113,8 +113,8 @@ struct Follower {
     to_upcast: Vec<RecordedEvent>,
     /// `CaughtUp` was sent, and no event since.
     is_caught_up: bool,
-    /// A removal has overtaken the stream, and no message has said so yet.
-    is_overtaken: bool,
+    /// The gap that no message has reported yet.
+    gap: Gap,
     /// The position in the last `CaughtUp`.
     reported_position: u64,
     progress_ticks: Interval,
@@ -180,15 +180,16 @@ impl Follower {
                         }
                     }
                 }
+                Step::Read if !self.gap.is_empty() => return Ok(Some(self.batch(Vec::new()))),
                 Step::Read => {
                     admission::check_serving(&self.node)?;
-                    let WirePage { events, to_upcast, caught_up, overtaken, next_position } =
+                    let WirePage { events, to_upcast, caught_up, gap, next_position } =
                         self.page().await?;
-                    (self.to_upcast, self.is_overtaken) = (to_upcast, overtaken);
+                    (self.to_upcast, self.gap) = (to_upcast, gap);
                     if caught_up {
                         self.next = Step::TellCaughtUp { next_position };
                     }
-                    if overtaken || !events.is_empty() {
+                    if !gap.is_empty() || !events.is_empty() {
                         self.is_caught_up = false;
                         return Ok(Some(self.batch(events)));
                     }
@@ -213,8 +214,8 @@ impl Follower {
         }
     }
 
-    /// Moves the client's position past the events that are not selected. Otherwise their later removal could look like
-    /// a gap. A selector of types or tags is not notified about other events, and skips them through its index.
+    /// Moves the client's position past the events that are not selected. Otherwise a reopened call would read them
+    /// again. A selector of types or tags is not notified about other events, and skips them through its index.
     fn report_progress(&mut self, next_position: u64) {
         if self.selector.candidates().is_some()
             && next_position < self.member.reader().next_position()
@@ -226,13 +227,8 @@ impl Follower {
     }
 
     fn batch(&mut self, events: Vec<v1::Event>) -> Message {
-        let overtaken = std::mem::take(&mut self.is_overtaken);
-        Message::Events(v1::EventBatch {
-            continue_at: None,
-            events,
-            filter_failures: self.selector.take_failures(),
-            overtaken,
-        })
+        let notes = std::mem::take(&mut self.gap).to_batch(self.selector.take_failures());
+        Message::Events(v1::EventBatch { events, ..notes })
     }
 
     /// Reads a page: new events in memory directly, everything else on another thread. In the second case it also

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use reckon_base::limits;
 use reckon_base::offload::Offload;
+use reckon_engine::engine::{Engine, StateReader};
 use reckon_log::LogStore;
 use reckon_log::files::Disk;
 use tokio::sync::watch;
@@ -13,8 +14,8 @@ use super::{Member, Options};
 use crate::compactor::Compactor;
 use crate::intake::Intake;
 use crate::repairer::Repairer;
-use crate::state_machine::Applied;
-use crate::{RaftCore, checkpointer};
+use crate::state_machine::{Applied, SharedEngine};
+use crate::{RaftCore, checkpointer, engine_summary};
 
 impl Member {
     /// Starts the background tasks of a member. Each ends with the member, or reports why the node has to stop.
@@ -49,6 +50,11 @@ impl Member {
             failed: failed.clone(),
         };
         tokio::spawn(compactor.run());
+        tokio::spawn(survey_removals(
+            Arc::clone(&self.engine),
+            self.offload.clone(),
+            failed.clone(),
+        ));
         tokio::spawn(repairer.run(self.raft.clone(), Arc::clone(&self.engine), failed));
     }
 }
@@ -62,6 +68,26 @@ async fn watch_disk(disk: Arc<dyn Disk>, offload: Offload, intake: Arc<Intake>) 
             intake.set_disk(space);
         }
         tokio::time::sleep(limits::DISK_SAMPLE_INTERVAL).await;
+    }
+}
+
+/// Finds out where the removed events are, so that calls need not. Ends when `closed` has no receiver any more.
+async fn survey_removals(
+    engine: SharedEngine,
+    offload: Offload,
+    closed: watch::Sender<Option<String>>,
+) {
+    while !closed.is_closed() {
+        if engine_summary::read_briefly(&engine, Engine::needs_survey) == Some(true) {
+            let reader = StateReader::new(Arc::clone(&engine));
+            // Not with a low priority: it takes the lock of the engine, for which apply would then wait.
+            match offload.run(move || reader.survey_removals()).await {
+                Ok(false) => continue,
+                Ok(true) => {}
+                Err(error) => tracing::debug!(%error, "the survey of removed events is postponed"),
+            }
+        }
+        tokio::time::sleep(limits::SURVEY_INTERVAL).await;
     }
 }
 

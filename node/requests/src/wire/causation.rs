@@ -108,6 +108,7 @@ pub fn graph_response(
         edge_count: count(graph.edges().count()),
         truncated: graph.is_truncated(),
         removed,
+        doubt: false,
     }
 }
 

@@ -140,8 +140,6 @@ impl Scavenger {
             let listed =
                 self.member.offload().run(move || list(&reader, &listed, from.as_deref())).await?;
             let matches_nothing = listed.streams.is_empty();
-            // Also those without a cut: an earlier attempt may have ended between the removal and the release.
-            let names = listed.streams.iter().map(|it| it.stream_id.clone()).collect();
             let (choices, next_after) = self.choose(job, needs.as_ref(), listed, give_up).await?;
             let overrides = job.holding == Holding::Ignored || choices.iter().any(|it| it.holds);
             let chosen = Chosen { choices, next_after, is_partial: false };
@@ -159,6 +157,9 @@ impl Scavenger {
             if let Some(page) = page {
                 if overrides && !job.dry_run && self.member.reader().held_streams() > 0 {
                     let mut releaser = Releaser::new(Arc::clone(&self.member), self.needs.take());
+                    // The held events of the other streams may be outside of the job's bounds.
+                    let cut = page.streams.iter().filter(|it| it.cut.events(it.versions) > 0);
+                    let names = cut.map(|it| it.stream_id.clone()).collect();
                     releaser.release(names, job.holding).await?;
                     self.needs = releaser.into_needs();
                 }

@@ -161,6 +161,9 @@ impl Node {
                 let reclaimed = task.execute(&self.store).unwrap();
                 self.compaction.finish_task(&task, Some(&reclaimed));
                 self.reclaimed |= reclaimed.rewritten;
+                if let runs @ [_, ..] = self.store.trace_merge_due().as_slice() {
+                    self.store.merge_trace_runs(runs).unwrap();
+                }
             }
             Step::Reclaimed(remaining) => self.engine.write().replace_removals(remaining),
         }

@@ -45,10 +45,10 @@ package_tests!(typescript, "examples/orders.ts");
 
 async fn check_package(language: &str) {
     let Some(project) = Project::install(language, &[]).await else { return };
-    // Each program needs an empty store.
+    // Each program needs a store without events.
     project.check_orders(Target::plain(1).await).await;
     project.check_orders(Target::secure(1).await).await;
-    project.check_scenario(Target::plain(3).await).await;
+    project.check_scenario(Target::of(Store::lived(3, &[]).await).await).await;
     project.check_scenario(Target::secure(3).await).await;
 }
 
@@ -95,7 +95,7 @@ impl Project {
     }
 }
 
-/// An empty store at the newest feature level.
+/// A store at the newest feature level.
 struct Target {
     store: Store,
     leader: usize,
@@ -104,7 +104,10 @@ struct Target {
 
 impl Target {
     async fn plain(size: usize) -> Self {
-        let store = Store::start_with(size, &[]);
+        Self::of(Store::start(size)).await
+    }
+
+    async fn of(store: Store) -> Self {
         let leader = store.at_newest_level().await;
         let url = format!("reckon://{}", program::addresses(&store, leader));
         Self { store, leader, url }

@@ -4,7 +4,9 @@ use std::path::Path;
 
 use reckon_api::client::{Client, Options};
 use reckon_engine::engine::FeatureLevel;
-use reckon_testkit::{Ports, Store, command_line, copy_folder, eventually, three_nodes};
+use reckon_testkit::{
+    Ports, QUICK_RECLAIM, Store, add_past, command_line, copy_folder, eventually, three_nodes,
+};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -28,13 +30,7 @@ async fn all_pages_work_in_chromium() {
     }
     let reckon = command_line();
     let node = DevNode::start(&["--console-write"]).await;
-    let endpoint = format!("127.0.0.1:{}", node.ports.numbers[0]);
-    let client = Client::new(Options::new([&endpoint])).unwrap();
-    eventually("the feature level is raised", || async {
-        let level = client.status(&endpoint).await.ok()?.feature_level;
-        (level == FeatureLevel::NEWEST.number()).then_some(())
-    })
-    .await;
+    let (endpoint, _) = node.at_newest_level().await;
     let mut script = Command::new("node");
     script.arg("browser.mjs").arg(format!("http://127.0.0.1:{}", node.http()));
     script.env("PROGRAM", reckon).env("RECKON_ENDPOINTS", endpoint);
@@ -57,6 +53,28 @@ async fn dev_serves_only_local_readers_by_default() {
     ] {
         let answer = fetch(node.http(), request, headers).await;
         assert!(answer[9..].starts_with(status) && answer.contains(text), "{request}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn pages_report_only_the_selected_removals() {
+    let node = DevNode::start(&["--set", QUICK_RECLAIM, "--set", "node.data_dir=data"]).await;
+    let (endpoint, client) = node.at_newest_level().await;
+    add_past(&client, &endpoint, &node.folder.path().join("data")).await;
+    for (path, expected) in [
+        ("/search?type=Other", [false, false]),
+        ("/search?type=deleted", [false, false]),
+        ("/related?correlation=other", [false, false]),
+        ("/search?tag=past-truncated-reclaimed-7", [true, false]),
+        ("/related?correlation=past-scavenged-hidden-7", [true, false]),
+        ("/search?where=event.data.n==1", [false, true]),
+    ] {
+        let page = fetch(node.http(), &format!("GET {path}"), LOCAL).await;
+        assert_eq!(
+            ["Old events were removed", "cannot tell"].map(|it| page.contains(it)),
+            expected,
+            "{path}"
+        );
     }
 }
 
@@ -151,6 +169,17 @@ impl DevNode {
         })
         .await;
         node
+    }
+
+    async fn at_newest_level(&self) -> (String, Client) {
+        let endpoint = format!("127.0.0.1:{}", self.ports.numbers[0]);
+        let client = Client::new(Options::new([&endpoint])).unwrap();
+        eventually("the feature level is raised", || async {
+            let level = client.status(&endpoint).await.ok()?.feature_level;
+            (level == FeatureLevel::NEWEST.number()).then_some(())
+        })
+        .await;
+        (endpoint, client)
     }
 
     fn http(&self) -> u16 {

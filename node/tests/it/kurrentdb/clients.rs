@@ -48,7 +48,7 @@ async fn check_client(language: &str) {
         return;
     }
 
-    let mut store = Store::start_with(3, &[ENABLED]);
+    let mut store = Store::lived(3, &[ENABLED]).await;
     let leader = store.at_newest_level().await;
     let all = program::addresses(&store, leader);
     run(folder.path(), &format!("kurrentdb://{all}?tls=false"), || store.nodes[leader].kill())

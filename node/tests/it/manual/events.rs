@@ -56,6 +56,12 @@ async fn schema_commands_print_the_documented_output() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missing_events_example_prints_both_counts() {
+    let (_store, mut page) = open_with_store("node/docs/missing-events.md").await;
+    assert_contains(&page.run_rest().await, &["\n1\n", "\n0\n"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scavenge_commands_succeed() {
     let (_store, mut page) = open_with_store("node/docs/retention.md").await;
     fs::write(page.folder().join("rules.yaml"), page.blocks("yaml").concat()).expect("a file");

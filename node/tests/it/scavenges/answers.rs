@@ -21,8 +21,7 @@ async fn answers_report_a_removed_beginning() {
     reckon(node, &["stream", "delete", "gone"]);
     reckon(node, &["stream", "delete", "reused"]);
     append(&client, &["reused"]).await;
-    let (cut, any) =
-        ("`cut` begins at version 2", "the beginning of streams may have been removed");
+    let (cut, any) = ("`cut` begins at version 2", "lacks removed events");
     check_commands(
         node,
         &[
@@ -31,10 +30,15 @@ async fn answers_report_a_removed_beginning() {
             ("read cut --from 2", ""),
             ("read cut --since -1h", cut),
             ("read cut --since now", ""),
-            ("read cut --until -1h", cut),
+            ("read cut --until -1h", ""),
+            ("read cut --until now", cut),
             ("read cut --backward --limit 2", ""),
             ("read cut --backward --limit 3", cut),
-            ("read reused", "deleted with the stream"),
+            ("read reused", ""),
+            ("read reused --until now", ""),
+            ("read reused --from 0", "deleted with the stream"),
+            ("aggregate reused", ""),
+            ("subscription create anew --stream reused", ""),
             ("read whole", ""),
             ("follow --stream cut --until-caught-up", cut),
             ("follow --stream cut --from 2 --until-caught-up", ""),
@@ -57,7 +61,7 @@ async fn answers_report_a_removed_beginning() {
             ("subscription create all --all --from end", ""),
             ("subscription reset all --to beginning", any),
             ("subscription reset all --to 1000", "after the end of the store"),
-            ("version-at cut -1h", cut),
+            ("version-at cut -1h", ""),
             ("version-at cut now", ""),
             ("version-at whole -1h", ""),
             ("aggregate cut", "--from-snapshot"),
@@ -74,14 +78,18 @@ async fn answers_report_a_removed_beginning() {
             ("count", any),
             ("count --prefix whole", ""),
             ("count --prefix gone", ""),
-            ("any --type Other", any),
-            ("cause correlated process", any),
-            ("cause graph --correlation process", any),
+            ("any --type T", any),
+            ("any --type Other", ""),
+            ("count --prefix reused", ""),
+            ("cause correlated process", ""),
+            ("cause graph --correlation process", ""),
             ("export -", cut),
             ("export - --prefix whole", ""),
         ],
     );
-    assert_eq!(reckon(node, &["version-at", "cut", "-1h"]), "unknown\n");
+    assert_eq!(reckon(node, &["version-at", "cut", "-1h"]), "none yet\n");
+    reckon(node, &["stream", "truncate", "whole", "--before", "1"]);
+    assert_eq!(reckon(node, &["version-at", "whole", "now"]), "unknown\n");
     let error = reckon_fails(node, &["snapshot", "load", "cut", "--version", "0"]);
     assert!(error.contains("below version 2 are removed"), "{error}");
     assert!(reckon_fails(node, &["snapshot", "load", "reused"]).contains("from its beginning"));
@@ -111,11 +119,10 @@ async fn commands_report_what_they_did_not_find() {
             (r#"schema register T --version 2 --upcast 1={"data":{"m":event.data.m}}"#, ""),
             ("read o --upcast", "2 events did not reach"),
             ("stream truncate o --before 1", ""),
-            (
-                "link create l --stream o --backfill --start --filter event.data.m>0",
-                "begins at version 1",
-            ),
-            ("link wait l", "begins at version 1"),
+            ("link create l --stream o --backfill --start --filter event.data.m>0", "cannot tell"),
+            ("link create whole --stream o --backfill --start", "begins at version 1"),
+            ("link wait whole", "begins at version 1"),
+            ("link delete whole", ""),
             ("link wait l", "1 failure"),
             ("link delete l", ""),
             ("link create l --pattern o* --start", ""),

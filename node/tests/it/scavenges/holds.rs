@@ -101,7 +101,16 @@ async fn requested_skips_are_counted_for_each_holder() {
         assert_eq!(run(node, "stream delete a --ignore-subscriptions")["skipped_by"], skipped);
     }
     scavenge(&client, v1::ScavengeRequest { ignore_subscriptions: true, ..below("b", 2) }).await;
+    run(node, "stream truncate c --before 1");
+    reckon_testkit::reckon(
+        node,
+        &["scavenge", "c", "--before-time", "-30d", "--ignore-subscriptions"],
+    );
     delete(&client, "c").await;
+    assert!(
+        reckon_testkit::reckon_notices(node, &["subscription", "peek", "mail"])
+            .contains("2 further events")
+    );
     assert_eq!(get(&client, "mail").await.unwrap().dropped, 4);
     assert_eq!(get(&client, "other").await.unwrap().dropped, 0);
     assert_eq!(TestConsumer::connect(&client, "mail").await.take(1).await, events(&[("c", 0)]));

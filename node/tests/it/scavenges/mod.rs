@@ -5,6 +5,7 @@ mod calls;
 mod followers;
 mod holds;
 mod links;
+mod lived;
 mod members;
 mod refusals;
 mod retention;

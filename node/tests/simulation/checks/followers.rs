@@ -24,7 +24,7 @@ pub fn check(followed: &FollowerRun, contents: &[Seen]) -> Vec<Violation> {
     let mut wrong = Vec::new();
     for note in ledger.notes().iter() {
         match note {
-            Note::Opened { from_position } => {
+            Note::Opened { from_position, .. } => {
                 skipped(next, *from_position, format!("continued at {from_position}"));
             }
             Note::Received(seen) => {
@@ -43,7 +43,7 @@ pub fn check(followed: &FollowerRun, contents: &[Seen]) -> Vec<Violation> {
                 skipped(next, *next_position, format!("caught up at {next_position}"));
                 next = next.max(*next_position);
             }
-            Note::Idle { .. } => {}
+            Note::Idle { .. } | Note::Missing { .. } => {}
         }
     }
     let quiet = ledger.notes().iter().rev().find_map(|note| match note {

@@ -2,6 +2,7 @@
 
 pub mod consumers;
 pub mod followers;
+pub mod gaps;
 pub mod known_tests;
 pub mod linearizable;
 pub mod linearizable_tests;

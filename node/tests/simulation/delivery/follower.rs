@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
+use reckon_api::proxy::RESUMED_HEADER;
 use reckon_api::v1;
 use tokio::time::Instant;
 use tonic::Streaming;
@@ -30,7 +31,17 @@ pub async fn run(followed: FollowerRun, shared: SharedState, rng: StdRng) {
     let dial = SimulatedDial::new(HOST);
     let next = followed.planned.from;
     let (last, last_in_store, read_at) = (None, None, None);
-    let mut client = Follower { followed, shared, rng, dial, next, last, last_in_store, read_at };
+    let mut client = Follower {
+        followed,
+        shared,
+        rng,
+        dial,
+        next,
+        last,
+        last_in_store,
+        read_at,
+        deleted_since: None,
+    };
     while !client.is_done().await {
         client.open_call().await;
         let pause = client.rng.random_range(0..300);
@@ -46,6 +57,8 @@ struct Follower {
     dial: SimulatedDial,
     /// The start of the next call: a position, or a version when it follows one stream.
     next: u64,
+    /// From the last header.
+    deleted_since: Option<u64>,
     /// The position of the last received event.
     last: Option<u64>,
     /// The position of the last selected event in the idle store, and the time of that read.
@@ -63,6 +76,10 @@ impl Follower {
             from: Some(v1::ReadFrom { kind: Some(v1::read_from::Kind::At(self.next)) }),
             ..v1::FollowRequest::default()
         };
+        let mut request = tonic::Request::new(request);
+        if let Some(position) = self.deleted_since {
+            request.metadata_mut().insert(RESUMED_HEADER, position.into());
+        }
         let opening = tokio::time::timeout(OPEN_TIMEOUT, client.follow(request)).await;
         if let Ok(Ok(response)) = opening {
             self.receive(response.into_inner()).await;
@@ -97,10 +114,22 @@ impl Follower {
         let ledger = self.followed.ledger.clone();
         let of_stream = matches!(self.followed.planned.choice, Choice::Stream(_));
         match response {
-            Some(ResponseMessage::Header(v1::FollowHeader { from_position, .. })) => {
-                ledger.note(Note::Opened { from_position });
+            Some(ResponseMessage::Header(v1::FollowHeader {
+                from_position,
+                left_out,
+                deleted_since,
+                ..
+            })) => {
+                self.deleted_since = Some(deleted_since);
+                ledger.note(Note::Opened { from_position, deleted_since });
+                if let Some(removed) = left_out.and_then(|it| it.removed) {
+                    ledger.note(Note::Missing { position: removed.position });
+                }
             }
             Some(ResponseMessage::Events(batch)) => {
+                if batch.overtaken || batch.doubt {
+                    ledger.note(Note::Missing { position: batch.removed_position });
+                }
                 for event in &batch.events {
                     trace::record(now(), HOST, Kind::Delivered, event.position);
                     self.next = if of_stream { event.version } else { event.position } + 1;

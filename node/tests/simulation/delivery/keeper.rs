@@ -210,6 +210,15 @@ impl Keeper {
         if !replaying.is_empty() {
             return Ok(format!("{replaying:?} are replayed but not settled"));
         }
+        // The contents lack the held events.
+        let request = v1::SubscriptionHealthRequest { subscription: self.subscription_ref() };
+        let health = self.call_any_node(|mut node| {
+            let request = with_timeout(request.clone());
+            async move { node.health(request).await }
+        });
+        if let Some(lagging) = health.await?.subscriptions.iter().find(|it| it.lag_events > 0) {
+            return Ok(format!("{} held events are not processed", lagging.lag_events));
+        }
         self.ledger.note(Note::Idle { head });
         Ok(String::new())
     }

@@ -139,6 +139,11 @@ pub enum FollowerNote {
     /// The call was accepted and delivers events from this position on.
     Opened {
         from_position: u64,
+        deleted_since: u64,
+    },
+    /// The server has reported removed events, or a doubt. It names a position only for several streams.
+    Missing {
+        position: Option<u64>,
     },
     Received(Seen),
     /// The server has sent all selected events below this position.

@@ -135,6 +135,7 @@ impl Subscriptions for FakeSubscriptions {
         }
         let subscription = Some(state.put(definition));
         Ok(Response::new(CreateSubscriptionResponse {
+            doubt: false,
             subscription,
             created: true,
             left_out: None,

@@ -77,27 +77,6 @@ async fn follower_from_stream_end_resumes_without_loss() {
 }
 
 #[tokio::test]
-async fn follower_from_end_resumes_at_first_header() {
-    let (first, second) = replicas(vec![], vec![]).await;
-    let client = client(&[&first, &second]);
-    fill(&client, &["a"], 3).await;
-    first.script([Act::BreakOffAfter(0)]);
-    for all in [None, Some(stream("$all"))] {
-        let request = v1::FollowRequest {
-            selector: all,
-            from: Some(from(read_from::Kind::End(true))),
-            ..v1::FollowRequest::default()
-        };
-        assert!(until_caught_up(&mut client.follow(request)).await.0.is_empty());
-    }
-    assert_eq!(
-        second.calls(),
-        ["follow from Some(At(3))", "follow from Some(End(true))"],
-        "the second call did not break"
-    );
-}
-
-#[tokio::test]
 async fn caught_up_is_not_repeated_after_a_break() {
     let (first, second) = replicas(vec![], vec![]).await;
     let client = client(&[&first, &second]);

@@ -4,6 +4,7 @@ mod appender;
 mod breaker;
 mod consumer;
 mod follow;
+mod follow_cases;
 mod health;
 mod scripted;
 mod scripted_subscriptions;
@@ -262,6 +263,7 @@ async fn count_adds_parts_across_a_failover() {
             first_position: 0,
         }),
         continue_at: None,
+        doubt: true,
     };
     assert_eq!(counting.await.unwrap(), expected);
     assert_eq!(shown, [(4, Some(4)), (8, Some(8))]);

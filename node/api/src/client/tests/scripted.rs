@@ -354,6 +354,7 @@ impl Streams for Scripted {
                 missing_fields: 1,
                 first_position: from,
             }),
+            doubt: from == 8,
             removed: (from == 4).then(v1::RemovedEvents::default),
             continue_at: (from + events < end).then_some(from + events),
         }))

@@ -91,6 +91,7 @@ impl Subscriptions for Scripted {
                 v1::Subscription { definition: Some(definition), ..Default::default() };
             let before = store.subscriptions.insert(name, subscription.clone());
             Ok(v1::CreateSubscriptionResponse {
+                doubt: false,
                 subscription: Some(subscription),
                 created: before.is_none(),
                 left_out: None,
@@ -195,6 +196,7 @@ impl Subscriptions for Scripted {
         let wrap = |message| Ok(v1::FollowResponse { message: Some(message) });
         let by_version = stream_of(&request).is_some();
         let header = v1::FollowHeader {
+            deleted_since: 0,
             from_position: if by_version { 0 } else { from },
             from_version: by_version.then_some(from),
             left_out: None,

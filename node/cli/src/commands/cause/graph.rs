@@ -9,7 +9,7 @@ use crate::arguments::time::Times;
 use crate::failure::Failure;
 use crate::format::Format;
 use crate::output::Output;
-use crate::output::removed::report_removed;
+use crate::output::removed::report_missing;
 
 /// Show the graph of an event with its causes and effects, or the graph of a correlation.
 ///
@@ -92,7 +92,7 @@ impl Graph {
             consistency: self.options.consistency.to_message(),
         };
         let answer = client.causation_graph(request).await?;
-        report_removed(answer.removed, None, output)?;
+        report_missing(answer.removed, answer.doubt, output)?;
         match &answer.graph {
             None => output.bytes(answer.text.as_bytes()),
             Some(graph) => print(graph, answer.truncated, output),

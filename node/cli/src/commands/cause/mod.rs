@@ -3,7 +3,6 @@
 mod graph;
 
 use clap::Subcommand;
-use futures::StreamExt as _;
 use graph::Graph;
 use reckon_api::{Client, v1};
 use serde::Serialize;
@@ -12,7 +11,7 @@ use crate::arguments::consistency::ConsistencyArgs;
 use crate::event_json::Printed;
 use crate::failure::Failure;
 use crate::output::events::{self, Shown};
-use crate::output::removed::report_removed;
+use crate::output::removed::report_missing;
 use crate::output::{self, Output};
 
 /// Show the causes and effects of events.
@@ -127,20 +126,32 @@ struct Limit {
     limit: Option<u64>,
 }
 
-impl Options {
-    /// For commands that print a stream of events, which has no header. Related events may have been in any stream.
-    async fn report_removed(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let request = v1::ReadAllRequest {
-            include_system: self.include_system,
-            consistency: self.consistency.to_message(),
-            limit: 1,
-            ..v1::ReadAllRequest::default()
-        };
-        report_removed(client.read_all(request).await?.header().removed, None, output)
-    }
-}
+/// The events of a page, the token of the next one, and the fields `removed` and `doubt`.
+type EventPage = (Vec<v1::Event>, String, Option<v1::RemovedEvents>, bool);
 
 impl Limit {
+    /// Prints the events of the pages that `fetch` returns for their tokens, and then what they lack.
+    async fn print(
+        self,
+        fetch: impl AsyncFn(String) -> Result<EventPage, Failure>,
+        output: &mut Output,
+    ) -> Result<(), Failure> {
+        let (mut left, mut token, mut removed, mut doubt) =
+            (self.events_max(), String::new(), None, false);
+        loop {
+            let (found, next_token, page_removed, page_doubt) = fetch(token).await?;
+            found
+                .iter()
+                .take(left)
+                .try_for_each(|event| events::print(event, output, Shown::Position))?;
+            (left, token) = (left.saturating_sub(found.len()), next_token);
+            (removed, doubt) = (removed.or(page_removed), doubt || page_doubt);
+            if left == 0 || token.is_empty() {
+                return report_missing(removed, doubt, output);
+            }
+        }
+    }
+
     fn events_max(self) -> usize {
         self.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
     }
@@ -192,9 +203,12 @@ impl Effects {
             include_system: self.options.include_system,
             consistency: self.options.consistency.to_message(),
         };
-        let effects = client.effects(request).take(self.limit.events_max());
-        events::print_all(effects, output, Shown::Position).await?;
-        self.options.report_removed(client, output).await
+        let fetch = async |page_token| {
+            let page =
+                client.effects_page(v1::EffectsRequest { page_token, ..request.clone() }).await?;
+            Ok((page.events, page.next_page_token, page.removed, page.doubt))
+        };
+        self.limit.print(fetch, output).await
     }
 }
 
@@ -207,9 +221,13 @@ impl Correlated {
             include_system: self.options.include_system,
             consistency: self.options.consistency.to_message(),
         };
-        let correlated = client.correlated(request).take(self.limit.events_max());
-        events::print_all(correlated, output, Shown::Position).await?;
-        self.options.report_removed(client, output).await
+        let fetch = async |page_token| {
+            let page = client
+                .correlated_page(v1::CorrelatedRequest { page_token, ..request.clone() })
+                .await?;
+            Ok((page.events, page.next_page_token, page.removed, page.doubt))
+        };
+        self.limit.print(fetch, output).await
     }
 }
 
@@ -231,7 +249,7 @@ impl Chain {
             consistency: self.options.consistency.to_message(),
         };
         let chain = client.cause_chain(request).await?;
-        report_removed(chain.removed, None, output)?;
+        report_missing(chain.removed, chain.doubt, output)?;
         print_chain(&chain, output)
     }
 }

@@ -124,7 +124,7 @@ impl Link {
                 let answer = client.create_link(create.into_request()?).await?;
                 let verb = if answer.created { "is created and" } else { "exists and is" };
                 let link = answer.link.unwrap_or_default();
-                lacks::report_removed(&link, answer.removed, output)?;
+                lacks::report_removed(&link, answer.removed, answer.doubt, output)?;
                 lacks::report_earlier(answer.earlier_events, output)?;
                 show::status(&link, verb, output)
             }
@@ -140,6 +140,7 @@ impl Link {
                 lacks::report_removed(
                     &info.link.clone().unwrap_or_default(),
                     info.removed,
+                    info.doubt,
                     output,
                 )?;
                 show::info(info, output)
@@ -147,7 +148,7 @@ impl Link {
             LinkCommand::Start(Named { name }) => {
                 let answer = client.start_link(v1::StartLinkRequest { name }).await?;
                 let link = answer.link.unwrap_or_default();
-                lacks::report_removed(&link, answer.removed, output)?;
+                lacks::report_removed(&link, answer.removed, answer.doubt, output)?;
                 show::status(&link, "is", output)
             }
             LinkCommand::Stop(Named { name }) => {
@@ -157,7 +158,7 @@ impl Link {
             LinkCommand::Wait(Named { name }) => {
                 let info = client.link_info(v1::LinkInfoRequest { name: name.clone() }).await?;
                 let link = wait(client, &name).await?;
-                lacks::report_removed(&link, info.removed, output)?;
+                lacks::report_removed(&link, info.removed, info.doubt, output)?;
                 lacks::report_failures(&link, output)?;
                 show::status(&link, "has caught up and is", output)
             }

@@ -245,7 +245,13 @@ impl Create {
         let request = v1::CreateSubscriptionRequest { definition: Some(definition) };
         let answer = client.create_subscription(request).await?;
         let done = if answer.created { "created" } else { "unchanged" };
-        show::print_start(&answer.subscription.unwrap_or_default(), done, answer.left_out, output)
+        show::print_start(
+            &answer.subscription.unwrap_or_default(),
+            done,
+            answer.left_out,
+            answer.doubt,
+            output,
+        )
     }
 }
 
@@ -336,6 +342,7 @@ impl Reset {
             &answer.subscription.unwrap_or_default(),
             "reset",
             answer.left_out,
+            answer.doubt,
             output,
         )
     }

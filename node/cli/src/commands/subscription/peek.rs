@@ -16,7 +16,8 @@ use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::events::{self, Shown};
 use crate::output::failures::Failures;
-use crate::output::removed::{OVERTAKEN, report_left_out};
+use crate::output::removed::{DOUBT, OVERTAKEN, report_left_out};
+use crate::output::words::count;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -78,9 +79,16 @@ impl Peek {
         failures.filter = following.take_filter_failures();
         failures.report(output)?;
         report_left_out(left_out, None, output)?;
+        let lag = if printed < self.limit { self.health(client).await?.lag_events } else { 0 };
+        let unshown = format!(
+            "the lag has {}; the held events of deleted and truncated streams are not shown",
+            count(lag.saturating_sub(printed), "further event")
+        );
         for (applies, notice) in [
             (is_overtaken, OVERTAKEN),
-            (printed == 0, "no new event waits"),
+            (following.take_doubt(), DOUBT),
+            (lag > printed, unshown.as_str()),
+            (printed == 0 && lag == 0, "no new event waits"),
             (printed == self.limit, "--limit is reached: more events may wait"),
             // The store does not report replays, and only processed events can be parked.
             (
@@ -93,11 +101,15 @@ impl Peek {
         Ok(())
     }
 
-    async fn explain_timeout(&self, client: &Client) -> Failure {
+    async fn health(&self, client: &Client) -> Result<v1::SubscriptionHealth, Failure> {
         let request = v1::SubscriptionHealthRequest { subscription: Some(self.target.reference()) };
-        let health = match client.subscription_health(request).await {
-            Ok(mut answer) => answer.subscriptions.pop().unwrap_or_default(),
-            Err(error) => return error.into(),
+        Ok(client.subscription_health(request).await?.subscriptions.pop().unwrap_or_default())
+    }
+
+    async fn explain_timeout(&self, client: &Client) -> Failure {
+        let health = match self.health(client).await {
+            Ok(health) => health,
+            Err(failure) => return failure,
         };
         let stall = if health.stalled { "; the subscription is stalled: " } else { "" };
         let last = format!("no further event was found{stall}{}", health.reason);

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::settings;
 use crate::failure::Failure;
-use crate::output::removed::report_left_out;
+use crate::output::removed::{report_doubt, report_left_out};
 use crate::output::{self, Output};
 
 /// The JSON format of a change.
@@ -135,6 +135,7 @@ pub fn print_start(
     subscription: &v1::Subscription,
     change: &'static str,
     left_out: Option<v1::LeftOut>,
+    doubt: bool,
     output: &mut Output,
 ) -> Result<(), Failure> {
     let selector = subscription.definition.as_ref().and_then(|it| it.selector.as_ref());
@@ -142,6 +143,7 @@ pub fn print_start(
         Some(selector::Kind::Stream(stream)) => Some(stream.as_str()),
         _ => None,
     };
+    report_doubt(doubt, output)?;
     report_left_out(left_out, stream, output)?;
     print_change(subscription, change, output)
 }

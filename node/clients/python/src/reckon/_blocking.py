@@ -42,6 +42,11 @@ class Events:
         """A read that has begun reflects all writes below this position. For a follower: where it last caught up."""
         return self._events.next_position
 
+    @property
+    def doubt(self) -> bool:
+        """The store could not tell whether a removed event was selected. This is not an error."""
+        return self._events.doubt
+
     def __iter__(self) -> Self:
         return self
 

@@ -2,7 +2,7 @@
 //!
 //! The overlay is the part of the state that is still in memory.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 use super::StateReader;
 use super::decryption::Decrypter;
@@ -14,7 +14,7 @@ use crate::engine::candidates::Wanted;
 use crate::engine::error::ReadError;
 use crate::engine::layer::Layer as _;
 use crate::engine::page::{Direction, Page, PageBuilder, RecordedEvent};
-use crate::engine::select::Select;
+use crate::engine::select::{HasKey, Select};
 use crate::limits::{
     READ_BATCH_RECORDS_MAX, READ_EVENTS_PER_WORK, READ_PAGE_BYTES_MAX, READ_PAGE_EVENTS_MAX,
     READ_PAGE_WORK_MAX,
@@ -57,8 +57,24 @@ impl Default for AllRead<'_> {
 }
 
 impl<'a> AllRead<'a> {
+    /// The positions of this page and all further ones.
+    pub(super) fn positions(&self) -> RangeInclusive<u64> {
+        match self.direction {
+            Direction::Forward => self.from.max(self.first)..=self.last,
+            Direction::Backward => self.first..=self.from.min(self.last),
+        }
+    }
+
+    pub(super) fn selects_by_keys(
+        &self,
+        stream_id: Option<&str>,
+        has_key: &HasKey<'_>,
+    ) -> Option<bool> {
+        self.select.map_or(Some(true), |select| select.selects_by_keys(stream_id, has_key))
+    }
+
     /// The records that its filter needs.
-    fn wanted(&self) -> Wanted<'a> {
+    pub(super) fn wanted(&self) -> Wanted<'a> {
         self.select.and_then(Select::candidates).map_or(Wanted::Every, Wanted::Items)
     }
 }
@@ -107,6 +123,7 @@ impl StateReader {
     /// and `bytes_max`.
     pub fn count(&self, read: &AllRead<'_>) -> Result<Counted, ReadError> {
         if let Some(events) = self.count_of_everything(read) {
+            self.find_hidden_or_doubt(read)?;
             return Ok(Counted { events, next: None });
         }
         let mut events = 0;
@@ -177,15 +194,7 @@ impl StateReader {
         let mut work = 0;
         let mut events = Vec::new();
         loop {
-            let batch = self.gather_all(&Walk {
-                from: at,
-                to,
-                direction,
-                include_system: read.include_system,
-                wanted,
-                prefix: read.select.map_or("", Select::stream_prefix),
-                records_max,
-            })?;
+            let batch = self.gather_watched(read, wanted, at, to, records_max)?;
             for readable in &batch.records {
                 let stored = &readable.stored;
                 readable.put_events(direction, name, &mut events);
@@ -225,6 +234,32 @@ impl StateReader {
                 Some(next) => at = next,
             }
         }
+    }
+
+    /// The next records of a read between two positions. The watch gets the hidden ones.
+    pub(super) fn gather_watched(
+        &self,
+        read: &AllRead<'_>,
+        wanted: Wanted<'_>,
+        from: u64,
+        to: u64,
+        records_max: usize,
+    ) -> Result<Batch, ReadError> {
+        let AllRead { direction, include_system, select, .. } = *read;
+        let prefix = select.map_or("", Select::stream_prefix);
+        let batch = self.gather_all(&Walk {
+            from,
+            to,
+            direction,
+            include_system,
+            wanted,
+            prefix,
+            records_max,
+        })?;
+        if let Some(watch) = &self.watch {
+            batch.hidden.iter().try_for_each(|hidden| self.note_hidden(watch, read, hidden))?;
+        }
+        Ok(batch)
     }
 
     /// The next records of the walk, from the layer at its current position.

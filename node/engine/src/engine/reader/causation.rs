@@ -10,7 +10,7 @@ use crate::engine::error::ReadError;
 use crate::engine::layer::Posting;
 use crate::engine::page::{Page, RecordedEvent};
 use crate::engine::query::QueryItem;
-use crate::engine::select::{Select, SelectError};
+use crate::engine::select::{HasKey, Select, SelectError, any_of};
 
 /// Finds the events that name an id: the effects of a cause, or the events of a correlation.
 #[derive(Debug, Clone)]
@@ -52,6 +52,10 @@ impl Select for Referrers {
         None
     }
 
+    fn selects_by_keys(&self, _stream_id: Option<&str>, has_key: &HasKey<'_>) -> Option<bool> {
+        any_of(self.forms.iter().map(|form| has_key(self.posting(form))))
+    }
+
     fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
         let event = event.event();
         let id = match self.field {
@@ -68,7 +72,9 @@ impl StateReader {
     pub fn referrers(&self, referrers: &Referrers, read: &AllRead<'_>) -> Result<Page, ReadError> {
         let postings: Vec<_> = referrers.forms.iter().map(|form| referrers.posting(form)).collect();
         let read = AllRead { select: Some(referrers), ..*read };
-        self.read_wanted(&read, Wanted::Postings(&postings))
+        let page = self.read_wanted(&read, Wanted::Postings(&postings))?;
+        self.find_traces(&read, Wanted::Postings(&postings), None, false)?;
+        Ok(page)
     }
 }
 

@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use memchr::memmem::Finder;
 
 use super::by_name::ByName;
+use super::losses::Hidden;
 use super::visibility::Visibility;
 use crate::engine::candidates::{Candidates, Step, Wanted};
 use crate::engine::error::ReadError;
@@ -55,6 +56,7 @@ impl Walk<'_> {
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub records: Vec<Readable>,
+    pub hidden: Vec<Hidden>,
     /// The version or position at which to continue; `None` if no record follows.
     pub next: Option<u64>,
     /// Number of examined records and index entries.
@@ -303,7 +305,11 @@ fn add_readable(
     if lacks_prefix || (stored.record.is_system() && !walk.include_system) {
         return Ok(());
     }
-    if let Some(first_version) = visibility.first_readable(&stored)? {
+    let readable = visibility.split(&stored, &mut |hidden| {
+        batch.bytes += hidden.stored.record.bytes().len();
+        batch.hidden.push(hidden);
+    });
+    if let Some(first_version) = readable? {
         batch.add_record(stored, first_version);
     }
     Ok(())

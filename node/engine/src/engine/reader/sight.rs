@@ -48,29 +48,10 @@ impl StateReader {
         Self { sight: Sight::Held(claim), ..self.clone() }
     }
 
-    /// A reader whose pages also have the removed events at or after a position. Nothing keeps these, so a result is
-    /// valid only if [`Self::has_all_events_from`] is true afterwards.
+    /// A reader whose pages also have the removed events at or after a position. It lacks the reclaimed ones.
     #[must_use]
     pub fn with_removed_from(&self, position: u64) -> Self {
         Self { sight: Sight::StoredFrom(position), ..self.clone() }
-    }
-
-    /// True only if no event at or after the position is reclaimed on this member.
-    pub fn has_all_events_from(&self, position: u64) -> Result<bool, ReadError> {
-        if position >= self.memory_start() {
-            return Ok(true);
-        }
-        let layers = self.engine.read().layers.clone();
-        let mut start = layers.sealed_end();
-        for file in layers.files().layers.iter().flat_map(|layer| &layer.records).rev() {
-            if start <= position
-                || file.reader.events(&file.positions)? != start - file.positions.start
-            {
-                break;
-            }
-            start = file.positions.start;
-        }
-        Ok(start <= position)
     }
 
     /// The head of a stream, with the first version that this reader returns.

@@ -1,13 +1,11 @@
 //! Counts events by type from the tallies that each seal has written. A tally is valid while none of its seal's events
-//! is removed.
+//! with that type is removed.
 
 use std::ops::Range;
 
 use super::StateReader;
+use super::losses::Ranges;
 use crate::engine::error::ReadError;
-use crate::engine::notice::NOTICES_STREAM;
-use crate::engine::removed_events::visit_removed_records;
-use crate::limits::TALLY_REMOVALS_MAX;
 use crate::storage::{SealedLayer, keys};
 
 /// The part of a count that the index has answered.
@@ -25,13 +23,27 @@ impl StateReader {
         types: &[String],
         positions: Range<u64>,
     ) -> Result<Tallied, ReadError> {
+        let Some(hidden) = self.complete_survey().map(|survey| survey.positions_of_types(types))
+        else {
+            return Ok(Tallied { events: 0, rest: vec![positions] });
+        };
+        // After the survey, which lacks the events that were reclaimed before it.
         let layers = self.engine.read().layers.clone();
-        let sealed = &layers.files().layers;
+        let (sealed, reclaimed) =
+            (&layers.files().layers, Ranges::of_reclaimed(layers.files(), types));
+        let reclaimed = reclaimed.unwrap_or_else(|_unreadable| Ranges::of(positions.clone()));
         let mut seals = Vec::new();
         for layer in sealed {
-            seals.extend(unreclaimed_seals(layer, &positions)?);
+            for seal in layer.run.tallied_seals()? {
+                if positions.start <= seal.start
+                    && seal.end <= positions.end
+                    && !hidden.overlaps(seal)
+                    && (!reclaimed.overlaps(seal) || is_whole(layer, seal)?)
+                {
+                    seals.push(seal.clone());
+                }
+            }
         }
-        self.drop_seals_with_removals(sealed, &mut seals)?;
 
         let mut tallied = Tallied::default();
         for layer in sealed {
@@ -50,61 +62,14 @@ impl StateReader {
         tallied.rest.extend(gaps.filter(|gap| !gap.is_empty()));
         Ok(tallied)
     }
-
-    /// Drops the seals whose files still contain removed events, or all seals if there are too many removals.
-    fn drop_seals_with_removals(
-        &self,
-        sealed: &[SealedLayer],
-        seals: &mut Vec<Range<u64>>,
-    ) -> Result<(), ReadError> {
-        let Some(first) = seals.first() else { return Ok(()) };
-        // A notice comes after the events that it removes.
-        let since = self.first_version_from(NOTICES_STREAM, first.start)?;
-        let mut streams = Vec::new();
-        let is_unknown = self.was_removed_since(since, &mut |stream| {
-            streams.push(stream.stream_id.clone());
-            Ok(streams.len() > TALLY_REMOVALS_MAX)
-        })?;
-        if is_unknown || self.lacks_events_from(NOTICES_STREAM, first.start, 0)? {
-            seals.clear();
-            return Ok(());
-        }
-        streams.sort_unstable();
-        streams.dedup();
-        for stream_id in &streams {
-            let first_version = self.head(stream_id)?.map_or(0, |head| head.first_version);
-            let key = keys::version(stream_id, 0);
-            for layer in sealed {
-                if layer.run.may_contain(keys::filter_key(&key))? {
-                    visit_removed_records(layer, stream_id, first_version, &mut |at, _events| {
-                        let index = seals.partition_point(|seal| seal.end <= at);
-                        if seals.get(index).is_some_and(|seal| seal.contains(&at)) {
-                            seals.remove(index);
-                        }
-                    })?;
-                }
-            }
-        }
-        Ok(())
-    }
 }
 
-/// The tallied seals of a layer that are within the positions, and whose record files lack no event.
-fn unreclaimed_seals(
-    layer: &SealedLayer,
-    positions: &Range<u64>,
-) -> Result<Vec<Range<u64>>, ReadError> {
-    let contains = |outer: &Range<u64>, inner: &Range<u64>| {
-        outer.start <= inner.start && inner.end <= outer.end
+/// Whether the record file of a seal lacks no event.
+fn is_whole(layer: &SealedLayer, seal: &Range<u64>) -> Result<bool, ReadError> {
+    let index = layer.records.partition_point(|file| file.positions.end < seal.end);
+    let Some(file) = layer.records.get(index).filter(|file| file.positions.start <= seal.start)
+    else {
+        return Ok(false);
     };
-    let mut seals = Vec::new();
-    for seal in layer.run.tallied_seals()?.iter().filter(|seal| contains(positions, seal)) {
-        let index = layer.records.partition_point(|file| file.positions.end < seal.end);
-        if let Some(file) = layer.records.get(index).filter(|file| contains(&file.positions, seal))
-            && file.reader.events(&file.positions)? == file.positions.end - file.positions.start
-        {
-            seals.push(seal.clone());
-        }
-    }
-    Ok(seals)
+    Ok(file.reader.events(&file.positions)? == file.positions.end - file.positions.start)
 }

@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 
 use super::StateReader;
+use super::losses::Hidden;
 use crate::engine::error::ReadError;
 use crate::engine::head::Head;
 use crate::engine::overlay::Overlay;
@@ -43,6 +44,15 @@ impl<'a> Visibility<'a> {
 
     /// The first readable version of the record; `None` if the whole record was removed.
     pub fn first_readable(&self, stored: &StoredRecord) -> Result<Option<u64>, ReadError> {
+        self.split(stored, &mut drop)
+    }
+
+    /// Like [`Self::first_readable`]. Passes on the hidden part of the record, if the watch of the reader needs it.
+    pub fn split(
+        &self,
+        stored: &StoredRecord,
+        add_hidden: &mut dyn FnMut(Hidden),
+    ) -> Result<Option<u64>, ReadError> {
         let stream_id = stored.record.stream_id();
         let head = match &self.heads {
             Heads::Active(overlay) => overlay.head_here(stream_id).copied(),
@@ -52,6 +62,12 @@ impl<'a> Visibility<'a> {
         let first_version =
             head.map_or(0, |head| self.reader.sight.first_version_in(&head, stored));
         let first_stored = stored.first_version + u64::from(stored.removed);
+        if first_stored < first_version
+            && let Some((watch, head)) = self.reader.watch.as_ref().zip(head)
+            && watch.is_concerned(&head)
+        {
+            add_hidden(Hidden { stored: stored.clone(), head, end_version: first_version });
+        }
         Ok((first_version <= stored.last_version()).then(|| first_stored.max(first_version)))
     }
 

@@ -76,10 +76,9 @@ impl Engine {
         let record = scavenge_record(heads, position);
         for (stream_id, Truncated { mut head, events, holds }) in truncated {
             self.state.count_removed(stream_id, events, false);
-            self.hold(stream_id, &mut head, events, holds);
+            self.hide(stream_id, &mut head, events, holds);
             head.noticed_at = Some(position);
             self.active.set_head(stream_id, head);
-            self.removals.add(stream_id);
         }
         // The stream of notices may itself be truncated.
         let notices = self.active.head_here(NOTICES_STREAM).copied().or(notices);

@@ -147,6 +147,7 @@ fn fuzzed_checkpoints_are_refused_or_canonical() {
         records: Vec::new(),
         runs: Vec::new(),
         key_runs: Vec::new(),
+        traces: None,
     }
     .encode();
     fuzz(&valid[..valid.len() - 4], |body| {

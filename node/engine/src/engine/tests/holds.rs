@@ -63,7 +63,6 @@ fn held_events_survive_reclaims_and_stay_hidden() {
         assert_eq!(ids(&stored.unwrap()), left);
         let of_stream = tested.reader.with_removed_from(0).read_stream(&StreamRead::of("a"));
         assert_eq!(of_stream.is_ok(), left.len() == 3, "a gap must not pass in silence");
-        assert_eq!(tested.reader.has_all_events_from(0).unwrap(), left.len() == 3);
         assert_eq!(tested.reader.held_streams(), u64::from(!left.is_empty()));
     }
 }

@@ -113,7 +113,16 @@ fn indexes_agree_with_scan_after_each_change() {
     tested.delete("single-2");
     tested.tombstone("single-9");
     tested.truncate("single-15", 1);
-    assert!((whole / 2..whole).contains(&check(&tested)));
+    assert_eq!(check(&tested), whole, "the removed events have another type");
+    tested.append(vec![part_of(
+        Expectation::Any,
+        "paid",
+        &[Given { event_type: TYPES[1], ..event(u128::MAX / 3, "") }],
+    )]);
+    seal(&mut tested, &store);
+    assert!(check(&tested) > whole);
+    tested.delete("paid");
+    assert_eq!(check(&tested), whole);
     seal(&mut tested, &store);
     reclaim(&tested, &store);
     check(&tested);

@@ -1,72 +1,95 @@
-//! Whether a removal has taken events that a reader had yet to reach.
+//! What the store knows about removed events. The model test compares its reports in random histories.
 
 use super::files::{open, reclaim, seal};
 use super::*;
+use crate::limits::SURVEY_STEP_WORK_MAX;
 
-type Removal = fn(&mut Tested) -> Outcome;
-
-/// Stream `a` has the positions 0 to 2, 4 and 6. Only position 1 has the type `rare`.
-fn interleaved_streams() -> Tested {
-    let mut tested = Tested::default();
-    let events = [event(1, ""), Given { event_type: "rare", ..event(2, "") }, event(3, "")];
-    tested.append(vec![part_of(Expectation::Any, "a", &events)]);
-    for (id, stream) in (4..).zip(["b", "a", "b", "a", "b"]) {
-        tested.append_one(stream, id);
-    }
-    tested
-}
-
-/// The number of positions from which on a reader is told about a removal. These must be the lowest ones.
-fn count_reports(tested: &Tested, event_type: Option<&str>) -> usize {
-    let items = event_type.map(|it| vec![QueryItem { types: vec![it.into()], tags: Vec::new() }]);
-    let reports: Vec<bool> = (0..=tested.next_position())
-        .map(|from| tested.reader.was_removed_from(0, from, &|_| true, items.as_deref()).unwrap())
-        .collect();
-    assert!(reports.iter().rev().is_sorted(), "{reports:?}");
-    reports.partition_point(|is_reported| *is_reported)
+fn missing(tested: &Tested, first: u64) -> Missing {
+    let (watch, read) =
+        (LossWatch::new(0..=u64::MAX, u64::MAX), AllRead { first, ..AllRead::default() });
+    let reader = tested.reader.with_watch(&watch);
+    reader.find_hidden_or_doubt(&read).unwrap();
+    reader.find_reclaimed(&read, true).unwrap();
+    watch.take()
 }
 
 #[test]
-fn removal_reports_are_exact_until_the_reclaim() {
-    let cases: [(Removal, [usize; 3], [usize; 3]); 7] = [
-        (|it| it.truncate("a", 1), [1, 0, 0], [1, 1, 1]),
-        (|it| it.truncate("a", 2), [2, 2, 0], [2, 2, 2]),
-        (|it| it.truncate("a", 4), [5, 2, 0], [6, 6, 6]),
-        (|it| it.truncate("a", 5), [7, 2, 0], [8, 8, 8]),
-        (|it| it.delete("a"), [7, 2, 0], [8, 8, 8]),
-        (|it| it.tombstone("a"), [7, 2, 0], [7, 7, 7]),
-        (|it| it.tombstone("unused"), [0, 0, 0], [0, 0, 0]),
-    ];
-    let count = |it: &Tested| [None, Some("rare"), Some("other")].map(|of| count_reports(it, of));
-    for (index, (remove, exact, reclaimed)) in cases.into_iter().enumerate() {
-        let folder = tempfile::tempdir().unwrap();
-        let (store, mut tested) = (open(&folder), interleaved_streams());
-        remove(&mut tested);
-        assert_eq!(count(&tested), exact, "{index}: removed");
-        tested.append_one("a", 100);
-        assert_eq!(count(&tested), exact, "{index}: appended");
-        seal(&mut tested, &store);
-        assert_eq!(count(&tested), exact, "{index}: sealed");
-        reclaim(&tested, &store);
-        assert_eq!(count(&tested), reclaimed, "{index}: reclaimed");
-    }
-}
-
-#[test]
-fn reused_stream_lacks_nothing_after_its_deleted_events() {
-    let mut tested = interleaved_streams();
+fn stream_deleted_at_first_level_is_gone() {
+    let folder = tempfile::tempdir().unwrap();
+    let (store, mut tested) = (open(&folder), Tested::with_two_streams());
     tested.delete("a");
     tested.append_one("a", 100);
-    let may_lack = |from| tested.reader.may_lack_events_from(from, 0, &|_| true).unwrap();
-    assert_eq!([6, 7].map(may_lack), [true, false]);
+    assert_eq!(
+        (tested.reader.life_start("a").unwrap(), missing(&tested, 0)),
+        (3, Missing::default())
+    );
+    seal(&mut tested, &store);
+    reclaim(&tested, &store);
+    assert_eq!(missing(&tested, 0), Missing::default());
 }
 
 #[test]
-fn too_many_removed_records_count_as_selected() {
-    let mut tested = Tested::default();
-    for id in 0..=crate::limits::REMOVED_RECORDS_EXAMINED_MAX {
-        tested.append_one("a", id as u128 + 1);
+fn reclaim_below_level_eight_leaves_a_doubt() {
+    let folder = tempfile::tempdir().unwrap();
+    let (store, mut tested) = (open(&folder), Tested::with_two_streams());
+    tested.truncate("a", 1);
+    seal(&mut tested, &store);
+    assert_eq!(missing(&tested, 0).lost, Some(0));
+    reclaim(&tested, &store);
+    assert_eq!(store.checkpoint().unwrap().traces, None);
+    assert_eq!(missing(&tested, 0), Missing { lost: None, doubt: Some(0) });
+
+    tested.command(Command::RaiseLevel(FeatureLevel::HOLDS));
+    let traced_from = tested.next_position();
+    tested.append_one("b", 100);
+    tested.delete("b");
+    seal(&mut tested, &store);
+    reclaim(&tested, &store);
+    assert_eq!([0, traced_from].map(|first| missing(&tested, first).doubt), [Some(0), None]);
+}
+
+#[test]
+fn reclaim_leaves_no_readable_tag() {
+    let folder = tempfile::tempdir().unwrap();
+    let (store, mut tested) = (open(&folder), Tested::default());
+    tested.command(Command::RaiseLevel(FeatureLevel::NEWEST));
+    let events =
+        [Given { tags: &["secret"], ..event(1, "") }, Given { tags: &["public"], ..event(2, "") }];
+    tested.append(vec![part_of(Expectation::Any, "a", &events)]);
+    tested.truncate("a", 1);
+    seal(&mut tested, &store);
+    reclaim(&tested, &store);
+    let sealed = store.sealed();
+    let entries = [&sealed.layers[0].run, &sealed.trace_runs[0]].map(|run| run.entries().unwrap());
+    let text = format!("{:?}", entries.into_iter().flatten().collect::<Vec<_>>());
+    assert!(text.contains("public") && !text.contains("secret"), "{text}");
+}
+
+#[test]
+fn other_removals_leave_tallies_valid() {
+    let folder = tempfile::tempdir().unwrap();
+    let (store, mut tested) = (open(&folder), Tested::default());
+    tested.command(Command::RaiseLevel(FeatureLevel::NEWEST));
+    tested.append(vec![part_of(
+        Expectation::Any,
+        "a",
+        &[Given { event_type: "kept", ..event(1, "") }],
+    )]);
+    for id in 2..2 * SURVEY_STEP_WORK_MAX as u128 {
+        tested.append_one(&format!("cart-{id}"), id);
+        tested.delete(&format!("cart-{id}"));
     }
-    tested.delete("a");
-    assert_eq!(count_reports(&tested, Some("other")), 1);
+    assert!(!tested.reader.survey_removals().unwrap());
+    seal(&mut tested, &store);
+    while !tested.reader.survey_removals().unwrap() {}
+    let tally = |name: &str| {
+        let tallied =
+            tested.reader.count_by_tallies(&[name.to_owned()], 0..tested.next_position()).unwrap();
+        (tallied.events, tallied.rest.len())
+    };
+    assert_eq!(["kept", "happened"].map(tally), [(1, 0), (0, 1)]);
+    reclaim(&tested, &store);
+    tested.shared.write().replace_files_from_member(store.sealed());
+    while !tested.reader.survey_removals().unwrap() {}
+    assert_eq!(["kept", "happened"].map(tally), [(1, 0), (0, 1)]);
 }

@@ -46,6 +46,12 @@ impl MergedEntries {
         self.sources.first().and_then(|source| source.entries.entry())
     }
 
+    /// The values of the current key in all runs that have it.
+    pub fn values(&self) -> impl Iterator<Item = &[u8]> {
+        let equal = self.sources.iter().take_while(|it| it.compare_keys(&self.sources[0]).is_eq());
+        equal.filter_map(|source| Some(source.entries.entry()?.1))
+    }
+
     /// Moves to the next key.
     pub fn advance(&mut self) -> Result<(), ReadError> {
         // The next sources may have older values of the same key. They are skipped.

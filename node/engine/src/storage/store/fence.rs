@@ -97,8 +97,8 @@ impl Store {
             let (records, runs) = (offered.records.clone(), offered.runs.clone());
             // The engine's local state depends on the files.
             let local_state = offered.local_state.clone();
-            let key_runs = offered.key_runs.clone();
-            Ok(Checkpoint { local_state, records, runs, key_runs, ..now.clone() })
+            let (key_runs, traces) = (offered.key_runs.clone(), offered.traces.clone());
+            Ok(Checkpoint { local_state, records, runs, key_runs, traces, ..now.clone() })
         };
         let write = Catalogue::set_checkpoint;
         shared.replacements.fetch_add(1, Ordering::Relaxed);

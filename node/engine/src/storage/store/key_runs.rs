@@ -25,15 +25,18 @@ impl Store {
             return Ok(Vec::new());
         };
         let sizes: Vec<_> = checkpoint.key_runs.iter().map(|run| run.bytes).collect();
-        let mut first = first_to_merge(&sizes);
+        let mut first = first_to_merge(&sizes, GROWTH);
         for run in sealed.key_runs.iter().skip(1).filter(|_| purge) {
             if run.seek(&keys::encryption_key_change(0, 0))?.is_some() {
                 first = 0;
             }
         }
-        let due = &checkpoint.key_runs[first..];
+        Ok(self.unless_fenced(&checkpoint.key_runs[first..]))
+    }
+
+    pub(super) fn unless_fenced(&self, due: &[FileMeta]) -> Vec<FileMeta> {
         let is_fenced = due.iter().any(|run| self.shared.is_fenced(&run.name));
-        Ok(if is_fenced { Vec::new() } else { due.to_vec() })
+        if is_fenced { Vec::new() } else { due.to_vec() }
     }
 
     /// Merges adjacent key runs. After an error the state is unchanged.
@@ -66,11 +69,11 @@ impl Store {
 }
 
 /// The index of the oldest run that the newer ones have outgrown; the number of runs if there is none.
-fn first_to_merge(sizes: &[u64]) -> usize {
+pub(super) fn first_to_merge(sizes: &[u64], growth: u64) -> usize {
     let mut newer: u64 = sizes.iter().sum();
     let outgrown = sizes.iter().position(|bytes| {
         newer -= bytes;
-        newer >= bytes * GROWTH
+        newer >= bytes * growth
     });
     outgrown.unwrap_or(sizes.len())
 }
@@ -84,7 +87,7 @@ mod tests {
         let (mut sizes, mut written) = (Vec::new(), 0);
         for _ in 0..4_096 {
             sizes.push(1);
-            let merged: u64 = sizes.drain(first_to_merge(&sizes)..).sum();
+            let merged: u64 = sizes.drain(first_to_merge(&sizes, GROWTH)..).sum();
             sizes.extend((merged > 0).then_some(merged));
             written += merged;
             assert!(sizes.len() <= 18, "{sizes:?}");

@@ -13,6 +13,7 @@ use super::super::guard::GuardedVolume;
 use super::super::names;
 use super::super::records::{RecordsJoiner, RecordsReader};
 use super::super::run::{MergedEntries, RunReader, RunWriter};
+use super::super::traces::{self, Trace};
 use super::output::Output;
 use super::seal::ENTRIES_BETWEEN_STOP_CHECKS;
 use super::{Shared, Store, StoreError};
@@ -271,7 +272,13 @@ pub(super) fn write_merged<'a>(
                 shared.check_merging()?;
             }
             let Some((key, value)) = merged.entry() else { break };
-            writer.push(key, value)?;
+            if traces::is_trace(key)
+                && let Some(joined) = merged.values().filter_map(Trace::decode).reduce(Trace::join)
+            {
+                writer.push(key, &joined.encode())?;
+            } else {
+                writer.push(key, value)?;
+            }
             merged.advance()?;
         }
         writer.set_missing(missing);
@@ -308,6 +315,7 @@ mod tests {
             records: Vec::new(),
             runs,
             key_runs: Vec::new(),
+            traces: None,
         }
     }
 

@@ -20,6 +20,7 @@ mod received;
 mod reclaim;
 mod seal;
 mod staging;
+mod trace_runs;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};

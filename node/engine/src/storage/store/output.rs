@@ -64,6 +64,11 @@ impl<'a> Output<'a> {
         Ok(())
     }
 
+    /// Takes over the files of another output.
+    pub fn append(&mut self, mut other: Output<'_>) {
+        self.paths.append(&mut other.paths);
+    }
+
     /// Keeps the files.
     pub fn keep(mut self) {
         self.paths.clear();

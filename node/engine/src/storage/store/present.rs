@@ -2,10 +2,13 @@
 //!
 //! A run is a sealed index file.
 
+use std::collections::HashSet;
 use std::ops::Range;
 
+use twox_hash::XxHash3_64;
+
 use super::super::checkpoint::RecordsMeta;
-use super::super::keys::Target;
+use super::super::keys::{self, Target};
 use super::super::records::RecordsReader;
 use super::seal::ENTRIES_BETWEEN_STOP_CHECKS;
 use super::{Shared, StoreError};
@@ -35,6 +38,8 @@ struct FileBits {
     events: Bits,
     /// The first positions of records whose first events are removed.
     shortened: Bits,
+    /// The hashes of the postings that the remaining events of these records have.
+    postings: HashSet<u64>,
 }
 
 #[derive(Debug)]
@@ -98,6 +103,7 @@ impl PresentEvents {
                 continue;
             }
             let (mut events, mut shortened) = (Bits::new(length), Bits::new(length));
+            let mut postings = HashSet::new();
             for (count, stored) in reader.entries()?.enumerate() {
                 if count % ENTRIES_BETWEEN_STOP_CHECKS == 0 {
                     shared.check_running()?;
@@ -105,13 +111,18 @@ impl PresentEvents {
                 let stored = stored?;
                 if stored.removed > 0 {
                     shortened.set(stored.first_position - positions.start);
+                    for event in stored.record.events() {
+                        postings.extend(keys::postings_of(&event).map(|(kind, text)| {
+                            XxHash3_64::oneshot(&keys::posting(kind, text, stored.first_position))
+                        }));
+                    }
                 }
                 let first = stored.first_position + u64::from(stored.removed);
                 for position in first..stored.end_position() {
                     events.set(position - positions.start);
                 }
             }
-            let bits = Some(FileBits { events, shortened });
+            let bits = Some(FileBits { events, shortened, postings });
             present.files.push(PresentInFile { positions, bits });
         }
         Ok(present)
@@ -126,11 +137,11 @@ impl PresentEvents {
             Some(Target::Event(position) | Target::RemovedSnapshot(position)) => {
                 self.has(position, |bits, index| bits.events.has(index))
             }
-            Some(Target::Record(position)) => {
+            Some(Target::Record(position)) => self.has(position, |bits, index| {
                 let is_left =
-                    |bits: &FileBits, index| bits.events.has(index) || bits.shortened.has(index);
-                self.has(position, is_left)
-            }
+                    || !keys::is_of_event(key) || bits.postings.contains(&XxHash3_64::oneshot(key));
+                bits.events.has(index) || (bits.shortened.has(index) && is_left())
+            }),
             Some(Target::Other) | None => self.is_first,
         }
     }

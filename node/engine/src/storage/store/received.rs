@@ -16,7 +16,7 @@ impl Store {
         let path =
             |file: &FileMeta| received.contains(&file.name).then(|| names::staged_path(&file.name));
         let files = &self.shared.files;
-        for file in checkpoint.runs.iter().map(|run| &run.file).chain(&checkpoint.key_runs) {
+        for file in checkpoint.all_runs() {
             if let Some(path) = path(file) {
                 RunReader::new(files, path, file.bytes).len()?;
             }

@@ -2,8 +2,9 @@
 //!
 //! A run is a sealed index file. Its keys leave when the following is gone from the record files:
 //!
-//! - types, tags, categories, causation and correlation ids, versions and creations of streams: all events of their
-//!   record. Apply skips removed events anyway, because it compares each event with the head of its stream.
+//! - types, tags, causation and correlation ids: the events of their record that have them.
+//! - categories, versions and creations of streams: all events of their record.
+//!   Apply skips removed events anyway, because it compares each event with the head of its stream.
 //! - event ids: their event. An append is a retry only while its events are readable. The id of a removed event can be
 //!   used again, so apply does not need it.
 //! - removed snapshots: the records of their snapshot.
@@ -18,10 +19,12 @@
 use std::ops::Range;
 
 use super::super::checkpoint::{RecordsMeta, RunMeta};
-use super::super::error::ReadError;
+use super::super::error::{ReadError, WriteError, is_full};
 use super::super::names;
 use super::super::records::{Amount, RecordsReader, RecordsSummary, RecordsWriter};
 use super::super::run::{RunReader, RunWriter};
+use super::super::sealed::cover;
+use super::super::traces::Traces;
 use super::merge::{replace, write_merged};
 use super::output::Output;
 use super::present::{self, PresentEvents};
@@ -70,12 +73,16 @@ pub struct RemovedPart {
     pub first_version: u64,
     /// The size of the removed snapshot that begins with the record, in bytes; 0 for all other records.
     pub snapshot_bytes: u64,
+    /// The versions below this one were deleted with the stream.
+    pub life_start: u64,
+    /// The position of the notice of the removal.
+    pub removed_at: u64,
 }
 
 impl RemovedPart {
     /// The versions of a stream below this one.
     pub const fn before(first_version: u64) -> Self {
-        Self { first_version, snapshot_bytes: 0 }
+        Self { first_version, snapshot_bytes: 0, life_start: 0, removed_at: 0 }
     }
 }
 
@@ -91,6 +98,17 @@ impl Store {
         name: &str,
         share: Share,
         removed_part: &RemovedPartOf<'_>,
+    ) -> Result<Reclaimed, StoreError> {
+        self.rewrite_records(name, share, removed_part, false)
+    }
+
+    /// Like [`Self::reclaim_records`]. With `is_traced`, the events leave traces, which need feature level 8.
+    pub(crate) fn rewrite_records(
+        &self,
+        name: &str,
+        share: Share,
+        removed_part: &RemovedPartOf<'_>,
+        is_traced: bool,
     ) -> Result<Reclaimed, StoreError> {
         let shared = &*self.shared;
         let _one_at_a_time = shared.rewriting.write();
@@ -108,11 +126,24 @@ impl Store {
             return Ok(Reclaimed { left: removed, ..Reclaimed::default() });
         }
         let mut output = Output::new(shared);
+        let first_traces =
+            is_traced.then(|| Traces { runs: Vec::new(), untraced: self.sealed().untraced() });
         let new = if removed.events == events {
             None
         } else {
             Some(self.write_rest(&mut output, meta, &reader, removed_part)?)
         };
+        let needs_space = new.is_none() || share == Share::Any;
+        let runs = match is_traced.then(|| self.write_traces(&mut output, &reader, removed_part)) {
+            // The traces must not keep a disk full.
+            Some(Err(StoreError::Write(WriteError::Io { source, .. })))
+                if needs_space && is_full(&source) =>
+            {
+                None
+            }
+            written => written.transpose()?,
+        };
+        let untraced = if runs.is_some() && is_counted { 0..0 } else { meta.positions.clone() };
         let reclaimed = Reclaimed {
             rewritten: true,
             left: Amount::default(),
@@ -122,6 +153,10 @@ impl Store {
         shared.commit(output, |now| {
             let mut next = now.ok_or(StoreError::Superseded)?.clone();
             replace(&mut next.records, std::slice::from_ref(meta), new.into_iter().collect())?;
+            next.traces = next.traces.or(first_traces).map(|before| Traces {
+                runs: [before.runs, runs.unwrap_or_default()].concat(),
+                untraced: cover(before.untraced, untraced),
+            });
             Ok(next)
         })?;
         Ok(reclaimed)

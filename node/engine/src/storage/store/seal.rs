@@ -115,6 +115,7 @@ impl Store {
                 records,
                 runs,
                 key_runs,
+                traces: now.and_then(|now| now.traces.clone()),
             })
         })
     }

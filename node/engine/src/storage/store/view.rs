@@ -42,6 +42,8 @@ impl View {
         if let Some(checkpoint) = &checkpoint {
             sealed.seal = checkpoint.seal;
             sealed.key_runs = checkpoint.key_runs.iter().map(run_reader).collect();
+            sealed.trace_runs = checkpoint.trace_runs().iter().map(run_reader).collect();
+            sealed.untraced = checkpoint.traces.as_ref().map(|traces| traces.untraced.clone());
             let mut metas = checkpoint.records.iter().peekable();
             for run in &checkpoint.runs {
                 let mut layer = SealedLayer {

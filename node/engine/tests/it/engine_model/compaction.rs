@@ -2,7 +2,9 @@
 
 use proptest::prelude::*;
 use reckon_engine::compaction::Step;
-use reckon_engine::engine::{AllRead, Command, Expectation, StreamAppend, encode_group};
+use reckon_engine::engine::{
+    AllRead, Command, Expectation, FeatureLevel, StreamAppend, encode_group,
+};
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_testkit::engine_model::apply_steps;
 use reckon_testkit::engine_model::history::{Group, History};
@@ -23,6 +25,9 @@ proptest! {
     ) {
         let mut history = History::new();
         let (mut prompt, mut late) = (Node::default(), Node::default());
+        // A member that reclaims after the raise to level 8 has traces which an earlier one lacks.
+        let raises = vec![plan::Step::RaiseLevel; FeatureLevel::NEWEST.number() as usize];
+        apply_steps(&mut prompt, &mut history, &raises)?;
         for (mut steps, writes, steps_done) in rounds {
             steps.push(plan::Step::Seal);
             apply_steps(&mut prompt, &mut history, &steps)?;

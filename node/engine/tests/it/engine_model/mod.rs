@@ -5,6 +5,7 @@
 
 mod compaction;
 mod files;
+mod losses;
 
 use bytes::Bytes;
 use proptest::prelude::*;

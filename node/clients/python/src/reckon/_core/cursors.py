@@ -17,15 +17,14 @@ from .transport import Call, Stop
 
 OnIncomplete = Callable[[IncompleteError], object]
 
-# Makes the store report the removals that happened while a call was broken.
-_RESUMED = (("reckon-resumed", "1"),)
-
 
 class Events(ABC):
     """An iterator of events. The call begins with the first step, and ends when the iterator is dropped."""
 
     next_position: int | None = None
     """A read that has begun reflects all writes below this position. For a follower: where it last caught up."""
+    doubt = False
+    """The store could not tell whether a removed event was selected. This is not an error."""
 
     def __init__(self, caller: Caller, on_incomplete: OnIncomplete | None) -> None:
         self._caller = caller
@@ -94,6 +93,7 @@ class Events(ABC):
             self._report(IncompleteError(removed=removed))
 
     def _report_message(self, message: EventBatch | CaughtUp) -> None:
+        self.doubt |= isinstance(message, EventBatch) and message.doubt
         if isinstance(message, EventBatch) and message.overtaken:
             self._report(IncompleteError(overtaken=True))
         if message.HasField("filter_failures"):
@@ -128,7 +128,7 @@ class Reading(Events):
 
     async def _open(self) -> None:
         is_resumed = self.next_position is not None
-        self._call, first = await self._caller.open(self._request, _RESUMED if is_resumed else ())
+        self._call, first = await self._caller.open(self._request, _mark_resumed(self.next_position))
         if not is_resumed:
             self._handle_header(first.header)
         elif self._is_stream and self._next is None and first.header.removed.first_version > self.bounds.start:
@@ -213,14 +213,15 @@ class Following(Events):
         self._is_stream = request.HasField("selector")
         # A call that continues at a position can return events before a start in the future.
         self._since_us = request.start_from.time_us
-        self._has_begun = False
+        # From the last header.
+        self._deleted_since: int | None = None
         self._has_warned = False
         self._last: Event | None = None
 
     async def _open(self) -> None:
         try:
-            if self._has_begun:
-                call, first = await self._caller.reopen(self._request, _RESUMED, self._stop)
+            if self._deleted_since is not None:
+                call, first = await self._caller.reopen(self._request, _mark_resumed(self._deleted_since), self._stop)
             else:
                 call, first = await self._caller.open(self._request, (), self._stop)
         except ReckonError:
@@ -238,7 +239,7 @@ class Following(Events):
         if self._is_stream and self._request.start_from.end and not first.header.HasField("from_version"):
             call.close()
             raise ReckonError("following one stream from its end needs a store of version 0.2.3 or later")
-        self._call, self._has_begun = call, True
+        self._call, self._deleted_since = call, first.header.deleted_since
         self._handle_header(first.header)
 
     def _handle_header(self, header: FollowHeader) -> None:
@@ -292,7 +293,7 @@ class Following(Events):
         if (last := self._last) is None:
             return
         request = FollowRequest(selector={"stream": last.stream}, start_from=ReadFrom(at=last.version))
-        call, message = await self._caller.open(request, _RESUMED, self._stop)
+        call, message = await self._caller.open(request, _mark_resumed(0), self._stop)
         # A node before version 0.2.3 does not report removals, so a missing version proves nothing.
         reports_removals = message.header.HasField("from_version")
         try:
@@ -310,6 +311,11 @@ class Following(Events):
                 message = await receive_until(call, self._stop)
         finally:
             call.close()
+
+
+def _mark_resumed(position: int | None) -> tuple[tuple[str, str], ...]:
+    """Makes the store report the deletions since the position at which a broken call began."""
+    return () if position is None else (("reckon-resumed", str(position)),)
 
 
 def _raise_incomplete(lack: IncompleteError) -> None:

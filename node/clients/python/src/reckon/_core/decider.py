@@ -5,6 +5,7 @@ from copy import deepcopy
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
+from reckon.v1.event_pb2 import RemovedEvents
 from reckon.v1.streams_pb2 import ReadAllRequest, ReadFrom, ReadRequest
 
 from .append import Appended, Condition, NewEvent, StreamAppend, append_events
@@ -24,15 +25,16 @@ class Decision(Generic[S]):
     """The result of a decision. `appended` is None if it had no events.
 
     `state` does not include the new events. `version` is the version of that state, as needed for its snapshot; it is
-    -1 for a new stream and for a query.
+    -1 for a new stream and for a query. With `doubt`, the store could not tell whether a removed event matched.
     """
 
     state: S
     version: int
     appended: Appended | None
+    doubt: bool = False
 
 
-@dataclass(frozen=True)
+@dataclass
 class Decider(Generic[S]):
     caller: Caller
     stream: str
@@ -40,7 +42,11 @@ class Decider(Generic[S]):
     evolve: Callable[[S, Event], S]
     decide: Decide[S]
     upcast: bool
-    allow_incomplete: bool
+    allow_removed: bool
+    allow_erased: bool
+    refuse_doubt: bool = False
+    # Of the last read.
+    doubt: bool = False
 
     async def run(self, load: Callable[[], Awaitable[tuple[S, int | Condition]]], attempts: int) -> Decision[S]:
         check_number("attempts", attempts, 1)
@@ -54,7 +60,7 @@ class Decider(Generic[S]):
             part = StreamAppend(self.stream, list(decided), None if condition else version)
             try:
                 appended = await append_events(self.caller, [part], condition) if part.events else None
-                return Decision(state, version, appended)
+                return Decision(state, version, appended, self.doubt)
             except ConflictError as conflict:
                 conflicts += 1
                 if conflicts == attempts:
@@ -78,13 +84,17 @@ class Decider(Generic[S]):
 
         def check(lack: IncompleteError) -> None:
             nonlocal state
+            is_erased = lack.erased_position is not None
+            option, is_allowed = (
+                ("allow_erased", self.allow_erased) if is_erased else ("allow_removed", self.allow_removed)
+            )
             is_covered = lack.removed and 0 < lack.removed.first_version <= version + 1
             if lack.removed and lack.removed.deleted:
                 # A deleted stream begins anew, as for the expectation "no_stream".
                 state = deepcopy(self.initial)
-            elif not is_covered and not self.allow_incomplete:
+            elif not is_covered and not is_allowed:
                 lack.add_note(
-                    "Nothing was appended. Pass allow_incomplete=True if the decision does not depend on these events."
+                    f"Nothing was appended. Pass {option}=True if the decision does not depend on these events."
                 )
                 raise lack
 
@@ -104,4 +114,7 @@ class Decider(Generic[S]):
             return deepcopy(self.initial), -1
         finally:
             await reading.aclose()
+        self.doubt = reading.doubt
+        if self.doubt and self.refuse_doubt:
+            raise IncompleteError(RemovedEvents())
         return state, reading.bounds.stop - 1

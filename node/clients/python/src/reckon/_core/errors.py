@@ -130,6 +130,8 @@ class IncompleteError(ReckonError):
     def __str__(self) -> str:
         if self.removed and self.removed.first_version:
             return f"the events below version {self.removed.first_version} are removed"
+        if self.removed and self.removed.HasField("position"):
+            return f"selected events are removed, such as the one at position {self.removed.position}"
         if self.removed:
             return "a stream has removed events, and the store cannot tell whether they were selected"
         if failures := self.filter_failures:
@@ -139,7 +141,7 @@ class IncompleteError(ReckonError):
         if self.future_versions:
             return f"the start is after the end of the stream; skipped versions: {self.future_versions}"
         if self.overtaken:
-            return "events were removed during the call"
+            return "events were removed before the call has reached them"
         return f"the data of the event at position {self.erased_position} is erased"
 
 

@@ -29,11 +29,11 @@ from .arguments import (
     encode_data,
     encode_start,
 )
-from .calls import Caller, M
+from .calls import Caller, M, log
 from .consumer import Consumer
 from .cursors import Events, Following, OnIncomplete, Reading
 from .decider import Decide, Decider, Decision, S
-from .errors import NotFoundError, invalid
+from .errors import IncompleteError, NotFoundError, invalid
 from .events import Delivery, Event, Snapshot
 from .filters import Filter, Query, encode_filter
 from .transport import Stop, Transport
@@ -127,16 +127,20 @@ class Operations:
         snapshot_schema_version: int = 1,
         attempts: int = limits.DECIDE_ATTEMPTS_DEFAULT,
         upcast: bool = False,
+        allow_removed: bool = False,
+        allow_erased: bool = False,
         allow_incomplete: bool = False,
     ) -> Decision[S]:
         """Folds a stream into a copy of `initial`, and appends the events of `decide` with the version that was read.
 
         After a conflict it begins again, so the functions should have no side effects. `from_snapshot` converts the
-        latest snapshot to the state to begin with. Raises `IncompleteError` if later events are removed or erased.
+        latest snapshot to the state to begin with. Raises `IncompleteError` if later events are removed or erased,
+        unless `allow_removed` or `allow_erased` accepts that. `allow_incomplete` sets both.
         """
         if from_snapshot is None and snapshot_schema_version != 1:
             raise invalid("snapshot_schema_version", f"is {snapshot_schema_version}, but needs from_snapshot")
-        decider = Decider(self._caller, stream, initial, evolve, decide, upcast, allow_incomplete)
+        allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
+        decider = Decider(self._caller, stream, initial, evolve, decide, upcast, *allowed)
 
         async def load() -> tuple[S, int]:
             if from_snapshot and (snapshot := await self.load_snapshot(stream, schema_version=snapshot_schema_version)):
@@ -155,14 +159,17 @@ class Operations:
         *,
         attempts: int = limits.DECIDE_ATTEMPTS_DEFAULT,
         upcast: bool = False,
+        allow_removed: bool = False,
+        allow_erased: bool = False,
         allow_incomplete: bool = False,
+        refuse_doubt: bool = False,
     ) -> Decision[S]:
         """Like `decide`, over the events that match a query. Appends to `stream` if no further event matches.
 
-        The store does not know the types and tags of removed events. So after a truncation or scavenge of any stream,
-        this needs `allow_incomplete`.
+        With `refuse_doubt`, it also fails if the store cannot tell whether a removed event matched.
         """
-        decider = Decider(self._caller, stream, initial, evolve, decide, upcast, allow_incomplete)
+        allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
+        decider = Decider(self._caller, stream, initial, evolve, decide, upcast, *allowed, refuse_doubt)
         return await decider.run(lambda: decider.load_query(query), attempts)
 
     async def save_snapshot(
@@ -215,7 +222,7 @@ class Operations:
         """Creates a subscription, unless it exists with the same definition. By default it selects all events.
 
         `settings` are fields of `SubscriptionDefinition`, such as `pool_size` or `max_retries`. The result has
-        `created`, and `left_out` if events from the start on are removed.
+        `created`, and `left_out` if events from the start on are removed. That is also logged as a warning.
         """
         if sum(choice is not None for choice in (stream, stream_pattern, event_type, selector)) > 1:
             raise invalid("selector", "must be given once: as stream, stream_pattern, event_type or selector")
@@ -229,7 +236,14 @@ class Operations:
             definition = SubscriptionDefinition(name=name, selector=selector, start_from=start_from, **settings)
         except (TypeError, ValueError) as error:
             raise invalid("settings", f"{list(settings)} are invalid: {error}") from None
-        return await self.call(CreateSubscriptionRequest(definition=definition), CreateSubscriptionResponse)
+        answer = await self.call(CreateSubscriptionRequest(definition=definition), CreateSubscriptionResponse)
+        left_out = answer.left_out
+        # A deleted and reused stream is a new stream, unless the start is a version of the deleted one.
+        is_lost = left_out.HasField("removed") and (not left_out.removed.deleted or isinstance(start, int))
+        if is_lost or left_out.future_positions:
+            lack = IncompleteError(left_out.removed if is_lost else None, future_positions=left_out.future_positions)
+            log.warning("the subscription %s lacks events: %s", name, lack)
+        return answer
 
     async def consume(
         self,

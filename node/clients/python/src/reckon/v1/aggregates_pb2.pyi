@@ -49,7 +49,7 @@ class StoreSelection(_message.Message):
     def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: _Optional[bool] = ...) -> None: ...
 
 class CoveredEvents(_message.Message):
-    __slots__ = ("events", "first", "last", "next_position", "removed", "snapshot_version", "filter_failures", "upcast_failures", "erased_events")
+    __slots__ = ("events", "first", "last", "next_position", "removed", "snapshot_version", "filter_failures", "upcast_failures", "erased_events", "doubt")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     FIRST_FIELD_NUMBER: _ClassVar[int]
     LAST_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +59,7 @@ class CoveredEvents(_message.Message):
     FILTER_FAILURES_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FAILURES_FIELD_NUMBER: _ClassVar[int]
     ERASED_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     events: int
     first: EventReference
     last: EventReference
@@ -68,7 +69,8 @@ class CoveredEvents(_message.Message):
     filter_failures: _filter_pb2.FilterFailures
     upcast_failures: UpcastFailures
     erased_events: int
-    def __init__(self, events: _Optional[int] = ..., first: _Optional[_Union[EventReference, _Mapping]] = ..., last: _Optional[_Union[EventReference, _Mapping]] = ..., next_position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., snapshot_version: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., upcast_failures: _Optional[_Union[UpcastFailures, _Mapping]] = ..., erased_events: _Optional[int] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, events: _Optional[int] = ..., first: _Optional[_Union[EventReference, _Mapping]] = ..., last: _Optional[_Union[EventReference, _Mapping]] = ..., next_position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., snapshot_version: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., upcast_failures: _Optional[_Union[UpcastFailures, _Mapping]] = ..., erased_events: _Optional[int] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class UpcastFailures(_message.Message):
     __slots__ = ("events", "first_position", "first_error")

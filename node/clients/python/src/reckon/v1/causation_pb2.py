@@ -27,7 +27,7 @@ from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 from reckon.v1 import streams_pb2 as reckon_dot_v1_dot_streams__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19reckon/v1/causation.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"\x8e\x01\n\x0e\x45\x66\x66\x65\x63tsRequest\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x16\n\x0einclude_system\x18\x04 \x01(\x08\x12+\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x16.reckon.v1.Consistency\"w\n\x0f\x45\x66\x66\x65\x63tsResponse\x12 \n\x06\x65vents\x18\x01 \x03(\x0b\x32\x10.reckon.v1.Event\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12)\n\x07removed\x18\x03 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\"e\n\x0c\x43\x61useRequest\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x16\n\x0einclude_system\x18\x02 \x01(\x08\x12+\n\x0b\x63onsistency\x18\x03 \x01(\x0b\x32\x16.reckon.v1.Consistency\"0\n\rCauseResponse\x12\x1f\n\x05\x65vent\x18\x01 \x01(\x0b\x32\x10.reckon.v1.Event\"e\n\x0c\x43hainRequest\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x16\n\x0einclude_system\x18\x02 \x01(\x08\x12+\n\x0b\x63onsistency\x18\x03 \x01(\x0b\x32\x16.reckon.v1.Consistency\"\xb5\x01\n\rChainResponse\x12 \n\x06\x65vents\x18\x01 \x03(\x0b\x32\x10.reckon.v1.Event\x12\x1e\n\x11\x65xternal_cause_id\x18\x02 \x01(\tH\x00\x88\x01\x01\x12\x11\n\ttruncated\x18\x03 \x01(\x08\x12\x0e\n\x06\x63yclic\x18\x04 \x01(\x08\x12)\n\x07removed\x18\x05 \x01(\x0b\x32\x18.reckon.v1.RemovedEventsB\x14\n\x12_external_cause_id\"\x97\x01\n\x11\x43orrelatedRequest\x12\x16\n\x0e\x63orrelation_id\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x16\n\x0einclude_system\x18\x04 \x01(\x08\x12+\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x16.reckon.v1.Consistency\"z\n\x12\x43orrelatedResponse\x12 \n\x06\x65vents\x18\x01 \x03(\x0b\x32\x10.reckon.v1.Event\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12)\n\x07removed\x18\x03 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\"\xa1\x02\n\x0cGraphRequest\x12\x12\n\x08\x65vent_id\x18\x01 \x01(\tH\x00\x12\x18\n\x0e\x63orrelation_id\x18\x02 \x01(\tH\x00\x12\x15\n\x08since_us\x18\x03 \x01(\x04H\x01\x88\x01\x01\x12\x15\n\x08until_us\x18\x04 \x01(\x04H\x02\x88\x01\x01\x12\x11\n\tnodes_max\x18\x05 \x01(\r\x12&\n\x06\x66ormat\x18\x06 \x01(\x0e\x32\x16.reckon.v1.GraphFormat\x12\x12\n\ntypes_only\x18\x07 \x01(\x08\x12\x16\n\x0einclude_system\x18\x08 \x01(\x08\x12+\n\x0b\x63onsistency\x18\t \x01(\x0b\x32\x16.reckon.v1.ConsistencyB\x07\n\x05startB\x0b\n\t_since_usB\x0b\n\t_until_us\"\xad\x01\n\rGraphResponse\x12(\n\x05graph\x18\x01 \x01(\x0b\x32\x19.reckon.v1.CausationGraph\x12\x0c\n\x04text\x18\x02 \x01(\t\x12\x12\n\nnode_count\x18\x03 \x01(\r\x12\x12\n\nedge_count\x18\x04 \x01(\r\x12\x11\n\ttruncated\x18\x05 \x01(\x08\x12)\n\x07removed\x18\x06 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\"\xcf\x01\n\x0e\x43\x61usationGraph\x12#\n\x05nodes\x18\x01 \x03(\x0b\x32\x14.reckon.v1.GraphNode\x12#\n\x05\x65\x64ges\x18\x02 \x03(\x0b\x32\x14.reckon.v1.GraphEdge\x12\x10\n\x08root_ids\x18\x03 \x03(\t\x12\x10\n\x08leaf_ids\x18\x04 \x03(\t\x12\r\n\x05\x64\x65pth\x18\x05 \x01(\r\x12%\n\x06\x63ycles\x18\x06 \x03(\x0b\x32\x15.reckon.v1.GraphCycle\x12\x19\n\x11topological_order\x18\x07 \x03(\t\"\xd5\x01\n\tGraphNode\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x11\n\tstream_id\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x12\n\nevent_type\x18\x05 \x01(\t\x12\x19\n\x0c\x63\x61usation_id\x18\x06 \x01(\tH\x00\x88\x01\x01\x12\x1b\n\x0e\x63orrelation_id\x18\x07 \x01(\tH\x01\x88\x01\x01\x12\x10\n\x08\x65poch_us\x18\x08 \x01(\x04\x42\x0f\n\r_causation_idB\x11\n\x0f_correlation_id\"0\n\tGraphEdge\x12\x10\n\x08\x63\x61use_id\x18\x01 \x01(\t\x12\x11\n\teffect_id\x18\x02 \x01(\t\"\x1f\n\nGraphCycle\x12\x11\n\tevent_ids\x18\x01 \x03(\t*u\n\x0bGraphFormat\x12\x1c\n\x18GRAPH_FORMAT_UNSPECIFIED\x10\x00\x12\x18\n\x14GRAPH_FORMAT_MESSAGE\x10\x01\x12\x14\n\x10GRAPH_FORMAT_DOT\x10\x02\x12\x18\n\x14GRAPH_FORMAT_MERMAID\x10\x03\x32\xa1\x03\n\tCausation\x12Q\n\x07\x45\x66\x66\x65\x63ts\x12\x19.reckon.v1.EffectsRequest\x1a\x1a.reckon.v1.EffectsResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12K\n\x05\x43\x61use\x12\x17.reckon.v1.CauseRequest\x1a\x18.reckon.v1.CauseResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12K\n\x05\x43hain\x12\x17.reckon.v1.ChainRequest\x1a\x18.reckon.v1.ChainResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12Z\n\nCorrelated\x12\x1c.reckon.v1.CorrelatedRequest\x1a\x1d.reckon.v1.CorrelatedResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12K\n\x05Graph\x12\x17.reckon.v1.GraphRequest\x1a\x18.reckon.v1.GraphResponse\"\x0f\xb2\x85\x1c\x0bstream/readB@\n\rdev.reckon.v1B\x0e\x43\x61usationProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19reckon/v1/causation.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"\x8e\x01\n\x0e\x45\x66\x66\x65\x63tsRequest\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x16\n\x0einclude_system\x18\x04 \x01(\x08\x12+\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x16.reckon.v1.Consistency\"\x86\x01\n\x0f\x45\x66\x66\x65\x63tsResponse\x12 \n\x06\x65vents\x18\x01 \x03(\x0b\x32\x10.reckon.v1.Event\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12)\n\x07removed\x18\x03 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\r\n\x05\x64oubt\x18\x04 \x01(\x08\"e\n\x0c\x43\x61useRequest\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x16\n\x0einclude_system\x18\x02 \x01(\x08\x12+\n\x0b\x63onsistency\x18\x03 \x01(\x0b\x32\x16.reckon.v1.Consistency\"0\n\rCauseResponse\x12\x1f\n\x05\x65vent\x18\x01 \x01(\x0b\x32\x10.reckon.v1.Event\"e\n\x0c\x43hainRequest\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x16\n\x0einclude_system\x18\x02 \x01(\x08\x12+\n\x0b\x63onsistency\x18\x03 \x01(\x0b\x32\x16.reckon.v1.Consistency\"\xc4\x01\n\rChainResponse\x12 \n\x06\x65vents\x18\x01 \x03(\x0b\x32\x10.reckon.v1.Event\x12\x1e\n\x11\x65xternal_cause_id\x18\x02 \x01(\tH\x00\x88\x01\x01\x12\x11\n\ttruncated\x18\x03 \x01(\x08\x12\x0e\n\x06\x63yclic\x18\x04 \x01(\x08\x12)\n\x07removed\x18\x05 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\r\n\x05\x64oubt\x18\x06 \x01(\x08\x42\x14\n\x12_external_cause_id\"\x97\x01\n\x11\x43orrelatedRequest\x12\x16\n\x0e\x63orrelation_id\x18\x01 \x01(\t\x12\x11\n\tpage_size\x18\x02 \x01(\r\x12\x12\n\npage_token\x18\x03 \x01(\t\x12\x16\n\x0einclude_system\x18\x04 \x01(\x08\x12+\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x16.reckon.v1.Consistency\"\x89\x01\n\x12\x43orrelatedResponse\x12 \n\x06\x65vents\x18\x01 \x03(\x0b\x32\x10.reckon.v1.Event\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12)\n\x07removed\x18\x03 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\r\n\x05\x64oubt\x18\x04 \x01(\x08\"\xa1\x02\n\x0cGraphRequest\x12\x12\n\x08\x65vent_id\x18\x01 \x01(\tH\x00\x12\x18\n\x0e\x63orrelation_id\x18\x02 \x01(\tH\x00\x12\x15\n\x08since_us\x18\x03 \x01(\x04H\x01\x88\x01\x01\x12\x15\n\x08until_us\x18\x04 \x01(\x04H\x02\x88\x01\x01\x12\x11\n\tnodes_max\x18\x05 \x01(\r\x12&\n\x06\x66ormat\x18\x06 \x01(\x0e\x32\x16.reckon.v1.GraphFormat\x12\x12\n\ntypes_only\x18\x07 \x01(\x08\x12\x16\n\x0einclude_system\x18\x08 \x01(\x08\x12+\n\x0b\x63onsistency\x18\t \x01(\x0b\x32\x16.reckon.v1.ConsistencyB\x07\n\x05startB\x0b\n\t_since_usB\x0b\n\t_until_us\"\xbc\x01\n\rGraphResponse\x12(\n\x05graph\x18\x01 \x01(\x0b\x32\x19.reckon.v1.CausationGraph\x12\x0c\n\x04text\x18\x02 \x01(\t\x12\x12\n\nnode_count\x18\x03 \x01(\r\x12\x12\n\nedge_count\x18\x04 \x01(\r\x12\x11\n\ttruncated\x18\x05 \x01(\x08\x12)\n\x07removed\x18\x06 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\r\n\x05\x64oubt\x18\x07 \x01(\x08\"\xcf\x01\n\x0e\x43\x61usationGraph\x12#\n\x05nodes\x18\x01 \x03(\x0b\x32\x14.reckon.v1.GraphNode\x12#\n\x05\x65\x64ges\x18\x02 \x03(\x0b\x32\x14.reckon.v1.GraphEdge\x12\x10\n\x08root_ids\x18\x03 \x03(\t\x12\x10\n\x08leaf_ids\x18\x04 \x03(\t\x12\r\n\x05\x64\x65pth\x18\x05 \x01(\r\x12%\n\x06\x63ycles\x18\x06 \x03(\x0b\x32\x15.reckon.v1.GraphCycle\x12\x19\n\x11topological_order\x18\x07 \x03(\t\"\xd5\x01\n\tGraphNode\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x11\n\tstream_id\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x12\n\nevent_type\x18\x05 \x01(\t\x12\x19\n\x0c\x63\x61usation_id\x18\x06 \x01(\tH\x00\x88\x01\x01\x12\x1b\n\x0e\x63orrelation_id\x18\x07 \x01(\tH\x01\x88\x01\x01\x12\x10\n\x08\x65poch_us\x18\x08 \x01(\x04\x42\x0f\n\r_causation_idB\x11\n\x0f_correlation_id\"0\n\tGraphEdge\x12\x10\n\x08\x63\x61use_id\x18\x01 \x01(\t\x12\x11\n\teffect_id\x18\x02 \x01(\t\"\x1f\n\nGraphCycle\x12\x11\n\tevent_ids\x18\x01 \x03(\t*u\n\x0bGraphFormat\x12\x1c\n\x18GRAPH_FORMAT_UNSPECIFIED\x10\x00\x12\x18\n\x14GRAPH_FORMAT_MESSAGE\x10\x01\x12\x14\n\x10GRAPH_FORMAT_DOT\x10\x02\x12\x18\n\x14GRAPH_FORMAT_MERMAID\x10\x03\x32\xa1\x03\n\tCausation\x12Q\n\x07\x45\x66\x66\x65\x63ts\x12\x19.reckon.v1.EffectsRequest\x1a\x1a.reckon.v1.EffectsResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12K\n\x05\x43\x61use\x12\x17.reckon.v1.CauseRequest\x1a\x18.reckon.v1.CauseResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12K\n\x05\x43hain\x12\x17.reckon.v1.ChainRequest\x1a\x18.reckon.v1.ChainResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12Z\n\nCorrelated\x12\x1c.reckon.v1.CorrelatedRequest\x1a\x1d.reckon.v1.CorrelatedResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12K\n\x05Graph\x12\x17.reckon.v1.GraphRequest\x1a\x18.reckon.v1.GraphResponse\"\x0f\xb2\x85\x1c\x0bstream/readB@\n\rdev.reckon.v1B\x0e\x43\x61usationProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -45,36 +45,36 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CAUSATION'].methods_by_name['Correlated']._serialized_options = b'\262\205\034\013stream/read'
   _globals['_CAUSATION'].methods_by_name['Graph']._loaded_options = None
   _globals['_CAUSATION'].methods_by_name['Graph']._serialized_options = b'\262\205\034\013stream/read'
-  _globals['_GRAPHFORMAT']._serialized_start=2073
-  _globals['_GRAPHFORMAT']._serialized_end=2190
+  _globals['_GRAPHFORMAT']._serialized_start=2135
+  _globals['_GRAPHFORMAT']._serialized_end=2252
   _globals['_EFFECTSREQUEST']._serialized_start=113
   _globals['_EFFECTSREQUEST']._serialized_end=255
-  _globals['_EFFECTSRESPONSE']._serialized_start=257
-  _globals['_EFFECTSRESPONSE']._serialized_end=376
-  _globals['_CAUSEREQUEST']._serialized_start=378
-  _globals['_CAUSEREQUEST']._serialized_end=479
-  _globals['_CAUSERESPONSE']._serialized_start=481
-  _globals['_CAUSERESPONSE']._serialized_end=529
-  _globals['_CHAINREQUEST']._serialized_start=531
-  _globals['_CHAINREQUEST']._serialized_end=632
-  _globals['_CHAINRESPONSE']._serialized_start=635
-  _globals['_CHAINRESPONSE']._serialized_end=816
-  _globals['_CORRELATEDREQUEST']._serialized_start=819
-  _globals['_CORRELATEDREQUEST']._serialized_end=970
-  _globals['_CORRELATEDRESPONSE']._serialized_start=972
-  _globals['_CORRELATEDRESPONSE']._serialized_end=1094
-  _globals['_GRAPHREQUEST']._serialized_start=1097
-  _globals['_GRAPHREQUEST']._serialized_end=1386
-  _globals['_GRAPHRESPONSE']._serialized_start=1389
-  _globals['_GRAPHRESPONSE']._serialized_end=1562
-  _globals['_CAUSATIONGRAPH']._serialized_start=1565
-  _globals['_CAUSATIONGRAPH']._serialized_end=1772
-  _globals['_GRAPHNODE']._serialized_start=1775
-  _globals['_GRAPHNODE']._serialized_end=1988
-  _globals['_GRAPHEDGE']._serialized_start=1990
-  _globals['_GRAPHEDGE']._serialized_end=2038
-  _globals['_GRAPHCYCLE']._serialized_start=2040
-  _globals['_GRAPHCYCLE']._serialized_end=2071
-  _globals['_CAUSATION']._serialized_start=2193
-  _globals['_CAUSATION']._serialized_end=2610
+  _globals['_EFFECTSRESPONSE']._serialized_start=258
+  _globals['_EFFECTSRESPONSE']._serialized_end=392
+  _globals['_CAUSEREQUEST']._serialized_start=394
+  _globals['_CAUSEREQUEST']._serialized_end=495
+  _globals['_CAUSERESPONSE']._serialized_start=497
+  _globals['_CAUSERESPONSE']._serialized_end=545
+  _globals['_CHAINREQUEST']._serialized_start=547
+  _globals['_CHAINREQUEST']._serialized_end=648
+  _globals['_CHAINRESPONSE']._serialized_start=651
+  _globals['_CHAINRESPONSE']._serialized_end=847
+  _globals['_CORRELATEDREQUEST']._serialized_start=850
+  _globals['_CORRELATEDREQUEST']._serialized_end=1001
+  _globals['_CORRELATEDRESPONSE']._serialized_start=1004
+  _globals['_CORRELATEDRESPONSE']._serialized_end=1141
+  _globals['_GRAPHREQUEST']._serialized_start=1144
+  _globals['_GRAPHREQUEST']._serialized_end=1433
+  _globals['_GRAPHRESPONSE']._serialized_start=1436
+  _globals['_GRAPHRESPONSE']._serialized_end=1624
+  _globals['_CAUSATIONGRAPH']._serialized_start=1627
+  _globals['_CAUSATIONGRAPH']._serialized_end=1834
+  _globals['_GRAPHNODE']._serialized_start=1837
+  _globals['_GRAPHNODE']._serialized_end=2050
+  _globals['_GRAPHEDGE']._serialized_start=2052
+  _globals['_GRAPHEDGE']._serialized_end=2100
+  _globals['_GRAPHCYCLE']._serialized_start=2102
+  _globals['_GRAPHCYCLE']._serialized_end=2133
+  _globals['_CAUSATION']._serialized_start=2255
+  _globals['_CAUSATION']._serialized_end=2672
 # @@protoc_insertion_point(module_scope)

@@ -36,14 +36,16 @@ class EffectsRequest(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class EffectsResponse(_message.Message):
-    __slots__ = ("events", "next_page_token", "removed")
+    __slots__ = ("events", "next_page_token", "removed", "doubt")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     next_page_token: str
     removed: _event_pb2.RemovedEvents
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class CauseRequest(_message.Message):
     __slots__ = ("event_id", "include_system", "consistency")
@@ -72,18 +74,20 @@ class ChainRequest(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class ChainResponse(_message.Message):
-    __slots__ = ("events", "external_cause_id", "truncated", "cyclic", "removed")
+    __slots__ = ("events", "external_cause_id", "truncated", "cyclic", "removed", "doubt")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     EXTERNAL_CAUSE_ID_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
     CYCLIC_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     external_cause_id: str
     truncated: bool
     cyclic: bool
     removed: _event_pb2.RemovedEvents
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., external_cause_id: _Optional[str] = ..., truncated: _Optional[bool] = ..., cyclic: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., external_cause_id: _Optional[str] = ..., truncated: _Optional[bool] = ..., cyclic: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class CorrelatedRequest(_message.Message):
     __slots__ = ("correlation_id", "page_size", "page_token", "include_system", "consistency")
@@ -100,14 +104,16 @@ class CorrelatedRequest(_message.Message):
     def __init__(self, correlation_id: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class CorrelatedResponse(_message.Message):
-    __slots__ = ("events", "next_page_token", "removed")
+    __slots__ = ("events", "next_page_token", "removed", "doubt")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     next_page_token: str
     removed: _event_pb2.RemovedEvents
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class GraphRequest(_message.Message):
     __slots__ = ("event_id", "correlation_id", "since_us", "until_us", "nodes_max", "format", "types_only", "include_system", "consistency")
@@ -132,20 +138,22 @@ class GraphRequest(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., nodes_max: _Optional[int] = ..., format: _Optional[_Union[GraphFormat, str]] = ..., types_only: _Optional[bool] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class GraphResponse(_message.Message):
-    __slots__ = ("graph", "text", "node_count", "edge_count", "truncated", "removed")
+    __slots__ = ("graph", "text", "node_count", "edge_count", "truncated", "removed", "doubt")
     GRAPH_FIELD_NUMBER: _ClassVar[int]
     TEXT_FIELD_NUMBER: _ClassVar[int]
     NODE_COUNT_FIELD_NUMBER: _ClassVar[int]
     EDGE_COUNT_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     graph: CausationGraph
     text: str
     node_count: int
     edge_count: int
     truncated: bool
     removed: _event_pb2.RemovedEvents
-    def __init__(self, graph: _Optional[_Union[CausationGraph, _Mapping]] = ..., text: _Optional[str] = ..., node_count: _Optional[int] = ..., edge_count: _Optional[int] = ..., truncated: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, graph: _Optional[_Union[CausationGraph, _Mapping]] = ..., text: _Optional[str] = ..., node_count: _Optional[int] = ..., edge_count: _Optional[int] = ..., truncated: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class CausationGraph(_message.Message):
     __slots__ = ("nodes", "edges", "root_ids", "leaf_ids", "depth", "cycles", "topological_order")

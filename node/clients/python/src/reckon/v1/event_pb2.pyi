@@ -79,11 +79,13 @@ class Event(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., stream_id: _Optional[str] = ..., version: _Optional[int] = ..., position: _Optional[int] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., data_content_type: _Optional[str] = ..., metadata: _Optional[bytes] = ..., metadata_content_type: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., causation_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., actor_id: _Optional[str] = ..., schema_version: _Optional[int] = ..., occurred_at_us: _Optional[int] = ..., epoch_us: _Optional[int] = ..., erased: _Optional[bool] = ..., encryption_key: _Optional[str] = ..., upcast_error: _Optional[str] = ..., traceparent: _Optional[str] = ...) -> None: ...
 
 class RemovedEvents(_message.Message):
-    __slots__ = ("first_version", "deleted", "archived")
+    __slots__ = ("first_version", "deleted", "archived", "position")
     FIRST_VERSION_FIELD_NUMBER: _ClassVar[int]
     DELETED_FIELD_NUMBER: _ClassVar[int]
     ARCHIVED_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
     first_version: int
     deleted: bool
     archived: bool
-    def __init__(self, first_version: _Optional[int] = ..., deleted: _Optional[bool] = ..., archived: _Optional[bool] = ...) -> None: ...
+    position: int
+    def __init__(self, first_version: _Optional[int] = ..., deleted: _Optional[bool] = ..., archived: _Optional[bool] = ..., position: _Optional[int] = ...) -> None: ...

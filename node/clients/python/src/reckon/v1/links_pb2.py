@@ -26,7 +26,7 @@ from reckon.v1 import event_pb2 as reckon_dot_v1_dot_event__pb2
 from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15reckon/v1/links.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\xbc\x01\n\x0eLinkDefinition\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\tstream_id\x18\x02 \x01(\tH\x00\x12\x11\n\x07pattern\x18\x03 \x01(\tH\x00\x12\r\n\x03\x61ll\x18\x04 \x01(\x08H\x00\x12\x0e\n\x06\x66ilter\x18\x05 \x01(\t\x12\x11\n\ttransform\x18\x06 \x01(\t\x12\x10\n\x08\x62\x61\x63kfill\x18\x07 \x01(\x08\x12\x12\n\nage_ms_max\x18\x08 \x01(\x04\x12\x12\n\nevents_max\x18\t \x01(\x04\x42\x08\n\x06source\"\xd5\x02\n\x04Link\x12-\n\ndefinition\x18\x01 \x01(\x0b\x32\x19.reckon.v1.LinkDefinition\x12%\n\x06status\x18\x02 \x01(\x0e\x32\x15.reckon.v1.LinkStatus\x12\x13\n\x0blink_stream\x18\x03 \x01(\t\x12\x15\n\rcreated_at_us\x18\x04 \x01(\x04\x12\x1a\n\rnext_position\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x11\n\tprocessed\x18\x06 \x01(\x04\x12\x0f\n\x07skipped\x18\x07 \x01(\x04\x12\x0e\n\x06\x66\x61iled\x18\x08 \x01(\x04\x12 \n\x13last_event_position\x18\t \x01(\x04H\x01\x88\x01\x01\x12\x1b\n\x13last_event_epoch_us\x18\n \x01(\x04\x12\x12\n\nlast_error\x18\x0b \x01(\tB\x10\n\x0e_next_positionB\x16\n\x14_last_event_position\"Q\n\x11\x43reateLinkRequest\x12-\n\ndefinition\x18\x01 \x01(\x0b\x32\x19.reckon.v1.LinkDefinition\x12\r\n\x05start\x18\x02 \x01(\x08\"\x87\x01\n\x12\x43reateLinkResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\x12\x0f\n\x07\x63reated\x18\x02 \x01(\x08\x12)\n\x07removed\x18\x03 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\x16\n\x0e\x65\x61rlier_events\x18\x04 \x01(\x04\"\x1e\n\x0eGetLinkRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"0\n\x0fGetLinkResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\"\x12\n\x10ListLinksRequest\"3\n\x11ListLinksResponse\x12\x1e\n\x05links\x18\x01 \x03(\x0b\x32\x0f.reckon.v1.Link\" \n\x10StartLinkRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"]\n\x11StartLinkResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\x12)\n\x07removed\x18\x02 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\"\x1f\n\x0fStopLinkRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"1\n\x10StopLinkResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\"8\n\x11\x44\x65leteLinkRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\rdelete_stream\x18\x02 \x01(\x08\",\n\x12\x44\x65leteLinkResponse\x12\x16\n\x0estream_deleted\x18\x01 \x01(\x08\"\x1f\n\x0fLinkInfoRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"\xa4\x01\n\x10LinkInfoResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\x12\x12\n\nlag_events\x18\x02 \x01(\x04\x12\x15\n\rlag_estimated\x18\x03 \x01(\x08\x12\x1b\n\x13link_stream_version\x18\x04 \x01(\x03\x12)\n\x07removed\x18\x05 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents*r\n\nLinkStatus\x12\x1b\n\x17LINK_STATUS_UNSPECIFIED\x10\x00\x12\x17\n\x13LINK_STATUS_RUNNING\x10\x01\x12\x17\n\x13LINK_STATUS_STOPPED\x10\x02\x12\x15\n\x11LINK_STATUS_ERROR\x10\x03\x32\xd9\x04\n\x05Links\x12Y\n\x06\x43reate\x12\x1c.reckon.v1.CreateLinkRequest\x1a\x1d.reckon.v1.CreateLinkResponse\"\x12\xb2\x85\x1c\nlink/write\xb8\x85\x1c\x01\x12K\n\x03Get\x12\x19.reckon.v1.GetLinkRequest\x1a\x1a.reckon.v1.GetLinkResponse\"\r\xb2\x85\x1c\tlink/read\x12P\n\x04List\x12\x1b.reckon.v1.ListLinksRequest\x1a\x1c.reckon.v1.ListLinksResponse\"\r\xb2\x85\x1c\tlink/read\x12V\n\x05Start\x12\x1b.reckon.v1.StartLinkRequest\x1a\x1c.reckon.v1.StartLinkResponse\"\x12\xb2\x85\x1c\nlink/write\xb8\x85\x1c\x01\x12S\n\x04Stop\x12\x1a.reckon.v1.StopLinkRequest\x1a\x1b.reckon.v1.StopLinkResponse\"\x12\xb2\x85\x1c\nlink/write\xb8\x85\x1c\x01\x12Y\n\x06\x44\x65lete\x12\x1c.reckon.v1.DeleteLinkRequest\x1a\x1d.reckon.v1.DeleteLinkResponse\"\x12\xb2\x85\x1c\nlink/write\xb8\x85\x1c\x01\x12N\n\x04Info\x12\x1a.reckon.v1.LinkInfoRequest\x1a\x1b.reckon.v1.LinkInfoResponse\"\r\xb2\x85\x1c\tlink/readB<\n\rdev.reckon.v1B\nLinksProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15reckon/v1/links.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\xbc\x01\n\x0eLinkDefinition\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x13\n\tstream_id\x18\x02 \x01(\tH\x00\x12\x11\n\x07pattern\x18\x03 \x01(\tH\x00\x12\r\n\x03\x61ll\x18\x04 \x01(\x08H\x00\x12\x0e\n\x06\x66ilter\x18\x05 \x01(\t\x12\x11\n\ttransform\x18\x06 \x01(\t\x12\x10\n\x08\x62\x61\x63kfill\x18\x07 \x01(\x08\x12\x12\n\nage_ms_max\x18\x08 \x01(\x04\x12\x12\n\nevents_max\x18\t \x01(\x04\x42\x08\n\x06source\"\xd5\x02\n\x04Link\x12-\n\ndefinition\x18\x01 \x01(\x0b\x32\x19.reckon.v1.LinkDefinition\x12%\n\x06status\x18\x02 \x01(\x0e\x32\x15.reckon.v1.LinkStatus\x12\x13\n\x0blink_stream\x18\x03 \x01(\t\x12\x15\n\rcreated_at_us\x18\x04 \x01(\x04\x12\x1a\n\rnext_position\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x11\n\tprocessed\x18\x06 \x01(\x04\x12\x0f\n\x07skipped\x18\x07 \x01(\x04\x12\x0e\n\x06\x66\x61iled\x18\x08 \x01(\x04\x12 \n\x13last_event_position\x18\t \x01(\x04H\x01\x88\x01\x01\x12\x1b\n\x13last_event_epoch_us\x18\n \x01(\x04\x12\x12\n\nlast_error\x18\x0b \x01(\tB\x10\n\x0e_next_positionB\x16\n\x14_last_event_position\"Q\n\x11\x43reateLinkRequest\x12-\n\ndefinition\x18\x01 \x01(\x0b\x32\x19.reckon.v1.LinkDefinition\x12\r\n\x05start\x18\x02 \x01(\x08\"\x96\x01\n\x12\x43reateLinkResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\x12\x0f\n\x07\x63reated\x18\x02 \x01(\x08\x12)\n\x07removed\x18\x03 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\x16\n\x0e\x65\x61rlier_events\x18\x04 \x01(\x04\x12\r\n\x05\x64oubt\x18\x05 \x01(\x08\"\x1e\n\x0eGetLinkRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"0\n\x0fGetLinkResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\"\x12\n\x10ListLinksRequest\"3\n\x11ListLinksResponse\x12\x1e\n\x05links\x18\x01 \x03(\x0b\x32\x0f.reckon.v1.Link\" \n\x10StartLinkRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"l\n\x11StartLinkResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\x12)\n\x07removed\x18\x02 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\r\n\x05\x64oubt\x18\x03 \x01(\x08\"\x1f\n\x0fStopLinkRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"1\n\x10StopLinkResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\"8\n\x11\x44\x65leteLinkRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\rdelete_stream\x18\x02 \x01(\x08\",\n\x12\x44\x65leteLinkResponse\x12\x16\n\x0estream_deleted\x18\x01 \x01(\x08\"\x1f\n\x0fLinkInfoRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"\xb3\x01\n\x10LinkInfoResponse\x12\x1d\n\x04link\x18\x01 \x01(\x0b\x32\x0f.reckon.v1.Link\x12\x12\n\nlag_events\x18\x02 \x01(\x04\x12\x15\n\rlag_estimated\x18\x03 \x01(\x08\x12\x1b\n\x13link_stream_version\x18\x04 \x01(\x03\x12)\n\x07removed\x18\x05 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\r\n\x05\x64oubt\x18\x06 \x01(\x08*r\n\nLinkStatus\x12\x1b\n\x17LINK_STATUS_UNSPECIFIED\x10\x00\x12\x17\n\x13LINK_STATUS_RUNNING\x10\x01\x12\x17\n\x13LINK_STATUS_STOPPED\x10\x02\x12\x15\n\x11LINK_STATUS_ERROR\x10\x03\x32\xd9\x04\n\x05Links\x12Y\n\x06\x43reate\x12\x1c.reckon.v1.CreateLinkRequest\x1a\x1d.reckon.v1.CreateLinkResponse\"\x12\xb2\x85\x1c\nlink/write\xb8\x85\x1c\x01\x12K\n\x03Get\x12\x19.reckon.v1.GetLinkRequest\x1a\x1a.reckon.v1.GetLinkResponse\"\r\xb2\x85\x1c\tlink/read\x12P\n\x04List\x12\x1b.reckon.v1.ListLinksRequest\x1a\x1c.reckon.v1.ListLinksResponse\"\r\xb2\x85\x1c\tlink/read\x12V\n\x05Start\x12\x1b.reckon.v1.StartLinkRequest\x1a\x1c.reckon.v1.StartLinkResponse\"\x12\xb2\x85\x1c\nlink/write\xb8\x85\x1c\x01\x12S\n\x04Stop\x12\x1a.reckon.v1.StopLinkRequest\x1a\x1b.reckon.v1.StopLinkResponse\"\x12\xb2\x85\x1c\nlink/write\xb8\x85\x1c\x01\x12Y\n\x06\x44\x65lete\x12\x1c.reckon.v1.DeleteLinkRequest\x1a\x1d.reckon.v1.DeleteLinkResponse\"\x12\xb2\x85\x1c\nlink/write\xb8\x85\x1c\x01\x12N\n\x04Info\x12\x1a.reckon.v1.LinkInfoRequest\x1a\x1b.reckon.v1.LinkInfoResponse\"\r\xb2\x85\x1c\tlink/readB<\n\rdev.reckon.v1B\nLinksProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -48,8 +48,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LINKS'].methods_by_name['Delete']._serialized_options = b'\262\205\034\nlink/write\270\205\034\001'
   _globals['_LINKS'].methods_by_name['Info']._loaded_options = None
   _globals['_LINKS'].methods_by_name['Info']._serialized_options = b'\262\205\034\tlink/read'
-  _globals['_LINKSTATUS']._serialized_start=1511
-  _globals['_LINKSTATUS']._serialized_end=1625
+  _globals['_LINKSTATUS']._serialized_start=1556
+  _globals['_LINKSTATUS']._serialized_end=1670
   _globals['_LINKDEFINITION']._serialized_start=84
   _globals['_LINKDEFINITION']._serialized_end=272
   _globals['_LINK']._serialized_start=275
@@ -57,31 +57,31 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CREATELINKREQUEST']._serialized_start=618
   _globals['_CREATELINKREQUEST']._serialized_end=699
   _globals['_CREATELINKRESPONSE']._serialized_start=702
-  _globals['_CREATELINKRESPONSE']._serialized_end=837
-  _globals['_GETLINKREQUEST']._serialized_start=839
-  _globals['_GETLINKREQUEST']._serialized_end=869
-  _globals['_GETLINKRESPONSE']._serialized_start=871
-  _globals['_GETLINKRESPONSE']._serialized_end=919
-  _globals['_LISTLINKSREQUEST']._serialized_start=921
-  _globals['_LISTLINKSREQUEST']._serialized_end=939
-  _globals['_LISTLINKSRESPONSE']._serialized_start=941
-  _globals['_LISTLINKSRESPONSE']._serialized_end=992
-  _globals['_STARTLINKREQUEST']._serialized_start=994
-  _globals['_STARTLINKREQUEST']._serialized_end=1026
-  _globals['_STARTLINKRESPONSE']._serialized_start=1028
-  _globals['_STARTLINKRESPONSE']._serialized_end=1121
-  _globals['_STOPLINKREQUEST']._serialized_start=1123
-  _globals['_STOPLINKREQUEST']._serialized_end=1154
-  _globals['_STOPLINKRESPONSE']._serialized_start=1156
-  _globals['_STOPLINKRESPONSE']._serialized_end=1205
-  _globals['_DELETELINKREQUEST']._serialized_start=1207
-  _globals['_DELETELINKREQUEST']._serialized_end=1263
-  _globals['_DELETELINKRESPONSE']._serialized_start=1265
-  _globals['_DELETELINKRESPONSE']._serialized_end=1309
-  _globals['_LINKINFOREQUEST']._serialized_start=1311
-  _globals['_LINKINFOREQUEST']._serialized_end=1342
-  _globals['_LINKINFORESPONSE']._serialized_start=1345
-  _globals['_LINKINFORESPONSE']._serialized_end=1509
-  _globals['_LINKS']._serialized_start=1628
-  _globals['_LINKS']._serialized_end=2229
+  _globals['_CREATELINKRESPONSE']._serialized_end=852
+  _globals['_GETLINKREQUEST']._serialized_start=854
+  _globals['_GETLINKREQUEST']._serialized_end=884
+  _globals['_GETLINKRESPONSE']._serialized_start=886
+  _globals['_GETLINKRESPONSE']._serialized_end=934
+  _globals['_LISTLINKSREQUEST']._serialized_start=936
+  _globals['_LISTLINKSREQUEST']._serialized_end=954
+  _globals['_LISTLINKSRESPONSE']._serialized_start=956
+  _globals['_LISTLINKSRESPONSE']._serialized_end=1007
+  _globals['_STARTLINKREQUEST']._serialized_start=1009
+  _globals['_STARTLINKREQUEST']._serialized_end=1041
+  _globals['_STARTLINKRESPONSE']._serialized_start=1043
+  _globals['_STARTLINKRESPONSE']._serialized_end=1151
+  _globals['_STOPLINKREQUEST']._serialized_start=1153
+  _globals['_STOPLINKREQUEST']._serialized_end=1184
+  _globals['_STOPLINKRESPONSE']._serialized_start=1186
+  _globals['_STOPLINKRESPONSE']._serialized_end=1235
+  _globals['_DELETELINKREQUEST']._serialized_start=1237
+  _globals['_DELETELINKREQUEST']._serialized_end=1293
+  _globals['_DELETELINKRESPONSE']._serialized_start=1295
+  _globals['_DELETELINKRESPONSE']._serialized_end=1339
+  _globals['_LINKINFOREQUEST']._serialized_start=1341
+  _globals['_LINKINFOREQUEST']._serialized_end=1372
+  _globals['_LINKINFORESPONSE']._serialized_start=1375
+  _globals['_LINKINFORESPONSE']._serialized_end=1554
+  _globals['_LINKS']._serialized_start=1673
+  _globals['_LINKS']._serialized_end=2274
 # @@protoc_insertion_point(module_scope)

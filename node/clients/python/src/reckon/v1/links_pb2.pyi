@@ -77,16 +77,18 @@ class CreateLinkRequest(_message.Message):
     def __init__(self, definition: _Optional[_Union[LinkDefinition, _Mapping]] = ..., start: _Optional[bool] = ...) -> None: ...
 
 class CreateLinkResponse(_message.Message):
-    __slots__ = ("link", "created", "removed", "earlier_events")
+    __slots__ = ("link", "created", "removed", "earlier_events", "doubt")
     LINK_FIELD_NUMBER: _ClassVar[int]
     CREATED_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     EARLIER_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     link: Link
     created: bool
     removed: _event_pb2.RemovedEvents
     earlier_events: int
-    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., created: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., earlier_events: _Optional[int] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., created: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., earlier_events: _Optional[int] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class GetLinkRequest(_message.Message):
     __slots__ = ("name",)
@@ -117,12 +119,14 @@ class StartLinkRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class StartLinkResponse(_message.Message):
-    __slots__ = ("link", "removed")
+    __slots__ = ("link", "removed", "doubt")
     LINK_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     link: Link
     removed: _event_pb2.RemovedEvents
-    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class StopLinkRequest(_message.Message):
     __slots__ = ("name",)
@@ -157,15 +161,17 @@ class LinkInfoRequest(_message.Message):
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
 class LinkInfoResponse(_message.Message):
-    __slots__ = ("link", "lag_events", "lag_estimated", "link_stream_version", "removed")
+    __slots__ = ("link", "lag_events", "lag_estimated", "link_stream_version", "removed", "doubt")
     LINK_FIELD_NUMBER: _ClassVar[int]
     LAG_EVENTS_FIELD_NUMBER: _ClassVar[int]
     LAG_ESTIMATED_FIELD_NUMBER: _ClassVar[int]
     LINK_STREAM_VERSION_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     link: Link
     lag_events: int
     lag_estimated: bool
     link_stream_version: int
     removed: _event_pb2.RemovedEvents
-    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_estimated: _Optional[bool] = ..., link_stream_version: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_estimated: _Optional[bool] = ..., link_stream_version: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...

@@ -200,16 +200,20 @@ class ReadHeader(_message.Message):
     def __init__(self, first_version: _Optional[int] = ..., last_version: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ...) -> None: ...
 
 class EventBatch(_message.Message):
-    __slots__ = ("events", "filter_failures", "overtaken", "continue_at")
+    __slots__ = ("events", "filter_failures", "overtaken", "continue_at", "doubt", "removed_position")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     FILTER_FAILURES_FIELD_NUMBER: _ClassVar[int]
     OVERTAKEN_FIELD_NUMBER: _ClassVar[int]
     CONTINUE_AT_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_POSITION_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     filter_failures: _filter_pb2.FilterFailures
     overtaken: bool
     continue_at: int
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., overtaken: _Optional[bool] = ..., continue_at: _Optional[int] = ...) -> None: ...
+    doubt: bool
+    removed_position: int
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., overtaken: _Optional[bool] = ..., continue_at: _Optional[int] = ..., doubt: _Optional[bool] = ..., removed_position: _Optional[int] = ...) -> None: ...
 
 class ReadAllRequest(_message.Message):
     __slots__ = ("direction", "start_from", "limit", "consistency", "include_system", "since_us", "until_us", "filter", "upcast")
@@ -268,18 +272,20 @@ class CountRequest(_message.Message):
     def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
 
 class CountResponse(_message.Message):
-    __slots__ = ("events", "removed", "next_position", "filter_failures", "continue_at")
+    __slots__ = ("events", "removed", "next_position", "filter_failures", "continue_at", "doubt")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     NEXT_POSITION_FIELD_NUMBER: _ClassVar[int]
     FILTER_FAILURES_FIELD_NUMBER: _ClassVar[int]
     CONTINUE_AT_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     events: int
     removed: _event_pb2.RemovedEvents
     next_position: int
     filter_failures: _filter_pb2.FilterFailures
     continue_at: int
-    def __init__(self, events: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., continue_at: _Optional[int] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, events: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., continue_at: _Optional[int] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class AnyRequest(_message.Message):
     __slots__ = ("from_position", "to_position", "since_us", "until_us", "filter", "include_system", "consistency")
@@ -300,20 +306,22 @@ class AnyRequest(_message.Message):
     def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
 
 class AnyResponse(_message.Message):
-    __slots__ = ("any", "position", "removed", "next_position", "filter_failures", "continue_at")
+    __slots__ = ("any", "position", "removed", "next_position", "filter_failures", "continue_at", "doubt")
     ANY_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     NEXT_POSITION_FIELD_NUMBER: _ClassVar[int]
     FILTER_FAILURES_FIELD_NUMBER: _ClassVar[int]
     CONTINUE_AT_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     any: bool
     position: int
     removed: _event_pb2.RemovedEvents
     next_position: int
     filter_failures: _filter_pb2.FilterFailures
     continue_at: int
-    def __init__(self, any: _Optional[bool] = ..., position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., continue_at: _Optional[int] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, any: _Optional[bool] = ..., position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., continue_at: _Optional[int] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class CheckExpressionRequest(_message.Message):
     __slots__ = ("expression",)

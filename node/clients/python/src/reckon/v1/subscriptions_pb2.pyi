@@ -68,14 +68,16 @@ class CreateSubscriptionRequest(_message.Message):
     def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ...) -> None: ...
 
 class CreateSubscriptionResponse(_message.Message):
-    __slots__ = ("subscription", "created", "left_out")
+    __slots__ = ("subscription", "created", "left_out", "doubt")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CREATED_FIELD_NUMBER: _ClassVar[int]
     LEFT_OUT_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     subscription: Subscription
     created: bool
     left_out: LeftOut
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., created: _Optional[bool] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., created: _Optional[bool] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class UpdateSubscriptionRequest(_message.Message):
     __slots__ = ("definition",)
@@ -156,12 +158,14 @@ class ResetSubscriptionRequest(_message.Message):
     def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., to: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ...) -> None: ...
 
 class ResetSubscriptionResponse(_message.Message):
-    __slots__ = ("subscription", "left_out")
+    __slots__ = ("subscription", "left_out", "doubt")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     LEFT_OUT_FIELD_NUMBER: _ClassVar[int]
+    DOUBT_FIELD_NUMBER: _ClassVar[int]
     subscription: Subscription
     left_out: LeftOut
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ...) -> None: ...
+    doubt: bool
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class AckRequest(_message.Message):
     __slots__ = ("subscription", "position", "stream_version")
@@ -334,14 +338,16 @@ class FollowResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[FollowHeader, _Mapping]] = ..., events: _Optional[_Union[_streams_pb2.EventBatch, _Mapping]] = ..., caught_up: _Optional[_Union[_streams_pb2.CaughtUp, _Mapping]] = ...) -> None: ...
 
 class FollowHeader(_message.Message):
-    __slots__ = ("from_position", "left_out", "from_version")
+    __slots__ = ("from_position", "left_out", "from_version", "deleted_since")
     FROM_POSITION_FIELD_NUMBER: _ClassVar[int]
     LEFT_OUT_FIELD_NUMBER: _ClassVar[int]
     FROM_VERSION_FIELD_NUMBER: _ClassVar[int]
+    DELETED_SINCE_FIELD_NUMBER: _ClassVar[int]
     from_position: int
     left_out: LeftOut
     from_version: int
-    def __init__(self, from_position: _Optional[int] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., from_version: _Optional[int] = ...) -> None: ...
+    deleted_since: int
+    def __init__(self, from_position: _Optional[int] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., from_version: _Optional[int] = ..., deleted_since: _Optional[int] = ...) -> None: ...
 
 class LeftOut(_message.Message):
     __slots__ = ("removed", "future_positions", "future_versions")

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/event.proto.
  */
 export const file_reckon_v1_event: GenFile = /*@__PURE__*/
-  fileDesc("ChVyZWNrb24vdjEvZXZlbnQucHJvdG8SCXJlY2tvbi52MSKKAwoITmV3RXZlbnQSFQoIZXZlbnRfaWQYASABKAlIAIgBARISCgpldmVudF90eXBlGAIgASgJEgwKBGRhdGEYAyABKAwSGQoRZGF0YV9jb250ZW50X3R5cGUYBCABKAkSEAoIbWV0YWRhdGEYBSABKAwSHQoVbWV0YWRhdGFfY29udGVudF90eXBlGAYgASgJEgwKBHRhZ3MYByADKAkSGQoMY2F1c2F0aW9uX2lkGAggASgJSAGIAQESGwoOY29ycmVsYXRpb25faWQYCSABKAlIAogBARIVCghhY3Rvcl9pZBgKIAEoCUgDiAEBEhsKDnNjaGVtYV92ZXJzaW9uGAsgASgNSASIAQESGwoOb2NjdXJyZWRfYXRfdXMYDCABKANIBYgBAUILCglfZXZlbnRfaWRCDwoNX2NhdXNhdGlvbl9pZEIRCg9fY29ycmVsYXRpb25faWRCCwoJX2FjdG9yX2lkQhEKD19zY2hlbWFfdmVyc2lvbkIRCg9fb2NjdXJyZWRfYXRfdXMi+AMKBUV2ZW50EhAKCGV2ZW50X2lkGAEgASgJEhEKCXN0cmVhbV9pZBgCIAEoCRIPCgd2ZXJzaW9uGAMgASgEEhAKCHBvc2l0aW9uGAQgASgEEhIKCmV2ZW50X3R5cGUYBSABKAkSDAoEZGF0YRgGIAEoDBIZChFkYXRhX2NvbnRlbnRfdHlwZRgHIAEoCRIQCghtZXRhZGF0YRgIIAEoDBIdChVtZXRhZGF0YV9jb250ZW50X3R5cGUYCSABKAkSDAoEdGFncxgKIAMoCRIZCgxjYXVzYXRpb25faWQYCyABKAlIAIgBARIbCg5jb3JyZWxhdGlvbl9pZBgMIAEoCUgBiAEBEhUKCGFjdG9yX2lkGA0gASgJSAKIAQESFgoOc2NoZW1hX3ZlcnNpb24YDiABKA0SGwoOb2NjdXJyZWRfYXRfdXMYDyABKANIA4gBARIQCghlcG9jaF91cxgQIAEoBBIOCgZlcmFzZWQYESABKAgSFgoOZW5jcnlwdGlvbl9rZXkYEiABKAkSFAoMdXBjYXN0X2Vycm9yGBQgASgJEhMKC3RyYWNlcGFyZW50GBUgASgJQg8KDV9jYXVzYXRpb25faWRCEQoPX2NvcnJlbGF0aW9uX2lkQgsKCV9hY3Rvcl9pZEIRCg9fb2NjdXJyZWRfYXRfdXMiSQoNUmVtb3ZlZEV2ZW50cxIVCg1maXJzdF92ZXJzaW9uGAEgASgEEg8KB2RlbGV0ZWQYAiABKAgSEAoIYXJjaGl2ZWQYAyABKAhCPAoNZGV2LnJlY2tvbi52MUIKRXZlbnRQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z");
+  fileDesc("ChVyZWNrb24vdjEvZXZlbnQucHJvdG8SCXJlY2tvbi52MSKKAwoITmV3RXZlbnQSFQoIZXZlbnRfaWQYASABKAlIAIgBARISCgpldmVudF90eXBlGAIgASgJEgwKBGRhdGEYAyABKAwSGQoRZGF0YV9jb250ZW50X3R5cGUYBCABKAkSEAoIbWV0YWRhdGEYBSABKAwSHQoVbWV0YWRhdGFfY29udGVudF90eXBlGAYgASgJEgwKBHRhZ3MYByADKAkSGQoMY2F1c2F0aW9uX2lkGAggASgJSAGIAQESGwoOY29ycmVsYXRpb25faWQYCSABKAlIAogBARIVCghhY3Rvcl9pZBgKIAEoCUgDiAEBEhsKDnNjaGVtYV92ZXJzaW9uGAsgASgNSASIAQESGwoOb2NjdXJyZWRfYXRfdXMYDCABKANIBYgBAUILCglfZXZlbnRfaWRCDwoNX2NhdXNhdGlvbl9pZEIRCg9fY29ycmVsYXRpb25faWRCCwoJX2FjdG9yX2lkQhEKD19zY2hlbWFfdmVyc2lvbkIRCg9fb2NjdXJyZWRfYXRfdXMi+AMKBUV2ZW50EhAKCGV2ZW50X2lkGAEgASgJEhEKCXN0cmVhbV9pZBgCIAEoCRIPCgd2ZXJzaW9uGAMgASgEEhAKCHBvc2l0aW9uGAQgASgEEhIKCmV2ZW50X3R5cGUYBSABKAkSDAoEZGF0YRgGIAEoDBIZChFkYXRhX2NvbnRlbnRfdHlwZRgHIAEoCRIQCghtZXRhZGF0YRgIIAEoDBIdChVtZXRhZGF0YV9jb250ZW50X3R5cGUYCSABKAkSDAoEdGFncxgKIAMoCRIZCgxjYXVzYXRpb25faWQYCyABKAlIAIgBARIbCg5jb3JyZWxhdGlvbl9pZBgMIAEoCUgBiAEBEhUKCGFjdG9yX2lkGA0gASgJSAKIAQESFgoOc2NoZW1hX3ZlcnNpb24YDiABKA0SGwoOb2NjdXJyZWRfYXRfdXMYDyABKANIA4gBARIQCghlcG9jaF91cxgQIAEoBBIOCgZlcmFzZWQYESABKAgSFgoOZW5jcnlwdGlvbl9rZXkYEiABKAkSFAoMdXBjYXN0X2Vycm9yGBQgASgJEhMKC3RyYWNlcGFyZW50GBUgASgJQg8KDV9jYXVzYXRpb25faWRCEQoPX2NvcnJlbGF0aW9uX2lkQgsKCV9hY3Rvcl9pZEIRCg9fb2NjdXJyZWRfYXRfdXMibQoNUmVtb3ZlZEV2ZW50cxIVCg1maXJzdF92ZXJzaW9uGAEgASgEEg8KB2RlbGV0ZWQYAiABKAgSEAoIYXJjaGl2ZWQYAyABKAgSFQoIcG9zaXRpb24YBCABKARIAIgBAUILCglfcG9zaXRpb25CPAoNZGV2LnJlY2tvbi52MUIKRXZlbnRQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z");
 
 /**
  * An event to append. An optional field that is absent takes its default.
@@ -241,9 +241,8 @@ export const EventSchema: GenMessage<Event> = /*@__PURE__*/
   messageDesc(file_reckon_v1_event, 1);
 
 /**
- * The answer may lack events, because a scavenge, truncation or deletion removed the beginning of a stream. The store
- * does not know the times, types and data of removed events, so they may have been outside of the request. An answer
- * about all streams does not report streams that are deleted now, and has no field of this message set.
+ * The answer lacks events that it selects, because they were removed. An answer about several streams sets only
+ * `position`, and does not report the streams that were deleted before it began. One about a single stream sets the rest.
  *
  * @generated from message reckon.v1.RemovedEvents
  */
@@ -268,6 +267,13 @@ export type RemovedEvents = Message<"reckon.v1.RemovedEvents"> & {
    * @generated from field: bool archived = 3;
    */
   archived: boolean;
+
+  /**
+   * The position of one of the missing events.
+   *
+   * @generated from field: optional uint64 position = 4;
+   */
+  position?: bigint | undefined;
 };
 
 /**
