@@ -14,6 +14,8 @@ use tokio::process::Command;
 
 use crate::security::store::SecureStore;
 
+/// The environment variable with the folder `node/clients` of an earlier release. `.ci/release` sets it.
+const EARLIER_VARIABLE: &str = "EARLIER_RECKON_CLIENTS";
 const ACCOUNT: &str = "shop/orders";
 const ORDERS_OUTPUT: &str =
     "placed orders-1\nrefused: orders-1 is at version 0\npaid orders-1\nbill for orders-1\n";
@@ -29,6 +31,12 @@ macro_rules! package_tests {
             #[tokio::test]
             async fn package_installs_from_a_git_url() {
                 super::check_git_install(stringify!($language)).await;
+            }
+
+            #[tokio::test]
+            #[ignore = "needs EARLIER_RECKON_CLIENTS, the folder node/clients of an earlier release"]
+            async fn earlier_package_works_with_this_node() {
+                super::check_earlier_package(stringify!($language)).await;
             }
 
             #[test]
@@ -57,6 +65,15 @@ async fn check_git_install(language: &str) {
     project.check_orders(Target::plain(1).await).await;
 }
 
+async fn check_earlier_package(language: &str) {
+    let clients = PathBuf::from(std::env::var_os(EARLIER_VARIABLE).expect(EARLIER_VARIABLE));
+    let installed = Project::install_from(&clients.join(language), language, &[]).await;
+    let project = installed.expect("the earlier package can be installed");
+    project.check_orders(Target::plain(1).await).await;
+    project.check_scenario(Target::plain(3).await).await;
+    project.check_scenario(Target::secure(3).await).await;
+}
+
 fn check_readme(language: &str, example: &str) {
     let read = |file| fs::read_to_string(sources(language).join(file)).unwrap();
     let block = format!("\n{}```\n", read(example));
@@ -72,8 +89,12 @@ struct Project(TempDir);
 
 impl Project {
     async fn install(language: &str, arguments: &[&str]) -> Option<Self> {
+        Self::install_from(&sources(language), language, arguments).await
+    }
+
+    async fn install_from(package: &Path, language: &str, arguments: &[&str]) -> Option<Self> {
         let folder = TempDir::with_prefix("reckon-").unwrap();
-        let mut make = Command::new(sources(language).join("make"));
+        let mut make = Command::new(package.join("make"));
         make.arg("install").arg(folder.path()).args(arguments);
         program::install(language, &mut make).await.then_some(Self(folder))
     }
