@@ -28,7 +28,6 @@ pub mod stall;
 pub mod traced;
 pub mod turn;
 pub mod upcast;
-pub mod wire;
 
 include!(concat!(env!("OUT_DIR"), "/serve.rs"));
 
@@ -36,6 +35,7 @@ use reckon_api::Reason;
 use reckon_engine::engine::Outcome;
 use reckon_raft::intake::Full;
 use reckon_raft::proposer::ProposeError;
+pub use reckon_wire as wire;
 use tonic::Status;
 
 /// Converts the proposer's answer for the caller of a gRPC method.

@@ -1,5 +1,5 @@
 //! Converts between the messages of `reckon.v1` and the types of the engine: checks requests, and creates answers and
-//! refusals. Pure: this module does not depend on the state of the store or on Raft, and callers provide new ids.
+//! refusals. Pure: this crate does not depend on the state of the store or on Raft, and callers provide new ids.
 
 mod aggregate;
 mod answer;

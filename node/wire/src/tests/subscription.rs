@@ -6,7 +6,7 @@ use std::path::Path;
 use reckon_api::definition::Field;
 use reckon_api::{Reason, v1};
 
-use crate::wire;
+use crate as wire;
 
 fn given() -> v1::SubscriptionDefinition {
     v1::SubscriptionDefinition {
