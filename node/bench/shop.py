@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 import paired
-from stores import Reckon, Report, with_busy_processors
+from stores import Reckon, Report, require_free_ports, with_busy_processors
 
 EVENTS_PER_ORDER = 10
 ORDERS_PER_APPEND = 10
@@ -41,7 +41,7 @@ def postgres(options: argparse.Namespace, programs: Path, orders: int) -> Iterat
     # The server refuses to run as root.
     user = "postgres" if os.geteuid() == 0 else None
     address = ["--host", "127.0.0.1", "--port", POSTGRES_PORT, "--username", "postgres"]
-    options.data.mkdir(parents=True, exist_ok=True)
+    require_free_ports(POSTGRES_PORT)
     with tempfile.TemporaryDirectory(dir=options.data) as folder:
 
         def run(program: str, *arguments: object) -> str:
@@ -62,19 +62,21 @@ def postgres(options: argparse.Namespace, programs: Path, orders: int) -> Iterat
         if user:
             shutil.chown(folder, user)
         run("initdb", "--pgdata", "data", "--auth", "trust", "--username", "postgres")
-        settings = f"-h 127.0.0.1 -p {POSTGRES_PORT} -k {folder} -c max_wal_size=4GB"
-        run("pg_ctl", "--pgdata", "data", "--log", "log", "--wait", "--options", settings, "start")
+        settings = f"-h 127.0.0.1 -p {POSTGRES_PORT} -k '' -c max_wal_size=4GB"
+        pid_file = Path(folder, "data/postmaster.pid")
         try:
+            run("pg_ctl", "--pgdata", "data", "--log", "log", "--wait", "--options", settings, "start")
             fill = (
                 f"{INSERT}, 'bench-' || md5((n / {EVENTS_PER_ORDER})::text), n % {EVENTS_PER_ORDER}, 'Benched', {DATA}"
                 f" from generate_series(0, {orders * EVENTS_PER_ORDER - 1}) n"
             )
             for statement in (TABLE, fill, "vacuum analyze", "checkpoint"):
                 run("psql", *address, "--command", statement)
-            server = int(Path(folder, "data/postmaster.pid").read_text().split()[0])
+            server = int(pid_file.read_text().split()[0])
             yield lambda clients: with_busy_processors([server], partial(handle, clients))
         finally:
-            run("pg_ctl", "--pgdata", "data", "--mode", "immediate", "stop")
+            if pid_file.exists():
+                run("pg_ctl", "--pgdata", "data", "--mode", "immediate", "stop")
 
 
 def add_orders(reckon: Reckon, existing: int, orders: int) -> Report:

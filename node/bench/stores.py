@@ -1,5 +1,11 @@
-"""Starts stores on loopback with empty folders, for the benchmarks in this folder."""
+"""Starts stores on loopback with empty folders, for the benchmarks in this folder.
 
+A benchmark removes only what it has created. `prepare` replaces the option `--data` by a new folder inside it, so that
+no benchmark gets the path of the user's folder.
+"""
+
+import argparse
+import atexit
 import json
 import os
 import pathlib
@@ -10,6 +16,7 @@ import socket
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.error
 import urllib.request
@@ -18,6 +25,9 @@ from typing import Any
 
 START_SECONDS_MAX = 60
 CLIENT_CONNECTIONS = 8
+LOG_LINES_SHOWN = 10
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+TOOLS = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache").resolve() / "reckon/tools"
 
 # The result of a load, with the fields of `reckon bench`, and `busy_processors` of the servers.
 Report = dict[str, Any]
@@ -44,15 +54,16 @@ def with_busy_processors(pids: Iterable[int], load: Callable[[], Report]) -> Rep
 
 
 class Servers:
-    """Processes on loopback with their own folder. The end of the `with` block kills them and deletes the folder."""
+    """Processes on loopback with a new folder. The end of the `with` block kills them and deletes the folder."""
 
     def __init__(self, folder):
         self.folder = folder
         self.processes = []
 
     def __enter__(self):
-        shutil.rmtree(self.folder, ignore_errors=True)
         self.folder.mkdir(parents=True)
+        # If the start of a store fails or is interrupted, its `with` block has not begun.
+        atexit.register(self.kill)
         return self
 
     def __exit__(self, *_):
@@ -80,10 +91,23 @@ class Servers:
         while not ready():
             for process in self.processes:
                 if process.poll() is not None:
-                    sys.exit(f"{what}: a process exited with {process.returncode}; its log is in {self.folder}")
+                    sys.exit(f"{what}: a process exited with {process.returncode}{self.last_log_lines()}")
             if time.monotonic() > until:
-                sys.exit(f"{what} is not ready after {seconds_max} s; logs are in {self.folder}")
+                sys.exit(f"{what} is not ready after {seconds_max} s{self.last_log_lines()}")
             time.sleep(0.05)
+
+    def last_log_lines(self) -> str:
+        logs = {log.name: log.read_text(errors="replace").splitlines() for log in sorted(self.folder.glob("*.log"))}
+        return "".join(f"\n{name}: {line}" for name, lines in logs.items() for line in lines[-LOG_LINES_SHOWN:])
+
+
+def require_free_ports(*ports: int) -> None:
+    """Exits if another server has one of the ports: the load would change that server's data."""
+    for port in ports:
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+        except OSError as error:
+            sys.exit(f"the benchmark needs port {port} of 127.0.0.1: {os.strerror(error.errno or 0)}")
 
 
 def listens(port):
@@ -140,6 +164,7 @@ class Reckon:
     def start_node(self, number):
         peers = json.dumps([f"127.0.0.1:{port + 1}" for port in self.ports])
         port = self.ports[number]
+        require_free_ports(port, port + 1, port + 2)
         settings = {
             "node.name": f"n{number}",
             "node.data_dir": self.servers.folder / f"n{number}",
@@ -280,6 +305,7 @@ class Peer:
         cluster = ",".join(f"e{member}={url(12380 + 10000 * member)}" for member in members)
         for member in members:
             client, peer = 12379 + 10000 * member, 12380 + 10000 * member
+            require_free_ports(client, peer)
             self.servers.start(
                 f"e{member}", self.bin / "etcd", "--name", f"e{member}", "--data-dir", f"e{member}",
                 "--listen-client-urls", url(client), "--advertise-client-urls", url(client),
@@ -292,12 +318,14 @@ class Peer:
         self.servers.wait_for("etcd", healthy)
 
     def start_umadb(self):
+        require_free_ports(15051)
         database = self.servers.folder / "uma.db"
-        self.servers.start("umadb", self.bin / "umadb", "--listen", "127.0.0.1:50051", "--db-path", database)
-        self.url = "http://127.0.0.1:50051"
-        self.servers.wait_for("umadb", lambda: listens(50051))
+        self.servers.start("umadb", self.bin / "umadb", "--listen", "127.0.0.1:15051", "--db-path", database)
+        self.url = "http://127.0.0.1:15051"
+        self.servers.wait_for("umadb", lambda: listens(15051))
 
     def start_tephra(self):
+        require_free_ports(9000)
         data = self.servers.folder / "data"
         self.servers.start("tephra", self.bin / "tephra-server", "-b", "127.0.0.1:9000", "-d", data, "-l", "warn")
         self.url = "127.0.0.1:9000"
@@ -328,10 +356,9 @@ class Peer:
 
 def fdatasync(folder):
     """The median duration of a 4 KiB write with its sync, in microseconds."""
-    folder.mkdir(parents=True, exist_ok=True)
     path = folder / "fdatasync"
     took = []
-    with open(path, "wb", buffering=0) as file:
+    with open(path, "xb", buffering=0) as file:
         file.write(bytes(4096 * 1000))
         os.fdatasync(file.fileno())
         for number in range(1000):
@@ -347,14 +374,48 @@ def add_arguments(parser, profile="release"):
     """Adds the arguments for programs, data and settings."""
     programs = pathlib.Path(__file__).resolve().parent.parent.parent / "target" / profile
     parser.add_argument("--programs", type=pathlib.Path, default=programs)
-    parser.add_argument("--data", type=pathlib.Path, default=pathlib.Path("/tmp/reckon-bench"), help="folder for the data of all servers")
+    parser.add_argument("--data", type=pathlib.Path, default=pathlib.Path("/tmp/reckon-bench"), help="all servers store in a temporary folder inside this one")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="configure Reckon's nodes")
 
 
-def check(options):
-    """Makes paths absolute, and exits when Reckon's programs are missing."""
-    options.programs = options.programs.resolve()
-    options.data = options.data.resolve()
+def prepare(options: argparse.Namespace) -> None:
+    """Finds the programs, and replaces `options.data` by a new folder that is removed when the benchmark exits."""
+    options.programs = find_programs(options.programs)
+    for number in STOP_SIGNALS:
+        # Under nohup, a hangup stays ignored.
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, exit_on_signal)
+    options.data = create_folder(options.data, "run")
+    atexit.register(shutil.rmtree, options.data)
+    atexit.register(ignore_stop_signals)
+
+
+def find_programs(folder: pathlib.Path) -> pathlib.Path:
+    """Returns the absolute path of the folder. Exits if it lacks one of Reckon's programs."""
     for program in ("reckon", "reckon-node"):
-        if not os.access(options.programs / program, os.X_OK):
-            sys.exit(f"no {program} in {options.programs}: cargo build --release -p reckon-node -p reckon-cli")
+        if not os.access(folder / program, os.X_OK):
+            sys.exit(f"no {program} in {folder}: cargo build --release -p reckon-node -p reckon-cli")
+    return folder.resolve()
+
+
+def create_folder(parent: pathlib.Path, prefix: str) -> pathlib.Path:
+    """Creates a folder with an unused name inside a folder that the user has named."""
+    try:
+        parent.mkdir(parents=True, exist_ok=True)
+        folder = pathlib.Path(tempfile.mkdtemp(prefix=f"{prefix}-", dir=parent.resolve()))
+    except OSError as error:
+        sys.exit(f"cannot create a folder in {parent}: {error.strerror}")
+    # PostgreSQL may run as another user.
+    folder.chmod(0o755)
+    return folder
+
+
+def exit_on_signal(number: int, _frame: object) -> None:
+    ignore_stop_signals()
+    sys.exit(128 + number)
+
+
+def ignore_stop_signals() -> None:
+    """Keeps a further Ctrl-C from interrupting the cleanup."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
