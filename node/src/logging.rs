@@ -19,7 +19,7 @@ const NODE: &str = "reckon_node";
 
 /// Where each crate is below [`NODE`]. So `reckon_node::raft` also selects `reckon_raft`. A module that is not
 /// below the place of its crate names its target in each log line.
-const MODULES: [(&str, &str); 14] = [
+const MODULES: [(&str, &str); 15] = [
     ("", "reckon_base"),
     ("", "reckon_net"),
     ("", "reckon_data"),
@@ -34,6 +34,7 @@ const MODULES: [(&str, &str); 14] = [
     ("::service", "reckon_requests"),
     ("::service", "reckon_grpc_data"),
     ("::service", "reckon_grpc_admin"),
+    ("::service", "reckon_kurrentdb"),
 ];
 
 /// Why logging could not be set up.
@@ -123,6 +124,7 @@ mod tests {
             assert!(tracing::enabled!(target: "reckon_log::writer", Level::TRACE));
             assert!(tracing::enabled!(target: "reckon_net::security::reload", Level::INFO));
             assert!(tracing::enabled!(target: "reckon_grpc_data::streams", Level::WARN));
+            assert!(tracing::enabled!(target: "reckon_kurrentdb::streams", Level::WARN));
             assert!(!tracing::enabled!(target: "reckon_requests::forward", Level::INFO));
             assert!(!tracing::enabled!(target: "reckon_member::node", Level::INFO));
             assert!(!tracing::enabled!(target: "tonic", Level::WARN));

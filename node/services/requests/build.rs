@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use heck::{ToSnakeCase as _, ToUpperCamelCase as _};
 use protox::prost_reflect::{DescriptorPool, MethodDescriptor, ServiceDescriptor, Value};
 
-const PROTOCOL: &str = "../proto";
+const PROTOCOL: &str = "../../proto";
 
 /// Rights of these groups are granted on streams or subscriptions, so `demand.rs` names the resources of each request.
 const SCOPED_GROUPS: [&str; 3] = ["stream", "snapshot", "subscription"];

@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn documented_limits_match_the_code() {
-        let page = include_str!("../../docs/limits.md");
+        let page = include_str!("../../../docs/limits.md");
         let mebibytes = |bytes: usize| format!("{} MiB", bytes >> 20);
         let bytes = |bytes: usize| format!("{bytes} bytes");
         let thousands = |number: usize| format!("{},{:03}", number / 1_000, number % 1_000);

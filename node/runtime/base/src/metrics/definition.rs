@@ -179,7 +179,7 @@ impl<V: Defined, const N: usize> Defined for Family<V, N> {
 }
 
 const PREAMBLE: &str = "# Metrics of the store node\n\n\
-    Generated from the definitions in `node/base/src/metrics.rs`; do not edit. Each node serves these metrics at `/metrics` on\n\
+    Generated from the definitions in `node/runtime/base/src/metrics.rs`; do not edit. Each node serves these metrics at `/metrics` on\n\
     its HTTP port, in the text format of Prometheus. Every metric also has the label `store`: the store's name.\n\n\
     | metric | type | labels | meaning |\n|---|---|---|---|\n";
 

@@ -152,7 +152,7 @@ fn statistics_count_limited_number_of_names() {
 
 #[test]
 fn documented_limits_match_the_code() {
-    let page = include_str!("../../../docs/state.md");
+    let page = include_str!("../../../../docs/state.md");
     assert!(page.contains("more than its name and value | 8 MiB |"));
     assert_eq!(limits::AGGREGATE_STATE_BYTES_MAX, 8 << 20);
     assert!(page.contains("truncated | 10,000 |"));

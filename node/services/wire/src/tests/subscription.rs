@@ -19,7 +19,7 @@ fn given() -> v1::SubscriptionDefinition {
 /// The table of all settings in the reference page.
 fn settings_table() -> String {
     let mut definition = v1::SubscriptionDefinition { sink: Some(v1::Sink::default()), ..given() };
-    let mut table = "| field | default | limits |\n|---|---|---|\n".to_owned();
+    let mut table = "| field | default | limits | meaning |\n|---|---|---|---|\n".to_owned();
     for setting in definition.settings() {
         let number = |number: u64| match number {
             hours if setting.is_time() && hours % 3_600_000 == 0 => {
@@ -46,7 +46,7 @@ fn settings_table() -> String {
             }
             Field::Flag(_) => ("false".to_owned(), String::new()),
         };
-        writeln!(table, "| `{}` | {default} | {limits} |", setting.name)
+        writeln!(table, "| `{}` | {default} | {limits} | {} |", setting.name, setting.help)
             .expect("a string takes all text");
     }
     table
@@ -56,7 +56,7 @@ fn settings_table() -> String {
 #[test]
 fn reference_page_has_all_settings() {
     let file = "docs/subscriptions.md";
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file);
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(file);
     let page = std::fs::read_to_string(page).expect("the page");
     let (before, rest) = page.split_once("\n| field |").expect("a table of fields");
     let (_, after) = rest.split_once("\n\n").expect("a text after the table");
