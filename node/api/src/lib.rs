@@ -34,6 +34,11 @@ pub mod v1 {
         include_bytes!(concat!(env!("OUT_DIR"), "/reckon_descriptor.bin"));
 }
 
+// Compiles the Rust example of the manual.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/clients.md")]
+pub struct ClientsPage;
+
 #[cfg(test)]
 mod tests {
     use prost::Message as _;

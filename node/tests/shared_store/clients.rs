@@ -66,10 +66,10 @@ fn documented_files() -> Vec<(String, String)> {
     let page = fs::read_to_string(node_folder().join("docs/clients.md")).unwrap();
     let blocks = page.split("\n```").skip(1).step_by(2);
     blocks
-        .map(|block| {
+        .filter_map(|block| {
             let (header, text) = block.split_once('\n').unwrap();
-            let (_language, name) = header.split_once(' ').expect("a block has a file name");
-            (name.to_owned(), format!("{text}\n"))
+            let (_language, name) = header.split_once(' ')?;
+            Some((name.to_owned(), format!("{text}\n")))
         })
         .collect()
 }
