@@ -367,7 +367,8 @@ mod tests {
         );
         let page = include_str!("../../../docs/upgrade.md");
         for Release { since, level, .. } in &RELEASES {
-            assert!(page.contains(&format!("| {since} | {level} |")), "upgrade.md lacks {since}");
+            let heading = format!("\n### {since}: level {level}\n");
+            assert!(page.contains(&heading), "upgrade.md lacks {since}");
         }
     }
 }
