@@ -141,12 +141,7 @@ pub const STORE: [Page; 10] = [
             ),
         ],
     },
-    Page {
-        path: "node/docs/backups.md#On Kubernetes",
-        before: "",
-        // As in `capacity.md`.
-        changes: &[("size: 10Gi", "size: 20Gi")],
-    },
+    Page { path: "node/docs/backups.md#On Kubernetes", before: "", changes: &[] },
 ];
 
 /// The page that creates its own store `orders`, with one node.
@@ -154,6 +149,13 @@ pub const DATA: Page = Page {
     path: "operator/docs/data.md",
     before: "ln -s reckon ~/.cargo/bin/kubectl-reckon\n",
     changes: &[],
+};
+
+/// The section that restarts and scales a store `orders`. The test begins with one node, which restarts quickly.
+pub const OPERATIONS: Page = Page {
+    path: "operator/docs/production.md#Change a running store",
+    before: "",
+    changes: &[("--replicas=5", "--replicas=3"), ("--timeout=10m", "--timeout=3m")],
 };
 
 /// The page that assumes a lost quorum, which the test has to cause.
@@ -215,7 +217,7 @@ mod tests {
 
     #[test]
     fn every_change_applies_to_its_page() {
-        for page in INSTALLATION.iter().chain(&RELEASE).chain(&STORE).chain([&DATA]) {
+        for page in INSTALLATION.iter().chain(&RELEASE).chain(&STORE).chain([&DATA, &OPERATIONS]) {
             let script = page.documented_script().unwrap();
             assert!(!script.is_empty(), "{} has no commands", page.path);
             for (documented, _) in page.changes {

@@ -75,6 +75,7 @@ const TESTS: &[Test] = tests![
     Namespace: failures::killing_leaders_loses_no_acknowledged_event,
     Namespace: maintenance::member_with_lost_volume_is_replaced,
     Namespace: maintenance::volumes_grow_without_pod_replacement,
+    Namespace: manual::documented_operations_change_the_store,
     Namespace: operations::hibernated_store_resumes_with_all_events,
     Namespace: subscriptions::subscription_in_store_follows_its_resource,
     Namespace: data::definitions_follow_the_specification,

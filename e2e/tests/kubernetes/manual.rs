@@ -3,11 +3,11 @@
 
 use std::{env, fs, os::unix::fs::symlink, path::Path, sync::Arc};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use reckon_e2e::{
     command::run_async,
     images::workspace,
-    manual::{INSTALLATION, LOST_QUORUM, Page, STORE, notes_script},
+    manual::{INSTALLATION, LOST_QUORUM, OPERATIONS, Page, STORE, notes_script},
 };
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -38,6 +38,19 @@ pub async fn documented_store_commands_succeed(fixture: Arc<Fixture>) -> Result<
         }
         reader.run_page(page).await?;
     }
+    Ok(())
+}
+
+pub async fn documented_operations_change_the_store(fixture: Arc<Fixture>) -> Result<()> {
+    let reader = Reader::new(&fixture).await?;
+    fixture.ready_store("orders", 1).await?;
+    reader.run_page(&OPERATIONS).await?;
+    let settings = fixture.kubectl(&["get", "configmap/orders-config", "--output=yaml"]).await?;
+    ensure!(settings.contains("request_timeout_ms: 8000"), "the setting is missing:\n{settings}");
+    let (client, _endpoint) = fixture.client("orders").await?;
+    let members = client.members().await?.membership.unwrap_or_default();
+    let voters = members.members.iter().filter(|member| member.voter).count();
+    ensure!(voters == 3, "the store must have 3 voters: {members:?}");
     Ok(())
 }
 

@@ -12,5 +12,6 @@ async fn erasure_commands_work_on_a_dev_node() {
     assert_contains(&page.run_until("reckon erase").await, &["one per stream", "Ada", "live"]);
     let printed = page.run_rest().await;
     assert_contains(&printed, &["the key user-1 is erased", "is renewed", "current"]);
+    assert_contains(&printed, &["Registered  (erased)", page.blocks("text")[1]]);
     assert!(!printed.contains("Ada"), "{printed}");
 }

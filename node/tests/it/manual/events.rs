@@ -12,6 +12,19 @@ use uuid::Uuid;
 use super::page::{assert_contains, open_with_store};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stream_commands_have_the_documented_effects() {
+    let (_store, mut page) = open_with_store("node/docs/streams.md").await;
+    page.change("|| echo", "2>&1 || echo");
+    let printed = page.run_rest().await;
+    assert_contains(&printed, &page.blocks("text"));
+    assert_contains(&printed, &["\"next_position\":2}", "[APPEND_CONDITION_FAILED]"]);
+    let refused = "! reckon read guest-1 2>&1 && ! reckon append orders-1 --type Placed 2>&1";
+    assert_contains(&page.run(refused).await, &["[STREAM_DELETED]", "[STREAM_TOMBSTONED]"]);
+    page.run("reckon append guest-1 --type Returned --expect none").await;
+    page.run("reckon append guest-1 --type Left --expect 1").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn aggregation_commands_print_the_documented_output() {
     let (_store, mut page) = open_with_store("node/docs/state.md#Aggregation").await;
     let printed = page.run_rest().await;
@@ -31,8 +44,8 @@ async fn link_commands_derive_a_stream() {
     let (_store, mut page) = open_with_store("node/docs/links.md").await;
     let expected = [
         "link large has caught up",
-        "LargeOrder",
-        "120.5",
+        "LargeOrder  {\"amount\":120.50}",
+        "event at position 1: the filter cannot be evaluated: the field total is missing",
         "deleted with its stream",
         "stopped     link large",
     ];
@@ -51,6 +64,7 @@ async fn schema_commands_print_the_documented_output() {
     let (_store, mut page) = open_with_store("node/docs/schemas.md").await;
     fs::write(page.folder().join("order.json"), page.blocks("json").concat()).expect("a file");
     page.change("\"twelve\"}'", "\"twelve\"}' 2>&1 || true");
+    page.change("|| echo", "2>&1 || echo");
     let printed = page.run_rest().await;
     assert_contains(&printed, &page.blocks("text"));
 }
@@ -65,12 +79,10 @@ async fn missing_events_example_prints_both_counts() {
 async fn scavenge_commands_succeed() {
     let (_store, mut page) = open_with_store("node/docs/retention.md").await;
     fs::write(page.folder().join("rules.yaml"), page.blocks("yaml").concat()).expect("a file");
-    let expected = [
-        "cart-1: 2 events, versions 0 to 1\n2 events of 1 stream would be removed\n",
-        "2 events of 1 stream removed\n",
-        "the retention rules are changed\n",
-    ];
-    assert_contains(&page.run_rest().await, &expected);
+    let printed = page.run_rest().await;
+    assert_contains(&printed, &page.blocks("text"));
+    let expected = ["2 events of 1 stream removed\n", "the retention rules are changed\n"];
+    assert_contains(&printed, &expected);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
