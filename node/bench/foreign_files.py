@@ -6,7 +6,7 @@ from pathlib import Path
 NAMES = [
     "notes.txt",
     *("fdatasync", "events.jsonl", "faults.so", "leader.svg", "master-keys/key-1", "outage-logs/pause-leader/n0.log"),
-    *(f"{folder}/notes.txt" for folder in ("reckon", "etcd3", "tephra", "umadb", "nats", "clients", "load", "run")),
+    *(f"{folder}/notes.txt" for folder in ("reckon", "etcd", "tephra", "umadb", "nats", "clients", "load", "run")),
     *(f"{side}/reckon/n0.log" for side in ("baseline", "without", "small", "large", "aged", "plain")),
 ]
 

@@ -73,7 +73,7 @@ func main() {
 		})
 	default:
 		end := time.Now().Add(must(time.ParseDuration(os.Args[4] + "s")))
-		repeat(callers, func(int) bool { return time.Now().Before(end) }, func(int) { calls[job](fmt.Sprint("course-", rand.N(courses))) })
+		repeat(callers, func(number int) bool { return number == 0 || time.Now().Before(end) }, func(int) { calls[job](fmt.Sprint("course-", rand.N(courses))) })
 	}
 }
 

@@ -12,12 +12,13 @@ from functools import partial
 from pathlib import Path
 
 import paired
-from stores import Reckon, Report, require_free_ports, with_busy_processors
+from stores import TINY_OPERATIONS, Reckon, Report, report_missing_peer, require_free_ports, scale, with_busy_processors
 
 EVENTS_PER_ORDER = 10
 ORDERS_PER_APPEND = 10
 CONNECTIONS = 4
 POSTGRES_PORT = 15432
+POSTGRES_VERSION = 15
 
 DATA = """json_build_object('customerId', gen_random_uuid(), 'productId', gen_random_uuid(),
   'quantity', 3, 'unitPrice', 119.99, 'currency', 'EUR', 'warehouse', 'W-001', 'addedAt', clock_timestamp())::text"""
@@ -32,8 +33,9 @@ COMMAND_RATE = "operations_per_second"
 
 
 def postgres_programs() -> Path | None:
-    """The folder of Debian's newest PostgreSQL server."""
-    return max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
+    """The folder of Debian's PostgreSQL server: the version of the manual's figures, or else the newest."""
+    folders = {float(it.parts[-3]): it.parent for it in Path("/usr/lib/postgresql").glob("[0-9]*/bin/initdb")}
+    return folders.get(POSTGRES_VERSION, folders[max(folders)]) if folders else None
 
 
 @contextmanager
@@ -55,7 +57,8 @@ def postgres(options: argparse.Namespace, programs: Path, orders: int) -> Iterat
                 f"select * from events where stream = {ORDER} order by version;\n"
                 f"{INSERT}, {ORDER}, max(version) + 1, 'Benched', {DATA} from events where stream = {ORDER};\n"
             )
-            load = ("--client", clients, "--time", options.seconds, "--file", "command.sql")
+            limit = ("--transactions", TINY_OPERATIONS // clients) if options.tiny else ("--time", options.seconds)
+            load = ("--client", clients, *limit, "--file", "command.sql")
             report = run("pgbench", *address, "--no-vacuum", "--protocol", "prepared", *load)
             return {COMMAND_RATE: float(re.findall(r"tps = ([\d.]+)", report)[0])}
 
@@ -93,11 +96,11 @@ def handle_commands(reckon: Reckon, orders: int, clients: int) -> Report:
 def compare(options: argparse.Namespace, wants: Callable[[str], bool]) -> None:
     """Measures the wanted rows on a million events."""
     rows = {row: clients for clients in (64, 1) if wants(row := f"commands c{clients}")}
-    programs, orders = postgres_programs(), 100_000
+    programs, orders = postgres_programs(), scale(options, 100_000)
     if not rows:
         return
     if programs is None:
-        print("# postgres is left out: Debian's package postgresql is not installed", flush=True)
+        report_missing_peer("postgres", "no server in /usr/lib/postgresql")
         return
     with Reckon(options, 1) as reckon, postgres(options, programs, orders) as table:
         add_orders(reckon, 0, orders)

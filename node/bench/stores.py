@@ -9,7 +9,6 @@ import atexit
 import json
 import os
 import pathlib
-import re
 import shutil
 import signal
 import socket
@@ -28,9 +27,35 @@ CLIENT_CONNECTIONS = 8
 LOG_LINES_SHOWN = 10
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 TOOLS = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache").resolve() / "reckon/tools"
+PEERS = pathlib.Path(os.environ.get("PEERS") or pathlib.Path.home() / ".cache/reckon-peers")
+# With --tiny, sizes are divided by the first number, and a load has this many operations instead of a duration.
+TINY_DIVISOR = 200
+TINY_OPERATIONS = 64
 
 # The result of a load, with the fields of `reckon bench`, and `busy_processors` of the servers.
 Report = dict[str, Any]
+
+
+def scale(options: argparse.Namespace, size: int) -> int:
+    """The size that a benchmark uses for a number of events, streams or clients."""
+    return max(1, size // TINY_DIVISOR) if options.tiny else size
+
+
+def limit_load(options: argparse.Namespace, seconds: int) -> list[object]:
+    """The arguments that end a load of `reckon bench` or of a peer's load tool."""
+    return ["--operations", TINY_OPERATIONS] if options.tiny else ["--seconds", seconds]
+
+
+def report_missing_peer(peer: str, reason: str) -> None:
+    print(f"# {peer} is left out: {reason}. Install it with: node/bench/peers/install {peer}", flush=True)
+
+
+def has_peer(peer: str, folder: pathlib.Path, *programs: str) -> bool:
+    """Returns whether the folder has the programs. If not, prints how to install them."""
+    missing = [program for program in programs if not os.access(folder / program, os.X_OK)]
+    if missing:
+        report_missing_peer(peer, f"no {', '.join(missing)} in {folder}")
+    return not missing
 
 
 def processor_seconds(pid: int) -> float:
@@ -233,8 +258,9 @@ class Reckon:
         return done.stdout
 
     def bench(self, *arguments, seconds=None):
-        seconds = [] if "--operations" in arguments or "--events" in arguments else ["--seconds", seconds or self.options.seconds]
-        return self.servers.measure(lambda: self.cli(self.leader, "bench", *arguments, *seconds))
+        is_limited = "--operations" in arguments or "--events" in arguments
+        limit = [] if is_limited else limit_load(self.options, seconds or self.options.seconds)
+        return self.servers.measure(lambda: self.cli(self.leader, "bench", *arguments, *limit))
 
     def metric(self, name):
         """A metric of the leader, summed over all labels."""
@@ -272,24 +298,18 @@ class Reckon:
 
 
 class Peer:
-    """Another store, with its load tool."""
+    """Another store, with its load tool from the folder `peers`."""
+
+    SERVERS = {"etcd": "etcd", "tephra": "tephra-server", "umadb": "umadb"}
 
     def __init__(self, options, name):
         self.options = options
         self.name = name
-        self.bin = options.peers / "bin"
+        self.bin = PEERS.resolve() / "bin"
         self.servers = Servers(options.data / name)
 
     def is_there(self):
-        programs = {
-            "etcd3": ["etcd", "peerbench"],
-            "umadb": ["umadb", "peerbench"],
-            "tephra": ["tephra-server", "tephraload"],
-        }
-        missing = [program for program in programs[self.name] if not os.access(self.bin / program, os.X_OK)]
-        if missing:
-            print(f"# {self.name} is left out: no {', '.join(missing)} in {self.bin}", flush=True)
-        return not missing
+        return has_peer(self.name, self.bin, self.SERVERS[self.name], f"{self.name}-load")
 
     def __enter__(self):
         self.servers.__enter__()
@@ -299,7 +319,7 @@ class Peer:
     def __exit__(self, *exception):
         self.servers.__exit__(*exception)
 
-    def start_etcd3(self):
+    def start_etcd(self):
         members = range(3)
         url = lambda port: f"http://127.0.0.1:{port}"
         cluster = ",".join(f"e{member}={url(12380 + 10000 * member)}" for member in members)
@@ -313,7 +333,7 @@ class Peer:
                 "--initial-cluster", cluster, "--initial-cluster-state", "new",
                 "--quota-backend-bytes", 8 << 30,
             )
-        self.url = ",".join(url(12379 + 10000 * member) for member in members)
+        self.endpoints = [url(12379 + 10000 * member) for member in members]
         healthy = lambda: all(answers(f"{url(12379 + 10000 * member)}/health") for member in members)
         self.servers.wait_for("etcd", healthy)
 
@@ -321,14 +341,14 @@ class Peer:
         require_free_ports(15051)
         database = self.servers.folder / "uma.db"
         self.servers.start("umadb", self.bin / "umadb", "--listen", "127.0.0.1:15051", "--db-path", database)
-        self.url = "http://127.0.0.1:15051"
+        self.endpoints = ["http://127.0.0.1:15051"]
         self.servers.wait_for("umadb", lambda: listens(15051))
 
     def start_tephra(self):
         require_free_ports(9000)
         data = self.servers.folder / "data"
         self.servers.start("tephra", self.bin / "tephra-server", "-b", "127.0.0.1:9000", "-d", data, "-l", "warn")
-        self.url = "127.0.0.1:9000"
+        self.endpoints = ["127.0.0.1:9000"]
         self.servers.wait_for("tephra", lambda: listens(9000))
 
     def appends(self, clients, batch):
@@ -337,21 +357,14 @@ class Peer:
             return self.servers.measure(lambda: self.run_load(clients, batch))
 
     def run_load(self, clients, batch):
-        seconds = self.options.seconds
-        if self.name == "tephra":
-            command = [self.bin / "tephraload", self.url, clients, batch, seconds]
-        else:
-            target = {"etcd3": "etcd", "umadb": "uma"}[self.name]
-            command = [
-                self.bin / "peerbench", "--target", target, "--url", self.url, "--clients", clients,
-                "--conns", min(CLIENT_CONNECTIONS, clients), "--batch", batch, "--secs", seconds,
-            ]
+        command = [
+            self.bin / f"{self.name}-load", *self.endpoints, "--clients", clients, "--connections", CLIENT_CONNECTIONS,
+            "--per-append", batch, *limit_load(self.options, self.options.seconds),
+        ]
         done = subprocess.run([str(part) for part in command], capture_output=True, text=True)
-        rate = re.search(r"ops/s=(\d+)", done.stdout)
-        median = re.search(r"p50=(\d+)us", done.stdout)
-        if done.returncode != 0 or not rate or not median:
+        if done.returncode != 0:
             sys.exit(f"{self.name}: {done.stdout}{done.stderr}")
-        return {"events_per_second": int(rate.group(1)), "latency_us": {"p50": int(median.group(1))}}
+        return json.loads(done.stdout)
 
 
 def fdatasync(folder):
@@ -376,6 +389,7 @@ def add_arguments(parser, profile="release"):
     parser.add_argument("--programs", type=pathlib.Path, default=programs)
     parser.add_argument("--data", type=pathlib.Path, default=pathlib.Path("/tmp/reckon-bench"), help="all servers store in a temporary folder inside this one")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="configure Reckon's nodes")
+    parser.add_argument("--tiny", action="store_true", help="only test the benchmark: tiny loads, and no bounds on times")
 
 
 def prepare(options: argparse.Namespace) -> None:
@@ -396,6 +410,13 @@ def find_programs(folder: pathlib.Path) -> pathlib.Path:
         if not os.access(folder / program, os.X_OK):
             sys.exit(f"no {program} in {folder}: cargo build --release -p reckon-node -p reckon-cli")
     return folder.resolve()
+
+
+def require_programs(**packages: str) -> None:
+    """Exits if a program is not in PATH. Each argument is a program with its Debian package."""
+    for program, package in packages.items():
+        if not shutil.which(program):
+            sys.exit(f"no {program} in PATH: install it, on Debian with the package {package}")
 
 
 def create_folder(parent: pathlib.Path, prefix: str) -> pathlib.Path:
