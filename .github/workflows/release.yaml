@@ -19,6 +19,11 @@ env:
   REGISTRY_HOST: ${{ vars.REGISTRY_HOST }}
 
 jobs:
+  checks:
+    uses: ./.github/workflows/checks.yaml
+    permissions:
+      contents: read
+
   build:
     strategy:
       matrix:
@@ -73,7 +78,7 @@ jobs:
 
   # Only this job may write. It runs no code of the repository or of its dependencies.
   publish:
-    needs: build
+    needs: [checks, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
