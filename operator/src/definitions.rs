@@ -13,7 +13,7 @@ use tracing::{debug, info, warn};
 
 use crate::http::Readiness;
 use crate::reconcile::api;
-use crate::store::observe::{Error, bounded};
+use crate::requests::{Error, bounded};
 
 /// How often the operator checks that the API server serves its resource definitions.
 const SERVED_PERIOD: Duration = Duration::from_secs(10);

@@ -19,3 +19,4 @@ pub mod run;
 pub mod store;
 pub mod subscription;
 pub mod uninstall;
+mod validity;

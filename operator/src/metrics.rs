@@ -204,6 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "the metrics of the process need Linux")]
     fn scrape_describes_every_metric() {
         let metrics = Metrics::default();
         metrics.reconciled("EventStore", Duration::from_millis(1), Some("Unreachable"));

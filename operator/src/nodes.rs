@@ -17,11 +17,10 @@ use kube::Client;
 use reckon_api::v1;
 use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::v1::health_client::HealthClient;
+use reckon_crds::pods::PORT_CLIENT;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};
-
-use crate::store::resources::PORT_CLIENT;
 
 pub use dial::Credentials;
 use dial::Reach;
@@ -68,7 +67,7 @@ impl std::fmt::Debug for Nodes {
 impl Nodes {
     /// Reaches nodes by the addresses of their pods.
     pub fn by_address() -> Self {
-        Self::by_address_on(PORT_CLIENT.unsigned_abs() as u16)
+        Self::by_address_on(PORT_CLIENT)
     }
 
     /// Like [`Nodes::by_address`], on another port.
@@ -78,7 +77,7 @@ impl Nodes {
 
     /// Reaches nodes through the API server.
     pub fn by_port_forward(client: Client) -> Self {
-        Self::new(Reach::PortForward { client, port: PORT_CLIENT.unsigned_abs() as u16 })
+        Self::new(Reach::PortForward { client, port: PORT_CLIENT })
     }
 
     fn new(reach: Reach) -> Self {

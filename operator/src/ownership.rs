@@ -4,8 +4,12 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::{Resource, ResourceExt};
 use reckon_crds::EventStore;
+use reckon_crds::pods::LABEL_STORE;
 
-use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY, LABEL_STORE};
+use crate::requests::FIELD_MANAGER;
+
+/// The label with the program that created an object.
+pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// The finalizer that Kubernetes adds to an object that is deleted with `--cascade=orphan`.
 const FINALIZER_ORPHAN: &str = "orphan";

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::metrics::Metrics;
-use crate::store::{observe, report};
+use crate::requests;
 
 /// The maximum number of concurrent reconciles of one kind.
 const RECONCILES_MAX: usize = 4;
@@ -42,13 +42,13 @@ const BACKOFF_MAX: Duration = Duration::from_mins(1);
 pub enum Error<A> {
     /// The resource could not be observed.
     #[error("observing the resource: {0}")]
-    Observe(observe::Error),
+    Observe(requests::Error),
     /// An action failed.
     #[error("{0}")]
     Act(A),
     /// The status could not be written.
     #[error("writing the status: {0}")]
-    Report(report::Error),
+    Report(requests::Error),
 }
 
 /// What the loop decides by the error of an action.

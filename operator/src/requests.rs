@@ -2,6 +2,7 @@
 //! observed version of an object as a precondition.
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -12,8 +13,62 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::failpoint;
-use crate::store::observe::{Error, bounded};
-use crate::store::resources::FIELD_MANAGER;
+
+/// The field manager of the fields that the operator applies.
+pub const FIELD_MANAGER: &str = "reckon-operator";
+
+/// The timeout of a request to the API server.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The cause in the refusal of a new object in a namespace that is being deleted.
+const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
+
+/// Why a request failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The API server refused.
+    #[error(transparent)]
+    Kubernetes(#[from] kube::Error),
+    /// The API server did not answer in time.
+    #[error("the API server did not answer within {REQUEST_TIMEOUT:?}")]
+    Timeout,
+}
+
+impl Error {
+    /// Whether another client changed the object meanwhile, or it does not exist.
+    pub fn conflict(&self) -> bool {
+        matches!(self, Self::Kubernetes(kube::Error::Api(status))
+            if status.is_conflict() || status.is_not_found())
+    }
+
+    /// Whether the API server lacks the requested type. It then answers without the reason that `is_not_found` needs.
+    pub fn is_unserved(&self) -> bool {
+        matches!(self, Self::Kubernetes(kube::Error::Api(status)) if status.code == 404)
+    }
+
+    /// Whether a retry may succeed without a change by a person.
+    pub fn retryable(&self) -> bool {
+        match self {
+            Self::Kubernetes(kube::Error::Api(status)) => !status.is_forbidden(),
+            Self::Kubernetes(_) | Self::Timeout => true,
+        }
+    }
+
+    /// Whether the API server refused a new object because its namespace is being deleted.
+    pub fn of_deleted_namespace(&self) -> bool {
+        let Self::Kubernetes(kube::Error::Api(status)) = self else { return false };
+        let mut causes = status.details.iter().flat_map(|details| &details.causes);
+        causes.any(|cause| cause.reason == NAMESPACE_TERMINATING)
+    }
+}
+
+/// Adds the timeout to a request to the API server.
+pub async fn bounded<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, Error> {
+    match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
+        Ok(answer) => Ok(answer?),
+        Err(_) => Err(Error::Timeout),
+    }
+}
 
 /// A namespaced resource whose type is known at compile time.
 pub trait Namespaced:

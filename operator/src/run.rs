@@ -16,8 +16,9 @@ use crate::http::{self, Pages, Readiness};
 use crate::lease::{Candidate, Leadership};
 use crate::metrics::Metrics;
 use crate::nodes::Nodes;
-use crate::store::controller::{self, Context};
-use crate::store::observe::{self, REQUEST_TIMEOUT};
+use crate::requests::{self, REQUEST_TIMEOUT};
+use crate::store::context::Context;
+use crate::store::controller;
 use crate::store::resources::PodDefaults;
 use crate::{gateway, subscription, uninstall};
 
@@ -35,7 +36,7 @@ pub enum Error {
     Client(#[from] kube::Error),
     /// The finalizers could not be removed.
     #[error("removing the finalizers: {0}")]
-    Uninstall(#[from] observe::Error),
+    Uninstall(#[from] requests::Error),
     /// The HTTP server could not start.
     #[error("serving metrics and probes on {address}: {source}")]
     Listen { address: std::net::SocketAddr, source: std::io::Error },

@@ -10,7 +10,7 @@ use tracing::info;
 
 use crate::reconcile::api;
 use crate::requests::{self, Namespaced};
-use crate::store::observe::{Error, bounded};
+use crate::requests::{Error, bounded};
 use crate::store::resources::FINALIZER;
 use crate::subscription::observe::FINALIZER as SUBSCRIPTION_FINALIZER;
 

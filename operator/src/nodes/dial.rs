@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 use super::Address;
-use crate::store::security::certificate_validity;
+use crate::validity::certificate_validity;
 
 /// What the operator needs for TLS with the nodes of one store.
 #[derive(Debug)]

@@ -26,7 +26,7 @@ use crate::ownership;
 use crate::reconcile::ActionError;
 use crate::requests::{self, Namespaced};
 use crate::store::backups::Work;
-use crate::store::controller::{Context, KIND};
+use crate::store::context::{Context, KIND};
 use crate::store::observe::{self, Observation};
 use crate::store::plan::{
     Action, Finding, ManagementMode, Plan, ReplicasPlan, reason, recent_growths, whole_seconds,

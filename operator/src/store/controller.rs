@@ -7,29 +7,20 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
 use kube::runtime::controller::Action;
-use kube::runtime::events::{Recorder, Reporter};
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Controller, watcher};
 use kube::{Client, ResourceExt};
 use reckon_crds::{EventStore, Subscription, condition};
 
-use super::backups::Jobs;
+pub use super::context::{Context, KIND};
 use super::observe::Observation;
 use super::plan::{Outcome, Plan, plan};
-use super::resources::{FIELD_MANAGER, LABEL_STORE, Objects, PodDefaults, ReplicaObjects};
-use super::security::IssuerCache;
-use super::turns::{self, Turns};
-use super::{act, definitions, observe, report};
-use crate::lease::Leadership;
-use crate::metrics::Metrics;
-use crate::nodes::Nodes;
+use super::resources::LABEL_STORE;
+use super::{act, definitions, observe, report, turns};
 use crate::reconcile::{
-    self, AFTER_ACTION, ActionError as _, Reconciles, SETTLED, WATCH_SECONDS, WORKING, api,
-    count_conditions, has_condition,
+    self, AFTER_ACTION, ActionError as _, SETTLED, WATCH_SECONDS, WORKING, api, count_conditions,
+    has_condition,
 };
-
-/// The kind of the resource, in metrics.
-pub const KIND: &str = "EventStore";
 
 /// The conditions by which metrics count stores.
 const COUNTED_CONDITIONS: [&str; 14] = [
@@ -54,85 +45,8 @@ const WITHOUT_LEADER: Duration = Duration::from_millis(500);
 /// The delay for a paused store.
 const PAUSED: Duration = Duration::from_secs(15);
 
-/// How long removals wait after a change of a store, for the `Subscription`s that are applied with it.
-const COMMIT_DELAY: Duration = Duration::from_secs(5);
-
 /// Why a reconcile failed.
 pub type Error = reconcile::Error<act::Error>;
-
-/// What all reconciles share.
-pub struct Context {
-    /// The client for requests with a short timeout.
-    pub client: Client,
-    pub nodes: Nodes,
-    pub leadership: Leadership,
-    pub recorder: Recorder,
-    pub metrics: Arc<Metrics>,
-    /// The operator's settings for all pods that it creates.
-    pub pods: PodDefaults,
-    /// Whether new stores require TLS and credentials from clients by default.
-    pub secure_new_stores: bool,
-    /// How long removals wait after a change of a store.
-    pub commit_delay: Duration,
-    /// The keys that sign the tokens of service accounts.
-    pub(crate) issuer: IssuerCache,
-    /// The objects that were last applied, by store.
-    pub applied: act::Applied<Objects>,
-    pub applied_replicas: act::Applied<ReplicaObjects>,
-    /// The running backup and restore jobs, by store.
-    pub(crate) jobs: Jobs,
-    /// The answers to changes of definitions, by store.
-    pub(crate) attempts: definitions::Attempts,
-    turns: Turns,
-    reconciles: Reconciles,
-}
-
-impl std::fmt::Debug for Context {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_struct("Context").field("pods", &self.pods).finish_non_exhaustive()
-    }
-}
-
-impl Context {
-    /// Creates the shared context. `identity` names this replica in events.
-    pub fn new(
-        client: Client,
-        nodes: Nodes,
-        leadership: Leadership,
-        metrics: Arc<Metrics>,
-        pods: PodDefaults,
-        identity: String,
-    ) -> Self {
-        let reporter = Reporter { controller: FIELD_MANAGER.to_owned(), instance: Some(identity) };
-        Self {
-            recorder: Recorder::new(client.clone(), reporter),
-            reconciles: Reconciles::new(KIND, Arc::clone(&metrics)),
-            client,
-            nodes,
-            leadership,
-            metrics,
-            pods,
-            secure_new_stores: true,
-            commit_delay: COMMIT_DELAY,
-            issuer: IssuerCache::default(),
-            applied: act::Applied::default(),
-            applied_replicas: act::Applied::default(),
-            jobs: Jobs::default(),
-            attempts: definitions::Attempts::default(),
-            turns: Turns::default(),
-        }
-    }
-
-    /// Removes all data about a deleted store, and stops its job.
-    fn forget(&self, store: &EventStore) {
-        let uid = store.uid().unwrap_or_default();
-        self.applied.forget(&uid);
-        self.applied_replicas.forget(&uid);
-        self.jobs.forget(&uid);
-        self.attempts.forget(&uid);
-        self.turns.end(&uid);
-    }
-}
 
 /// Reconciles a store once: observes, plans, acts and reports. Returns when the next reconcile follows.
 pub async fn reconcile(cached: Arc<EventStore>, context: Arc<Context>) -> Result<Action, Error> {

@@ -3,6 +3,7 @@
 
 pub mod act;
 mod backups;
+pub(crate) mod context;
 pub mod controller;
 mod definitions;
 pub mod observe;

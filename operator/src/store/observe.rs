@@ -12,7 +12,6 @@ mod volumes;
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::join_all;
@@ -35,53 +34,15 @@ use views::{
 use crate::nodes::{Address, Credentials};
 use crate::ownership;
 use crate::requests;
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::plan::{
     Answers, Checked, Membership, NodeView, Observed, PodView, may_have_lost_quorum,
 };
 use crate::store::resources::{LABEL_STORE, revision};
 use crate::store::{definitions, security};
 
+pub use crate::requests::{Error, REQUEST_TIMEOUT, bounded};
 pub(super) use retention::milliseconds;
-
-/// The timeout of a request to the API server.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The cause in the refusal of a new object in a namespace that is being deleted.
-const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
-
-/// Why a store could not be observed.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The API server refused.
-    #[error(transparent)]
-    Kubernetes(#[from] kube::Error),
-    /// The API server did not answer in time.
-    #[error("the API server did not answer within {REQUEST_TIMEOUT:?}")]
-    Timeout,
-}
-
-impl Error {
-    /// Whether the API server lacks the requested type. It then answers without the reason that `is_not_found` needs.
-    pub fn is_unserved(&self) -> bool {
-        matches!(self, Self::Kubernetes(kube::Error::Api(status)) if status.code == 404)
-    }
-
-    /// Whether a retry may succeed without a change by a person.
-    pub fn retryable(&self) -> bool {
-        match self {
-            Self::Kubernetes(kube::Error::Api(status)) => !status.is_forbidden(),
-            Self::Kubernetes(_) | Self::Timeout => true,
-        }
-    }
-
-    /// Whether the API server refused a new object because its namespace is being deleted.
-    pub fn of_deleted_namespace(&self) -> bool {
-        let Self::Kubernetes(kube::Error::Api(status)) = self else { return false };
-        let mut causes = status.details.iter().flat_map(|details| &details.causes);
-        causes.any(|cause| cause.reason == NAMESPACE_TERMINATING)
-    }
-}
 
 /// The observation of a store: the planner's input, and the objects that the other steps need.
 #[derive(Debug)]
@@ -109,14 +70,6 @@ impl Observation {
     /// The address of a pod.
     pub fn address(&self, pod: &str) -> Option<&Address> {
         self.addresses.iter().find(|address| address.pod == pod)
-    }
-}
-
-/// Adds the timeout to a request to the API server.
-pub async fn bounded<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, Error> {
-    match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
-        Ok(answer) => Ok(answer?),
-        Err(_) => Err(Error::Timeout),
     }
 }
 

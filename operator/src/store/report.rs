@@ -18,8 +18,8 @@ use reckon_crds::{
 use crate::reconcile::ActionError as _;
 use crate::requests;
 use crate::store::act;
-use crate::store::controller::Context;
-use crate::store::observe::{self, Observation};
+use crate::store::context::Context;
+use crate::store::observe::Observation;
 use crate::store::plan::{
     Action, ClaimView, Member, Observed, Outcome, Plan, reason, whole_seconds,
 };
@@ -44,15 +44,7 @@ const PROGRESS_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 const REMEDIATED_MAX: usize = 20;
 
 /// Why a status could not be written.
-pub type Error = observe::Error;
-
-impl Error {
-    /// Whether another client changed the object meanwhile, or it does not exist.
-    pub fn conflict(&self) -> bool {
-        matches!(self, Self::Kubernetes(kube::Error::Api(status))
-            if status.is_conflict() || status.is_not_found())
-    }
-}
+pub type Error = requests::Error;
 
 /// Writes the status that follows from the observation, the plan and the failure, if it changed.
 pub async fn report(

@@ -16,7 +16,6 @@ use super::report;
 use super::service::Service;
 use super::sink::{self, Inputs};
 use crate::reconcile::ActionError;
-use crate::store::observe;
 use crate::{failpoint, requests};
 
 /// The name in errors of the action that applies the sink's deployment.
@@ -27,7 +26,7 @@ const APPLY_SINK: &str = "ApplySink";
 pub enum Error {
     /// The API server refused or did not answer.
     #[error("{action}: {source}")]
-    Kubernetes { action: &'static str, source: observe::Error },
+    Kubernetes { action: &'static str, source: requests::Error },
     /// The store refused or did not answer.
     #[error("{action}: {} ({})", source.message(), Reason::of(source).map_or("no reason", Reason::as_str))]
     Store { action: &'static str, source: Box<tonic::Status> },
@@ -71,7 +70,7 @@ impl ActionError for Error {
     fn retryable(&self) -> bool {
         match self {
             Self::Kubernetes { source, .. } => match source {
-                observe::Error::Kubernetes(kube::Error::Api(status)) => {
+                requests::Error::Kubernetes(kube::Error::Api(status)) => {
                     !status.is_forbidden() && !status.is_invalid()
                 }
                 _ => true,
@@ -269,7 +268,7 @@ async fn set_finalizers(
     Ok(())
 }
 
-fn kubernetes<T>(action: &'static str, outcome: Result<T, observe::Error>) -> Result<T, Error> {
+fn kubernetes<T>(action: &'static str, outcome: Result<T, requests::Error>) -> Result<T, Error> {
     outcome.map_err(|source| Error::Kubernetes { action, source })
 }
 

@@ -20,7 +20,7 @@ use crate::reconcile::{
     count_conditions,
 };
 use crate::store::act::Applied;
-use crate::store::controller::Context as Operator;
+use crate::store::context::Context as Operator;
 
 /// The kind of the resource, in metrics.
 pub const KIND: &str = "Subscription";

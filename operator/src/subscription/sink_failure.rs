@@ -8,7 +8,7 @@ use reckon_crds::Subscription;
 
 use super::sink::{self, LABEL_SUBSCRIPTION};
 use crate::requests::api;
-use crate::store::observe::{Error, bounded};
+use crate::requests::{Error, bounded};
 use crate::store::resources::ANNOTATION_CONFIGURATION;
 
 /// What the command line prints before its final error, at the beginning of a line.

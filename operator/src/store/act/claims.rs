@@ -9,7 +9,7 @@ use serde_json::json;
 use tracing::warn;
 
 use crate::requests;
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::observe::Observation;
 
 /// Annotations, each with the options that it must have.

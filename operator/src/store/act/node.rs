@@ -4,7 +4,7 @@ use reckon_api::v1;
 
 use super::unsupported;
 use crate::nodes::Address;
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::observe::Observation;
 use crate::store::plan::{Action, LogId};
 

@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::{Error, delete, namespace, secure, uid, with_action_name};
 use crate::ownership;
 use crate::requests::{self, Namespaced};
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::observe::Observation;
 use crate::store::plan::{ClaimView, ReplicaShape, Shape};
 use crate::store::resources::{Inputs, LABEL_STORE, Names, Objects, ReplicaObjects, wanted_size};

@@ -22,7 +22,7 @@ use super::observe::leader;
 use super::plan::Attempt;
 use crate::failpoint;
 use crate::nodes::{CHANGE_TIMEOUT, with_timeout};
-use crate::store::controller::{Context, KIND};
+use crate::store::context::{Context, KIND};
 use crate::store::observe::Observation;
 use crate::store::report::{event, publish};
 

@@ -8,7 +8,7 @@ use reckon_crds::{Subscription, condition};
 use super::plan::owned_links;
 use crate::reconcile::has_condition;
 use crate::requests;
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::observe::{Error, Observation, bounded};
 
 /// A sentence about the subscriptions that the store may still get. `None`: there are none, or the specification

@@ -9,7 +9,7 @@ use super::plan::{Observed, Stored, owned_links};
 use crate::nodes::{Address, Nodes};
 use crate::ownership;
 use crate::requests;
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::observe::{Error, Observation};
 use crate::store::plan::FEATURE_LEVEL_OF_DATA;
 

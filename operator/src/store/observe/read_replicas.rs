@@ -14,7 +14,7 @@ use reckon_crds::pods::{LABEL_COMPONENT, read_replica_labels};
 use super::views::{node_view, pod_view, set_view, template_size};
 use super::{Error, address, bounded, volumes};
 use crate::nodes::{Address, Credentials};
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::plan::ReplicasView;
 use crate::store::resources::Names;
 use crate::{ownership, requests};

@@ -8,7 +8,7 @@ use reckon_crds::{EventStore, HeldEvent, RetentionSpec, RetentionStatus};
 
 use super::leader;
 use crate::nodes::Address;
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::plan::{RetentionView, whole_seconds};
 
 /// Asks the leader for the retention rules of the store, if the operator manages them.

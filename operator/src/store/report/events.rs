@@ -8,7 +8,7 @@ use reckon_crds::{BackupStatus, EventStore, EventStoreStatus, InitialisationInte
 use tracing::warn;
 
 use crate::ownership;
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::observe::bounded;
 use crate::store::plan::{Action, BackupOutcome, reason};
 use crate::store::security;

@@ -29,18 +29,14 @@ use reckon_crds::{EventStore, pods};
 
 use crate::store::plan::Shape;
 
+pub use crate::ownership::LABEL_MANAGED_BY;
+pub use crate::requests::FIELD_MANAGER;
 pub use configuration::{Error, digest, node_yaml};
 pub use data::ARCHIVE_URL_VARIABLE;
 pub use pod::PodDefaults;
 pub use quantity::{bytes, quantity};
 pub use read_replicas::ReplicaObjects;
 pub use reckon_crds::pods::{LABEL_ROLE, LABEL_STORE, selector_labels, selector_text};
-
-/// The field manager of the fields that the operator applies.
-pub const FIELD_MANAGER: &str = "reckon-operator";
-
-/// The label with the program that created an object.
-pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// The finalizer of an `EventStore`.
 pub const FINALIZER: &str = "reckon.dev/eventstore";

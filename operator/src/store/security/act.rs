@@ -28,7 +28,7 @@ use crate::failpoint;
 use crate::ownership::{Foreign, check_ownership, is_controlled, is_own};
 use crate::requests::{self, Namespaced};
 use crate::store::act::{Error, with_action_name};
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::observe::{Observation, bounded};
 use crate::store::resources::{FIELD_MANAGER, Names, metadata};
 

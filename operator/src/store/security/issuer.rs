@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::store::observe::{Error, bounded};
+use crate::requests::{Error, bounded};
 
 /// How often the keys are read. Nodes refuse tokens of a new key for up to this time.
 const REFRESH: Duration = Duration::from_mins(1);

@@ -2,19 +2,13 @@
 
 use reckon_security::authority::Validity;
 
-pub const DAY_S: u64 = 86_400;
+pub use crate::validity::{DAY_S, certificate_validity};
 
 /// How long a reconcile waits for the namespaces of sidecars, where the webhooks of other teams can delay a write.
 pub const SIDECAR_WRITE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// The lifetime of an authority.
 const AUTHORITY_LIFETIME_S: u64 = 3_650 * DAY_S;
-
-/// The lifetime of the certificate of a member or a client.
-const CERTIFICATE_LIFETIME_S: u64 = 90 * DAY_S;
-
-/// Certificates are valid this long before they are issued, for machines with slow clocks.
-const BACKDATING_S: u64 = 3_600;
 
 /// The default of `spec.tls.rolloverDelay` for a rollover that a person caused. A kubelet updates volumes within about
 /// two minutes.
@@ -36,14 +30,6 @@ const _: () = assert!(2 * ROLLOVER_DELAY_SCHEDULED_S < AUTHORITY_LIFETIME_S / 3)
 /// The validity of an authority that is created now.
 pub fn authority_validity(now: u64) -> Validity {
     Validity { not_after: now + AUTHORITY_LIFETIME_S, ..certificate_validity(now) }
-}
-
-/// The validity of a certificate that is issued now.
-pub fn certificate_validity(now: u64) -> Validity {
-    Validity {
-        not_before: now.saturating_sub(BACKDATING_S),
-        not_after: now + CERTIFICATE_LIFETIME_S,
-    }
 }
 
 /// Whether a certificate must be replaced: two thirds of its lifetime are over, or a wrong clock dated it ahead.

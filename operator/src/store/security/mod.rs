@@ -20,7 +20,7 @@ mod users;
 
 pub(crate) use act::{apply, check_expiry, refresh_signing_keys};
 pub(crate) use issuer::IssuerCache;
-pub(crate) use limits::{FEATURE_LEVEL_OF_TLS, certificate_validity};
+pub(crate) use limits::FEATURE_LEVEL_OF_TLS;
 pub(crate) use observe::{Seen, credentials, read_authority};
 pub(crate) use report::{INVALID_SETTINGS, LOAD_FAILED, RENEWAL_PAUSED, complete_status};
 

@@ -21,7 +21,7 @@ use super::users::Secrets;
 use crate::nodes::{Address, Credentials};
 use crate::ownership;
 use crate::requests::{Namespaced, api};
-use crate::store::controller::Context;
+use crate::store::context::Context;
 use crate::store::observe::{Error, Observation, bounded};
 use crate::store::plan::{FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_KURRENTDB, has_nodes_below};
 use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY, Names};

@@ -14,8 +14,7 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use super::limits::SIDECAR_WRITE_TIMEOUT;
-use crate::requests;
-use crate::store::observe::{Error, bounded};
+use crate::requests::{self, Error, bounded};
 use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY};
 
 /// Writes the `ConfigMap` in each namespace with a grant, and deletes it in the others. Returns the namespaces that may
