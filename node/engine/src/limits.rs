@@ -377,7 +377,8 @@ pub const HIGH_WATER_MARKS_MAX: usize = 64;
 // ---- Open files: files and connections share one limit of the process ----
 
 /// Highest limit of open files that a node requests: the default maximum of Linux.
-pub const OPEN_FILES_MAX: u64 = 1 << 20;
+/// macOS reports no hard limit, but accepts only its `OPEN_MAX` with certainty.
+pub const OPEN_FILES_MAX: u64 = if cfg!(target_os = "macos") { 10_240 } else { 1 << 20 };
 /// File descriptors that are reserved for the log, the catalogue, a seal, a merge, and connections to other
 /// members and to backup repositories.
 pub const OWN_FILES: u64 = 80;

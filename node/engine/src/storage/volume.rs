@@ -6,14 +6,13 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSliceMut};
+use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::fs::FlockOperation;
-use rustix::io::ReadWriteFlags;
 
 use crate::limits;
 use crate::open_files::{self, open_when_possible};
@@ -217,9 +216,11 @@ impl VolumeFile for RealFile {
         self.0.read_exact_at(buffer, offset)
     }
 
+    #[cfg(target_os = "linux")]
     fn read_from_memory(&self, offset: u64, buffer: &mut [u8]) -> bool {
-        let (bytes, buffers) = (buffer.len(), &mut [IoSliceMut::new(buffer)]);
-        rustix::io::preadv2(&self.0, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(bytes)
+        let (bytes, buffers) = (buffer.len(), &mut [io::IoSliceMut::new(buffer)]);
+        rustix::io::preadv2(&self.0, buffers, offset, rustix::io::ReadWriteFlags::NOWAIT)
+            == Ok(bytes)
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
@@ -231,6 +232,7 @@ impl VolumeFile for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        Ok(rustix::fs::fdatasync(&self.0)?)
+        // `fdatasync` on Linux. On macOS `F_FULLFSYNC`, because `fsync` leaves the data in the cache of the drive.
+        self.0.sync_data()
     }
 }

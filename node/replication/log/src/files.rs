@@ -12,7 +12,7 @@ use std::{fmt, io};
 use parking_lot::Mutex;
 use rand::RngExt as _;
 use reckon_engine::open_files::open_when_possible;
-use rustix::fs::{CWD, FallocateFlags, FlockOperation, RenameFlags};
+use rustix::fs::{CWD, FlockOperation, RenameFlags};
 
 use crate::OpenError;
 use crate::spare::Spare;
@@ -171,7 +171,8 @@ pub(super) fn make(path: &Path, bytes: u64) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true);
     let file = open_when_possible(|| options.open(path))?;
-    match rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, bytes) {
+    #[cfg(target_os = "linux")]
+    match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes) {
         Ok(()) | Err(rustix::io::Errno::OPNOTSUPP) => {}
         Err(error) => return Err(error.into()),
     }
@@ -202,6 +203,7 @@ impl LogFile for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        Ok(rustix::fs::fdatasync(&self.0)?)
+        // `fdatasync` on Linux. On macOS `F_FULLFSYNC`, because `fsync` leaves the data in the cache of the drive.
+        self.0.sync_data()
     }
 }

@@ -99,6 +99,7 @@ impl Offload {
         }
         let (done, found) = oneshot::channel();
         let aside = move || {
+            #[cfg(target_os = "linux")]
             lower_priority();
             // The caller may have given up.
             let _ = done.send(catch_unwind(AssertUnwindSafe(work)));
@@ -115,8 +116,11 @@ impl Offload {
 
 /// The kernel's scale ends at 19. At 5 a thread receives a third of the processor time of one at 0, so the work
 /// progresses on a machine that is always busy.
+#[cfg(target_os = "linux")]
 const NICENESS_ASIDE: i32 = 5;
 
+/// Other systems have one niceness for all threads of a process.
+#[cfg(target_os = "linux")]
 fn lower_priority() {
     let niced =
         rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICENESS_ASIDE);
@@ -179,6 +183,7 @@ mod tests {
         assert_eq!(waiting.await, 7);
     }
 
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn background_work_runs_with_low_priority() {
         let own = || rustix::process::getpriority_process(Some(rustix::thread::gettid())).unwrap();

@@ -37,6 +37,7 @@ pub(super) const ALL: [&Definition; 7] = [
 ];
 
 /// Adds the metrics of this process to the registry. They are read when the metrics are scraped, and exist on Linux only.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
 pub(super) fn register(registry: &Registry) {
     #[cfg(target_os = "linux")]
     registry

@@ -195,6 +195,7 @@ fn check(metrics: &Metrics, expect: &[&str]) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "the metrics of the process need Linux")]
 fn scrape_describes_exactly_the_documented_metrics() {
     let text = metrics_with_all_values().encode();
     let mut described: Vec<&str> = text.lines().filter(|line| line.starts_with('#')).collect();
@@ -211,6 +212,7 @@ fn scrape_describes_exactly_the_documented_metrics() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "the metrics of the process need Linux")]
 fn every_metric_has_a_value_and_the_store() {
     let text = metrics_with_all_values().encode();
     let values: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
@@ -234,6 +236,7 @@ fn node_has_one_memory_level_at_a_time() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "the metrics of the process need Linux")]
 fn resident_memory_of_the_process_is_served() {
     let text = Metrics::new("orders").encode();
     let name = "process_resident_memory_bytes{store=\"orders\"} ";
