@@ -136,7 +136,7 @@ pub struct EventStoreSpec {
     pub resources: Resources,
 
     /// Settings of the nodes, with the names and values of the node's configuration file. The operator overrides the
-    /// settings that it controls: formation, discovery and the data folder.
+    /// settings that it controls: names, advertised addresses, formation, discovery and the data folder.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     #[schemars(schema_with = "schema::free_form")]
     pub config: serde_json::Map<String, serde_json::Value>,

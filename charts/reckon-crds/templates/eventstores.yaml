@@ -344,7 +344,7 @@ spec:
               config:
                 description: |-
                   Settings of the nodes, with the names and values of the node's configuration file. The operator overrides the
-                  settings that it controls: formation, discovery and the data folder.
+                  settings that it controls: names, advertised addresses, formation, discovery and the data folder.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               deletionProtection:

@@ -29,7 +29,7 @@ fn yaml(definition: &CustomResourceDefinition) -> String {
 }
 
 /// The only version of a definition.
-fn version<K: CustomResourceExt>() -> Value {
+pub fn version<K: CustomResourceExt>() -> Value {
     serde_json::to_value(K::crd()).expect("a definition is JSON")["spec"]["versions"][0].take()
 }
 

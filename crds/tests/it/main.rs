@@ -5,6 +5,7 @@ mod charts;
 mod definition;
 mod manual;
 mod production;
+mod reference;
 mod resources;
 mod rules;
 mod subscription_rules;

@@ -69,9 +69,9 @@ fn inline_code(text: &str) -> impl Iterator<Item = &str> {
     text.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2))
 }
 
-/// The targets of all links, except in code blocks.
+/// The targets of all links, except in code.
 fn links(text: &str) -> Vec<&str> {
-    let prose = text.split("```").step_by(2);
+    let prose = text.split("```").step_by(2).flat_map(|part| part.split('`').step_by(2));
     let links = prose.flat_map(|part| part.split("](").skip(1));
     links.filter_map(|rest| Some(rest.split_once(')')?.0)).collect()
 }
