@@ -33,7 +33,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/reckon/target,id=reckon-target-$TARGETARCH \
     . /target.sh \
     && cargo build --release --locked --target "$TRIPLE" --package reckon-node --package reckon-cli --bins \
-         --no-default-features \
+         --no-default-features --features reckon-node/jemalloc \
     && mkdir --parents /out/data && cp "target/$TRIPLE/release/reckon-node" "target/$TRIPLE/release/reckon" /out/
 
 FROM scratch

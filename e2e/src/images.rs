@@ -135,7 +135,7 @@ impl Profile {
                 let mut arguments = vec!["build", "--release", "--bins", "--target", host];
                 arguments.extend(PACKAGES.iter().flat_map(|(package, _)| ["--package", package]));
                 // Without the default features, like the image of a node: `kubectl reckon` is not needed in a pod.
-                arguments.push("--no-default-features");
+                arguments.extend(["--no-default-features", "--features=reckon-node/jemalloc"]);
                 arguments
             }
             Self::Tested => {

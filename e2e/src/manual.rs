@@ -30,7 +30,7 @@ const IMAGES: [(&str, &str); 2] =
     [("registry.example.com/reckon", "reckon.dev"), ("docker buildx", ": docker buildx")];
 
 /// The pages that install Reckon, in the order in which the test runs them.
-pub const INSTALLATION: [Page; 4] = [
+pub const INSTALLATION: [Page; 5] = [
     Page { path: "operator/docs/install.md", before: START_OVER, changes: &IMAGES },
     // The page ends with the removal of the operator, which the next pages need.
     Page {
@@ -38,7 +38,13 @@ pub const INSTALLATION: [Page; 4] = [
         before: START_OVER,
         changes: &[("$REGISTRY", "reckon.dev")],
     },
-    Page { path: "README.md#On Kubernetes", before: "", changes: &[] },
+    // The text before the first section has the manifest, which the reader saves as `orders.yaml`.
+    Page { path: "README.md## Reckon", before: "", changes: &[] },
+    Page {
+        path: "README.md#On Kubernetes",
+        before: "",
+        changes: &[("kubectl apply --filename orders.yaml", "")],
+    },
     Page {
         path: "operator/docs/upgrade.md",
         before: "",

@@ -10,6 +10,10 @@ use std::ffi::{CStr, c_int};
 use std::ptr::null_mut;
 
 use tikv_jemalloc_sys::mallctl;
+use tikv_jemallocator::Jemalloc;
+
+#[global_allocator]
+static ALLOCATOR: Jemalloc = Jemalloc;
 
 /// Purges all arenas: `MALLCTL_ARENAS_ALL` in jemalloc's header is 4096.
 const PURGE: &CStr = c"arena.4096.purge";

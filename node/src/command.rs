@@ -201,7 +201,7 @@ mod tests {
             }
         }
         let container = concat!("7430 reckon.dev/node:", env!("CARGO_PKG_VERSION"), " ");
-        for program in ["$ reckon-node ", "cargo run -p reckon-node -- ", container] {
+        for program in ["$ reckon-node ", "target/quick/reckon-node ", container] {
             let found = text.lines().filter_map(|line| Some(line.split_once(program)?.1));
             let before = calls.len();
             calls.extend(found);

@@ -1,5 +1,6 @@
 //! The binary of the store node: reads the arguments and the configuration, and runs the node.
 
+#[cfg_attr(not(all(feature = "jemalloc", target_os = "linux")), path = "system_allocator.rs")]
 mod allocator;
 
 use std::io::Write as _;
@@ -11,10 +12,6 @@ use reckon_node::command::{Cli, Command, check_local};
 use reckon_node::config::Config;
 use reckon_node::{keys, logging, monitoring, repair, serve};
 use reckon_security::secrets;
-use tikv_jemallocator::Jemalloc;
-
-#[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
     reckon_nss::use_built_in_services();
@@ -80,6 +77,11 @@ fn run() -> anyhow::Result<()> {
             &config.node.data_dir,
         )
         .with_context(|| format!("{} cannot be written", config.node.data_dir.display()))?;
+    }
+    if cfg!(not(feature = "jemalloc")) && !is_dev {
+        tracing::warn!(
+            "this build lacks the feature jemalloc: it is slower, and keeps freed memory"
+        );
     }
     allocator::start_background_threads();
     let (folder, name) = (config.node.data_dir.clone(), config.node.name.clone());

@@ -1,5 +1,7 @@
 //! Runs cargo from programs that cargo has started.
 
+pub mod tour;
+
 use std::process::Command;
 
 /// The environment variable that selects an existing cluster: the name of a context in the kubeconfig.

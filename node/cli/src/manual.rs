@@ -14,7 +14,7 @@ pub fn commands(program: &str) -> Vec<String> {
     let mut commands = Vec::new();
     for page in pages {
         let text = std::fs::read_to_string(page).unwrap();
-        let text = text.replace("\\\n", " ").replace("cargo run -p reckon-cli -- ", "reckon ");
+        let text = text.replace("\\\n", " ").replace("target/quick/reckon ", "reckon ");
         let blocks = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
         let lines = blocks.flat_map(str::lines).filter(|line| line.starts_with(program));
         commands.extend(lines.map(str::to_owned));

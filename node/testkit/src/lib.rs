@@ -12,6 +12,7 @@ mod programs;
 mod raw_codec;
 mod requests;
 mod s3_server;
+mod skip;
 mod store;
 
 pub use folders::{copy_folder, only_folder, sorted_entries};
@@ -24,4 +25,5 @@ pub use requests::{
     append, count_subscriptions, create_subscriptions_beyond_one_message, envelope, read_all,
 };
 pub use s3_server::S3Server;
+pub use skip::report_skip;
 pub use store::{Store, one_node, three_nodes};

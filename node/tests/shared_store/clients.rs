@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use libtest_mimic::{Completion, Failed, Trial};
-use reckon_testkit::{Store, copy_folder};
+use reckon_testkit::{Store, copy_folder, report_skip};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -38,8 +38,7 @@ fn run_documented_program() -> Result<Completion, Failed> {
     let installed = run_script(folder.path(), "install.sh");
     if !installed.status.success() {
         let errors = String::from_utf8_lossy(&installed.stderr);
-        let required = std::env::var("RECKON_E2E").is_ok_and(|value| value == "require");
-        assert!(!required, "RECKON_E2E is require, but install.sh failed:\n{errors}");
+        report_skip(&format!("the packages for Python cannot be installed:\n{errors}"));
         let error = errors.trim().lines().next().unwrap_or_default();
         return Ok(Completion::ignored_with(format!("skipped: cannot install packages: {error}")));
     }

@@ -13,7 +13,7 @@ pub enum Expect {
     /// The stream may be in any state.
     #[default]
     Any,
-    /// The stream has never had an event.
+    /// The stream has never had an event, or is deleted.
     NoStream,
     /// The stream has at least one event.
     StreamExists,

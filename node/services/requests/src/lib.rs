@@ -1,7 +1,7 @@
 //! The way of a request between the client port and a gRPC service, and from the service to Raft.
 //!
 //! [`guard`] checks the rights of a call. A handler converts the request with [`wire`], and passes it through the stages
-//! of the [`pipeline`]. Only this crate and the services create gRPC statuses.
+//! of the [`pipeline`]. Only the crates in `node/services` create gRPC statuses.
 
 pub mod admission;
 pub mod answer;

@@ -51,6 +51,20 @@ package_tests!(go, "examples/orders/main.go");
 package_tests!(python, "examples/orders.py");
 package_tests!(typescript, "examples/orders.ts");
 
+#[tokio::test]
+async fn application_of_the_readme_runs() {
+    let Some(project) = Project::install("python", &[]).await else { return };
+    let target = Target::plain(1).await;
+    let (_, code) = include_str!("../../../../README.md").split_once("```python\n").unwrap();
+    let code = code.split_once("```").unwrap().0.replace("reckon://127.0.0.1", &target.url);
+    fs::write(project.0.path().join("orders.py"), code).unwrap();
+    let printed = program::run(&mut project.command("orders", &target)).await;
+    assert_eq!(
+        printed,
+        "0 OrderPlaced {'total': 120}\n1 OrderPaid {'amount': 120}\nbill for orders-1\n"
+    );
+}
+
 async fn check_package(language: &str) {
     let Some(project) = Project::install(language, &[]).await else { return };
     // Each program needs a store without events.

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use reckon_testkit::Store;
+use reckon_testkit::{Store, report_skip};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::Command;
 
@@ -11,14 +11,11 @@ use tokio::process::Command;
 const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Runs the command that installs a client. False: it failed, and the test is to be skipped.
-#[expect(clippy::print_stderr, reason = "a test that cannot run says so")]
 pub async fn install(language: &str, command: &mut Command) -> bool {
     let output = command.output().await.unwrap();
     if !output.status.success() {
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        let is_required = std::env::var("RECKON_E2E").is_ok_and(|value| value == "require");
-        assert!(!is_required, "RECKON_E2E is require, but the client cannot be installed:\n{said}");
-        eprintln!("skipped: the {language} client cannot be installed:\n{said}");
+        report_skip(&format!("the {language} client cannot be installed:\n{said}"));
     }
     output.status.success()
 }

@@ -26,6 +26,9 @@ async fn export_commands_copy_the_events() {
 /// simulated server.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kurrentdb_script_exports_and_resumes() {
+    if std::process::Command::new("python3").arg("--version").output().is_err() {
+        return reckon_testkit::report_skip("python3 is not installed");
+    }
     let (store, mut page) = open_with_store(PAGE).await;
     fs::write(page.folder().join("kurrent_export.py"), page.blocks("python").concat()).unwrap();
     page.set_variable("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/manual"));

@@ -1,19 +1,32 @@
 //! The pages that start their own nodes: the README, the tutorial and the installation.
 
-use reckon_testkit::Store;
+use reckon_e2e_launcher::tour;
+use reckon_testkit::{Store, command_line};
+use tempfile::TempDir;
 
-use super::page::{Page, assert_contains, endpoint, prepare_dev_store, wait_until_ready};
+use super::page::{Page, assert_contains, endpoint, prepare_dev_store, read, wait_until_ready};
+
+#[test]
+fn tour_prints_what_the_readme_shows() {
+    let (folder, mut printed) = (TempDir::new().unwrap(), Vec::new());
+    let data = folder.path().join("tour");
+    tour::run(command_line().parent().unwrap(), &data, &mut printed).unwrap();
+    assert!(!data.exists());
+    // The times differ.
+    let without_digits = |text: &str| text.replace(|it: char| it.is_ascii_digit(), "0");
+    let block = format!("```text\n{}```", String::from_utf8(printed).unwrap());
+    assert_contains(&without_digits(&read("README.md")), &[&without_digits(&block)]);
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_commands_of_readme_succeed() {
     let store = prepare_dev_store();
     let node = &store.nodes[0];
     let mut page = Page::open("README.md", node);
-    page.change("cargo run -p reckon-node -- ", "reckon-node ");
-    page.change("cargo run -p reckon-cli -- ", "reckon ");
+    page.change("target/quick/", "");
     page.start_dev_node(node).await;
     wait_until_ready(node).await;
-    assert_contains(&page.run_until("reckon read-all --follow").await, &["ItemAdded"]);
+    assert_contains(&page.run_until("reckon read-all --follow").await, &["carts-1"]);
     page.start_next("ItemAdded").await;
     assert_eq!(page.rest(), "", "the test runs all commands that need no cluster");
 }
@@ -22,6 +35,7 @@ async fn first_commands_of_readme_succeed() {
 async fn tutorial_commands_succeed() {
     let store = prepare_dev_store();
     let mut page = Page::open("node/docs/tutorial.md", &store.nodes[0]);
+    page.change("target/quick/", "");
     page.start_dev_node(&store.nodes[0]).await;
     wait_until_ready(&store.nodes[0]).await;
     let printed = page.run_rest().await;
