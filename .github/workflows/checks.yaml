@@ -30,7 +30,7 @@ jobs:
       # Tests wait for the end of orphaned processes, mount small file systems, and start Chromium.
       options: --init --cap-add SYS_ADMIN --security-opt apparmor=unconfined --shm-size 1g
     env:
-      RECKON_ADVISORIES: require
+      CI_ADVISORIES: require
     steps:
       # Only .ci/release needs earlier commits.
       - uses: actions/checkout@v7
