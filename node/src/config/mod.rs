@@ -375,7 +375,7 @@ pub struct StorageConfig {
     /// log entries after the last seal again.
     #[schemars(range(min = 1000, max = 86_400_000))]
     pub checkpoint_interval_ms: u64,
-    /// Memory for blocks, filters and indexes of sealed files, in bytes. The node uses at most an eighth of
+    /// The block cache: blocks, filters and indexes of sealed files, in bytes. The node uses at most an eighth of
     /// its memory limit.
     #[schemars(range(min = MIB, max = 1024 * GIB))]
     pub cache_bytes: u64,

@@ -58,7 +58,7 @@ const PREAMBLE: &str = "# Configuration of the store node\n\n\
     3. environment variables\n\
     4. flags: `--set raft.heartbeat_ms=100`, or the short flags that `reckon-node run --help` lists\n\n\
     Unknown keys and variables are errors. A section that is absent, null or empty keeps its defaults.\n\
-    `--dump-config` prints the effective configuration, `--print-config-schema` its JSON Schema.\n\n\
+    `--dump-config` prints the merged settings before any cap by the memory limit, `--print-config-schema` their JSON Schema.\n\n\
     The memory limit of a node is the limit of its container, or else the memory of the machine.\n";
 
 /// The JSON Schema with all sections inlined, without references.

@@ -32,10 +32,6 @@ async fn backup_commands_restore_the_events() {
     let (store, mut page) = open_with_store("node/docs/backups.md").await;
     let original = &store.nodes[0];
     append_order(original).await;
-    let location = page.folder().join("backups");
-    std::fs::create_dir(&location).expect("a folder");
-    page.change("s3://backups/orders", &format!("'file://{}'", location.display()));
-    page.change("orders-1:7430", &endpoint(original));
     assert_contains(&page.run_until("reckon-node dev").await, &["is complete"]);
 
     let second = prepare_dev_store();
