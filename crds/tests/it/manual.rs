@@ -71,7 +71,8 @@ fn inline_code(text: &str) -> impl Iterator<Item = &str> {
 
 /// The targets of all links, except in code.
 fn links(text: &str) -> Vec<&str> {
-    let prose = text.split("```").step_by(2).flat_map(|part| part.split('`').step_by(2));
+    let outside = |mark| move |part| str::split(part, mark).step_by(2);
+    let prose = outside("```")(text).flat_map(outside("``")).flat_map(outside("`"));
     let links = prose.flat_map(|part| part.split("](").skip(1));
     links.filter_map(|rest| Some(rest.split_once(')')?.0)).collect()
 }

@@ -151,6 +151,7 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
 
 fn code(value: &Value) -> String {
     match value.as_str() {
+        Some(text) if text.contains('`') => format!("`` {text} ``"),
         Some(text) if !text.is_empty() => format!("`{text}`"),
         _ => format!("`{value}`"),
     }
