@@ -29,8 +29,8 @@ RUN case "$TARGETARCH" in \
        "$(echo $triple | tr a-z- A-Z_)" "$cc" "$(echo $triple | tr a-z- A-Z_)" > /target.sh
 COPY . .
 # Without the default features: `kubectl reckon` is not needed in a pod.
-RUN --mount=type=cache,target=/usr/local/cargo/registry \
-    --mount=type=cache,target=/reckon/target,id=reckon-target-$TARGETARCH \
+RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,target=/reckon/target,id=reckon-target-$TARGETARCH,sharing=locked \
     . /target.sh \
     && cargo build --release --locked --target "$TRIPLE" --package reckon-node --package reckon-cli --bins \
          --no-default-features --features reckon-node/jemalloc \

@@ -25,8 +25,8 @@ RUN case "$TARGETARCH" in \
        "$triple" "$(echo $triple | tr - _)" "$cc" \
        "$(echo $triple | tr a-z- A-Z_)" "$cc" "$(echo $triple | tr a-z- A-Z_)" > /target.sh
 COPY . .
-RUN --mount=type=cache,target=/usr/local/cargo/registry \
-    --mount=type=cache,target=/reckon/target,id=reckon-target-$TARGETARCH \
+RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,target=/reckon/target,id=reckon-target-$TARGETARCH,sharing=locked \
     . /target.sh \
     && cargo build --release --locked --target "$TRIPLE" --package reckon-operator --bins \
     && mkdir /out && cp "target/$TRIPLE/release/reckon-operator" /out/

@@ -260,3 +260,13 @@ fn documented_docker_commands_are_valid() {
     }
     assert!(checked >= 8, "only {checked} commands were found");
 }
+
+/// Cargo's lock of the registry is outside the cached folder, so it does not cover parallel builds.
+#[test]
+fn parallel_docker_builds_lock_their_caches() {
+    for file in DOCKER_FILES {
+        for line in read(Path::new(file)).lines().filter(|line| line.contains("type=cache")) {
+            assert!(line.contains("sharing=locked"), "{file}: {line}");
+        }
+    }
+}
