@@ -170,13 +170,18 @@ groups:
           summary: 'Backups of store {{ $labels.store }} in {{ $labels.namespace }} may still have erased keys'
           runbook: 'A restore could make erased data readable again. `reckon key status` names the backup location and the problem. The store retries until it can write there.'
       - alert: ReckonCertificateExpires
-        expr: 'min by (namespace, store) (reckon_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400'
+        # cert-manager renews when a third of the lifetime is left. Older nodes report no lifetime.
+        expr: >-
+          min by (namespace, store) (
+            (reckon_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+            unless reckon_tls_certificate_expiry_timestamp_seconds - time() > reckon_tls_certificate_lifetime_seconds / 4
+          )
         for: 10m
         labels:
           severity: critical
         annotations:
           summary: 'A certificate of store {{ $labels.store }} in {{ $labels.namespace }} expires in {{ $value | humanizeDuration }}'
-          runbook: 'Connections fail when it has expired. The operator renews its certificates 30 days earlier, unless it is not running or the store is paused. Check the condition `Secured`, and the certificate in `spec.tls.secretName`.'
+          runbook: 'Connections fail when it has expired. The operator renews its certificates 30 days earlier, unless it is not running or the store is paused. Check the condition `Secured`, and the certificate of `spec.tls.secretName` or `spec.tls.issuerRef`.'
       - alert: ReckonSecurityReloadFails
         expr: 'increase(reckon_security_reload_failures_total[15m]) > 0'
         for: 5m

@@ -29,6 +29,9 @@ async fn alerts_are_valid_and_dashboard_has_data() {
     let checked =
         promtool.args(["check", "rules"]).arg(files.join("alerts.yaml")).output().await.unwrap();
     assert!(checked.status.success(), "{checked:?}");
+    let cases = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/telemetry/alert_cases.yaml");
+    let tested = Command::new("promtool").args(["test", "rules", cases]).output().await.unwrap();
+    assert!(tested.status.success(), "{tested:?}");
 
     let (store, client) =
         one_node(&["node.store_name=orders", "subscriptions.health_interval_ms=1000"]).await;

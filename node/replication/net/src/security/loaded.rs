@@ -110,9 +110,13 @@ impl Loaded {
     pub(super) fn record_expiry(&self, metrics: &SecurityMetrics) {
         let authorities = certificate::read_all(&self.authorities).unwrap_or_default();
         let described = authorities.iter().filter_map(|der| certificate::describe_der(der).ok());
-        metrics.set_expiry("authority", described.map(|it| it.validity.not_after).max());
-        metrics.set_expiry("member", Some(self.expiry()));
-        metrics.set_expiry("public", self.public.as_ref().map(|it| it.validity.not_after));
+        for (name, validity) in [
+            ("authority", described.map(|it| it.validity).max_by_key(|it| it.not_after)),
+            ("member", Some(self.own.validity)),
+            ("public", self.public.as_ref().map(|it| it.validity)),
+        ] {
+            metrics.set_validity(name, validity.map(|it| (it.not_before, it.not_after)));
+        }
     }
 
     /// The configuration for a caller that has requested this server name.

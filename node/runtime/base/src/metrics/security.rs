@@ -12,6 +12,11 @@ const EXPIRY: Definition = Definition::gauge(
     "Time at which a certificate expires, in seconds since 1970-01-01 UTC; certificate is member, public (for clients) \
      or authority (the one that expires last); absent if the node has no such certificate",
 );
+const LIFETIME: Definition = Definition::gauge(
+    "reckon_tls_certificate_lifetime_seconds",
+    &["certificate"],
+    "Time from the start of a certificate's validity to its expiry",
+);
 const HANDSHAKE_FAILURES: Definition = Definition::counter(
     "reckon_tls_handshake_failures_total",
     &["port"],
@@ -44,8 +49,9 @@ const DROPPED_AUDIT_LINES: Definition = Definition::counter(
 );
 
 /// These metrics in the order of the reference.
-pub(super) const ALL: [&Definition; 7] = [
+pub(super) const ALL: [&Definition; 8] = [
     &EXPIRY,
+    &LIFETIME,
     &HANDSHAKE_FAILURES,
     &RELOAD_FAILURES,
     &PLAIN_CONNECTIONS,
@@ -58,6 +64,7 @@ pub(super) const ALL: [&Definition; 7] = [
 #[derive(Debug, Clone)]
 pub struct SecurityMetrics {
     expiry: GenericGaugeVec<AtomicU64>,
+    lifetime: GenericGaugeVec<AtomicU64>,
     handshake_failures: CounterFamily<1>,
     reload_failures: IntCounter,
     plain_connections: Gauge64,
@@ -70,6 +77,7 @@ impl SecurityMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
         Self {
             expiry: EXPIRY.register(registry),
+            lifetime: LIFETIME.register(registry),
             handshake_failures: HANDSHAKE_FAILURES.register(registry),
             reload_failures: RELOAD_FAILURES.register(registry),
             plain_connections: PLAIN_CONNECTIONS.register(registry),
@@ -79,11 +87,14 @@ impl SecurityMetrics {
         }
     }
 
-    /// Sets the expiry of a certificate, in seconds since 1970 UTC. `None`: the node has no such certificate.
-    pub fn set_expiry(&self, certificate: &'static str, seconds: Option<u64>) {
-        match seconds {
-            Some(seconds) => self.expiry.with_label_values(&[certificate]).set(seconds),
-            None => drop(self.expiry.remove_label_values(&[certificate])),
+    /// Sets start and expiry of a certificate, in seconds since 1970 UTC. `None`: the node has no such certificate.
+    pub fn set_validity(&self, certificate: &'static str, seconds: Option<(u64, u64)>) {
+        if let Some((start, end)) = seconds {
+            self.expiry.with_label_values(&[certificate]).set(end);
+            self.lifetime.with_label_values(&[certificate]).set(end.saturating_sub(start));
+        } else {
+            drop(self.expiry.remove_label_values(&[certificate]));
+            drop(self.lifetime.remove_label_values(&[certificate]));
         }
     }
 

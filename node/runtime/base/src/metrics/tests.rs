@@ -85,7 +85,7 @@ fn metrics_with_all_values() -> Metrics {
     scavenges.record_answer::<()>(Instant::now(), &missing);
     scavenges.count_failed_pass();
     scavenges.set_held_back(Duration::from_secs(90));
-    metrics.security().set_expiry("member", Some(1));
+    metrics.security().set_validity("member", Some((0, 1)));
     metrics.security().count_failed_handshake("peer");
     let snapshots = metrics.snapshots();
     snapshots.observe(SnapshotOperation::Save).finish(&Ok(()));

@@ -1,0 +1,21 @@
+# Input of `promtool test rules`. The time begins at 0, so an expiry is also the remaining time.
+rule_files: [../../../../charts/reckon/files/alerts.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'reckon_tls_certificate_expiry_timestamp_seconds{store="short-healthy"}', values: 29700+0x15}
+      - {series: 'reckon_tls_certificate_lifetime_seconds{store="short-healthy"}', values: 86400+0x15}
+      - {series: 'reckon_tls_certificate_expiry_timestamp_seconds{store="short-overdue"}', values: 18000+0x15}
+      - {series: 'reckon_tls_certificate_lifetime_seconds{store="short-overdue"}', values: 86400+0x15}
+      - {series: 'reckon_tls_certificate_expiry_timestamp_seconds{store="long-healthy"}', values: 1296000+0x15}
+      - {series: 'reckon_tls_certificate_lifetime_seconds{store="long-healthy"}', values: 7776000+0x15}
+      - {series: 'reckon_tls_certificate_expiry_timestamp_seconds{store="long-overdue"}', values: 1123200+0x15}
+      - {series: 'reckon_tls_certificate_lifetime_seconds{store="long-overdue"}', values: 7776000+0x15}
+      - {series: 'reckon_tls_certificate_expiry_timestamp_seconds{store="older-node"}', values: 1123200+0x15}
+    promql_expr_test:
+      - expr: count by (store) (ALERTS{alertname="ReckonCertificateExpires", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{store="short-overdue"}', value: 1}
+          - {labels: '{store="long-overdue"}', value: 1}
+          - {labels: '{store="older-node"}', value: 1}
