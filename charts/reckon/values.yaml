@@ -73,6 +73,8 @@ gateway:
   service:
     type: ClusterIP
     port: 7430
+    # Tells a load balancer the protocol. The gateway of Istio needs `grpc` to use HTTP/2.
+    appProtocol: https
     annotations: {}
   resources:
     requests:

@@ -69,7 +69,7 @@ spec:
       port: {{ $gateway.service.port }}
       targetPort: client
       protocol: TCP
-      appProtocol: https
+      appProtocol: {{ $gateway.service.appProtocol | default "https" | quote }}
 {{- if .Values.podDisruptionBudget.enabled }}
 ---
 apiVersion: policy/v1
@@ -102,10 +102,9 @@ spec:
     metadata:
       labels:
         {{- include "reckon.merge" (list .Values.commonLabels .Values.podLabels ($ownLabels | fromYaml)) | nindent 8 }}
-      {{- with .Values.podAnnotations }}
       annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- $defaults := dict "kubectl.kubernetes.io/default-container" "gateway" }}
+        {{- include "reckon.merge" (list $defaults .Values.podAnnotations) | nindent 8 }}
     spec:
       serviceAccountName: {{ $name }}
       enableServiceLinks: false

@@ -16,8 +16,16 @@ spec:
     - ports:
         - port: http
           protocol: TCP
+        # The tunnels of Istio's ambient mode and of Linkerd.
+        - port: 15008
+          protocol: TCP
+        - port: 4143
+          protocol: TCP
       {{- with .Values.networkPolicy.metricsFrom }}
       from:
         {{- toYaml . | nindent 8 }}
+        # The probes of the kubelet in Istio's ambient mode.
+        - ipBlock: {cidr: 169.254.7.127/32}
+        - ipBlock: {cidr: "fd16:9254:7127:1337:ffff:ffff:ffff:ffff/128"}
       {{- end }}
 {{- end }}

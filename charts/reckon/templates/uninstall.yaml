@@ -69,9 +69,10 @@ spec:
       labels:
         app.kubernetes.io/name: reckon-uninstall
         app.kubernetes.io/instance: {{ .Release.Name | quote }}
-        {{- with .Values.commonLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        # The proxy of a service mesh would keep the Job from completing.
+        {{- include "reckon.merge" (list .Values.commonLabels (dict "sidecar.istio.io/inject" "false")) | nindent 8 }}
+      annotations:
+        linkerd.io/inject: disabled
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $name }}
