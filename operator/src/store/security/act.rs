@@ -87,8 +87,10 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
         return Err(Error::NotLeading);
     }
 
-    write_secret(client, store, &ca_name, authority, &plan.keyring.to_files()).await?;
-    let trusted = plan.keyring.trusted();
+    let mut authorities = plan.keyring.to_files();
+    authorities.extend(plan.public_authorities.to_files());
+    write_secret(client, store, &ca_name, authority, &authorities).await?;
+    let trusted = plan.trusted_by_clients.clone();
     let controlled = published.as_ref().filter(|it| is_controlled(&it.metadata, store));
     if let Some(foreign) = foreign_map {
         plan.problems.push(format!("{foreign}."));
@@ -113,9 +115,10 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
     write_secret(client, store, &files_name, mounted.as_ref(), &plan.files).await?;
     Box::pin(annotate(client, seen, &plan)).await;
     let sidecar_namespaces =
-        Box::pin(sidecars::publish(client, store, &plan.keyring.trusted())).await;
+        Box::pin(sidecars::publish(client, store, &plan.trusted_by_clients)).await;
     Box::pin(write_client_secrets(client, store, &mut plan, observed.now)).await?;
-    let dropped_public = observed.files.contains_key(files::PUBLIC)
+    let dropped_public = (observed.files.contains_key(files::PUBLIC)
+        || !observed.public_authorities.pem().is_empty())
         && store.metadata.generation != seen.observed.status.observed_generation;
     if store.spec.tls.issuer_ref.is_some() || dropped_public {
         let requested = Box::pin(request_certificate(client, store)).await;
@@ -282,7 +285,8 @@ async fn write_client_secrets(
             continue;
         }
         let current = found.as_ref().map(|it| it.files.clone()).unwrap_or_default();
-        let next = plan::plan_client(&plan.keyring, holder, &current, now)?;
+        let next =
+            plan::plan_client(&plan.keyring, &plan.trusted_by_clients, holder, &current, now)?;
         write_secret(client, store, &name, found.as_ref(), &next).await?;
     }
     Ok(())

@@ -17,6 +17,9 @@ pub const ROLLOVER_DELAY_REQUESTED_S: u64 = 600;
 /// The default of `spec.tls.rolloverDelay` for an old authority. Some applications read it only when they start.
 pub const ROLLOVER_DELAY_SCHEDULED_S: u64 = 30 * DAY_S;
 
+/// The most authorities of a user's certificates that clients get. They accumulate while a member is down.
+pub const PUBLIC_AUTHORITIES_MAX: usize = 16;
+
 /// Each possible pod has a certificate, so scaling changes no file.
 pub const PODS_MAX: usize = 7;
 /// The same for a store with read replicas.

@@ -11,6 +11,7 @@ mod limits;
 mod observe;
 mod plan;
 mod policy;
+mod public;
 mod report;
 mod settings;
 pub mod sidecars;

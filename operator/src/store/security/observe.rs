@@ -15,6 +15,7 @@ use super::Files;
 use super::keyring::Keyring;
 use super::plan::{Answer, Observed, Supplied, TLS_CERTIFICATE, TLS_KEY};
 use super::policy::Callers;
+use super::public::{PublicAuthorities, find_authority};
 use super::report::Report;
 use super::settings::{Settings, Stage};
 use super::users::Secrets;
@@ -150,7 +151,7 @@ pub async fn observe(
     let (client, store, observed) = (&context.client, &seen.store, &seen.observed);
     let issuer = context.issuer.read(client).await;
     let sinks = Box::pin(list_sinks(client, store)).await?;
-    let supplied = read_supplied(client, store).await?;
+    let (supplied, supplied_authority) = read_supplied(client, store).await?;
     let replicas = observed.set.as_ref().map_or(observed.desired.replicas, |set| set.replicas);
     let mut answers: BTreeMap<String, Answer> = (0..replicas)
         .map(|ordinal| (format!("{}-{ordinal}", store.name_any()), Answer::Missing))
@@ -181,6 +182,13 @@ pub async fn observe(
         on_claims: on_claims.filter(|_| stage != Stage::New),
         pods: answers.into_iter().collect(),
         supplied,
+        supplied_authority,
+        public_authorities: seen
+            .security
+            .authority
+            .as_ref()
+            .map(|found| PublicAuthorities::read(&found.files))
+            .unwrap_or_default(),
         callers: Callers {
             issuer,
             has_admin,
@@ -215,9 +223,13 @@ async fn list_sinks(
     Ok(own.map(|it| (it.name_any(), definition::name(it))).collect())
 }
 
-async fn read_supplied(client: &Client, store: &EventStore) -> Result<Vec<Supplied>, Error> {
+/// The files from other objects, and the authority of the user's certificate.
+async fn read_supplied(
+    client: &Client,
+    store: &EventStore,
+) -> Result<(Vec<Supplied>, Option<String>), Error> {
     let tls = &store.spec.tls;
-    let mut supplied = Vec::new();
+    let (mut supplied, mut authority) = (Vec::new(), None);
     let source = match (&tls.secret_name, &tls.issuer_ref) {
         (Some(name), _) => Some(("secretName", name.clone())),
         (None, Some(_)) => Some(("issuerRef", Names::public_certificate(&store.name_any()))),
@@ -229,6 +241,7 @@ async fn read_supplied(client: &Client, store: &EventStore) -> Result<Vec<Suppli
         let content = check_public(found.as_ref())
             .map_err(|problem| format!("spec.tls.{field}: Secret {name} {problem}."));
         supplied.push((files::PUBLIC, content));
+        authority = found.and_then(|secret| find_authority(&secret.files));
     }
     if let Some(trusted) = &tls.trusted_client_certificates {
         let name = trusted.secret.as_deref().or(trusted.config_map.as_deref()).unwrap_or_default();
@@ -242,7 +255,7 @@ async fn read_supplied(client: &Client, store: &EventStore) -> Result<Vec<Suppli
         });
         supplied.push((files::CLIENT_AUTHORITIES, content));
     }
-    Ok(supplied)
+    Ok((supplied, authority))
 }
 
 /// The key and the chain in a user's Secret, or what is wrong with the Secret.

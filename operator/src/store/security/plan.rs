@@ -11,6 +11,7 @@ use reckon_security::{certificate, files};
 use super::keyring::{Facts, Keyring};
 use super::limits::{PODS_MAX, READ_REPLICAS_MAX, certificate_validity, is_due};
 use super::policy::{self, Callers};
+use super::public::PublicAuthorities;
 use super::settings::{Loading, Settings, Stage};
 use super::{Files, read_text, users};
 use crate::store::resources::Names;
@@ -36,6 +37,9 @@ pub struct Observed {
     pub pods: Vec<(String, Answer)>,
     /// The files that the specification takes from other objects.
     pub supplied: Vec<Supplied>,
+    /// The authority of the user's certificate, as PEM.
+    pub supplied_authority: Option<String>,
+    pub public_authorities: PublicAuthorities,
     pub callers: Callers,
     /// The current Secrets of the users. That of a new user is empty.
     pub users: users::Secrets,
@@ -57,6 +61,9 @@ pub type Supplied = (&'static str, Result<Vec<u8>, String>);
 /// The next state.
 pub struct Plan {
     pub keyring: Keyring,
+    pub public_authorities: PublicAuthorities,
+    /// All authorities that clients need, as PEM.
+    pub trusted_by_clients: String,
     pub files: Files,
     pub users: users::Secrets,
     pub digest: String,
@@ -132,6 +139,8 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Result<Plan, AuthorityEr
         now,
     };
     let keyring = Keyring::advance(observed.keyring.clone(), facts)?;
+    let public_authorities = PublicAuthorities::advance(store, observed, loading);
+    let trusted_by_clients = keyring.trusted() + &public_authorities.pem();
 
     let recorded = policy::Recorded::read(current);
     let settings = observed.find_settings(store, recorded.settings);
@@ -156,25 +165,37 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Result<Plan, AuthorityEr
     for (file, content) in &observed.supplied {
         // The last usable content stays: a Secret that is being replaced must not disconnect clients.
         problems.extend(content.as_ref().err().cloned());
-        let content = content.as_ref().ok().or_else(|| current.get(*file));
+        let is_delayed = *file == files::PUBLIC && public_authorities.awaits_clients;
+        let content = content.as_ref().ok().filter(|_| !is_delayed).or_else(|| current.get(*file));
         next.extend(content.map(|bytes| ((*file).to_owned(), bytes.clone())));
     }
     let mut callers = observed.callers.clone();
     callers.issuer = callers.issuer.or(recorded.issuer);
     let secret = |(user, current): (&String, _)| {
-        (user.clone(), users::plan(store, user, current, &keyring.trusted(), now))
+        (user.clone(), users::plan(store, user, current, &trusted_by_clients, now))
     };
     let users = observed.users.iter().map(secret).collect();
     let written = policy::write(store, settings, member_names, &callers, &users);
     problems.extend(written.problems);
     next.insert(files::ACCESS.to_owned(), written.yaml.into_bytes());
     let (digest, accepts_accounts) = (files::digest(&next), written.accepts_accounts);
-    Ok(Plan { keyring, files: next, users, digest, settings, accepts_accounts, problems })
+    Ok(Plan {
+        keyring,
+        public_authorities,
+        trusted_by_clients,
+        files: next,
+        users,
+        digest,
+        settings,
+        accepts_accounts,
+        problems,
+    })
 }
 
 /// Plans the Secret with the certificate of a client.
 pub fn plan_client(
     keyring: &Keyring,
+    trusted: &str,
     name: &str,
     current: &Files,
     now: u64,
@@ -188,7 +209,7 @@ pub fn plan_client(
     Ok(Files::from([
         (TLS_KEY.to_owned(), key_pem.into_bytes()),
         (TLS_CERTIFICATE.to_owned(), certificate_pem.into_bytes()),
-        (files::AUTHORITIES.to_owned(), keyring.trusted().into_bytes()),
+        (files::AUTHORITIES.to_owned(), trusted.into()),
     ]))
 }
 

@@ -188,6 +188,10 @@ fn judge(store: &EventStore, observed: &Observed, plan: &Plan) -> Finding {
         let message = "The certificate authority is being replaced. The next step follows after \
                        spec.tls.rolloverDelay.";
         (true, "RotatingCA", message.to_owned())
+    } else if plan.public_authorities.awaits_clients {
+        let message = "Clients are getting the authority of your certificate. The nodes show this \
+                       certificate after spec.tls.rolloverDelay.";
+        (true, "RotatingCA", message.to_owned())
     } else {
         (true, "Enforced", "All members require TLS and credentials.".to_owned())
     };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::jiff::Timestamp;
 use reckon_api::v1;
 use reckon_crds::{AccessMode, EventStore, EventStoreStatus, MemberTls, PlainText};
+use reckon_security::authority::{Authority, Usage, Validity};
 use reckon_security::policy::{Identity, Policy, ServiceAccounts};
 use reckon_security::right::{Action, Resource, Rights};
 use reckon_security::{certificate, files};
@@ -14,6 +15,7 @@ use super::keyring::Keyring;
 use super::limits::{DAY_S, ROLLOVER_DELAY_REQUESTED_S};
 use super::plan::{Answer, Observed, TLS_CERTIFICATE, plan, plan_client};
 use super::policy::{Callers, Recorded};
+use super::public::{PublicAuthorities, find_authority};
 use super::report::{Report, complete_status};
 use super::settings::{Loading, Settings, Stage};
 use super::{Files, read_text};
@@ -54,6 +56,8 @@ impl World {
             on_claims: None,
             pods: Vec::new(),
             supplied: Vec::new(),
+            supplied_authority: None,
+            public_authorities: PublicAuthorities::default(),
             users: BTreeMap::new(),
             callers: Callers {
                 issuer,
@@ -81,6 +85,8 @@ impl World {
         }
         let next = plan(&self.store, &self.observed).unwrap();
         self.observed.keyring = Some(Keyring::read(&next.keyring.to_files()).unwrap());
+        self.observed.public_authorities =
+            PublicAuthorities::read(&next.public_authorities.to_files());
         if crashes {
             return;
         }
@@ -235,7 +241,7 @@ fn certificates_survive_absent_operator_and_slow_clocks() {
         world.reconcile(false);
         renewals += usize::from(before != world.read("orders-6.pem"));
         let (keyring, now) = (world.observed.keyring.as_ref().unwrap(), world.observed.now);
-        client = plan_client(keyring, "billing", &client, now).unwrap();
+        client = plan_client(keyring, &keyring.trusted(), "billing", &client, now).unwrap();
         for pem in [&world.observed.files["orders-6.pem"], &client[TLS_CERTIFICATE]] {
             let validity = certificate::describe(pem).unwrap().validity;
             assert!(validity.not_before < now - 1_800 && now + 29 * DAY_S < validity.not_after);
@@ -375,4 +381,60 @@ fn rotated_password_stays_valid_for_a_day() {
     world.observed.callers.lacks_users = true;
     assert_eq!(step(&mut world, 0), []);
     assert!(!world.read(files::ACCESS).contains("checkout"));
+}
+
+impl World {
+    /// Supplies a certificate of a new authority, and returns it.
+    fn supply_certificate(&mut self, name: &str, lifetime_s: u64) -> String {
+        let validity = Validity { not_before: 0, not_after: self.observed.now + lifetime_s };
+        let authority = Authority::generate("company", validity).unwrap();
+        let pem =
+            authority.issue("orders", &[name.to_owned()], Usage::Member, validity).unwrap().pem();
+        self.observed.supplied = vec![(files::PUBLIC, Ok(pem.clone().into()))];
+        self.observed.supplied_authority = Some(authority.certificate_pem().to_owned());
+        self.run(1, 0, ALL);
+        pem
+    }
+
+    /// Whether clients trust a certificate, and whether it is in the files of the nodes.
+    fn trusts_and_shows(&self, pem: &str) -> (bool, bool) {
+        let is_shown = read_text(&self.observed.files, files::PUBLIC) == Some(pem);
+        (certificate::is_issued_by(pem, self.observed.public_authorities.pem()), is_shown)
+    }
+}
+
+#[test]
+fn clients_get_new_issuer_before_its_certificate() {
+    let mut world = World::start(json!({}), Stage::New);
+    let first = world.supply_certificate("orders.shop.svc", ROLLOVER_DELAY_REQUESTED_S + 60);
+    assert_eq!((world.trusts_and_shows(&first), world.reason()), ((true, false), "RotatingCA"));
+    world.run(1, ROLLOVER_DELAY_REQUESTED_S / 3, ALL);
+    let second = world.supply_certificate("*.shop.svc", DAY_S);
+    let both = |world: &World| [&first, &second].map(|pem| world.trusts_and_shows(pem));
+    assert_eq!(both(&world), [(true, true), (true, false)]);
+    // The first certificate expires soon, which shortens the delay.
+    world.run(3, 5, &[0, 1]);
+    assert_eq!(both(&world), [(true, false), (true, true)], "a node still has the first");
+    world.run(2, 0, ALL);
+    world.observed.supplied = vec![(files::PUBLIC, Err("missing".to_owned()))];
+    world.observed.supplied_authority = None;
+    world.run(2, 0, ALL);
+    assert_eq!(both(&world), [(false, false), (true, true)]);
+    let outside = world.supply_certificate("orders.example.com", DAY_S);
+    assert_eq!(world.trusts_and_shows(&outside), (false, true));
+}
+
+#[test]
+fn only_certificates_of_issuers_are_published() {
+    let validity = Validity { not_before: 0, not_after: DAY_S };
+    let authority = Authority::generate("company", validity).unwrap();
+    let leaf = authority.issue("a", &["a".to_owned()], Usage::Member, validity).unwrap();
+    let root = authority.certificate_pem();
+    for (key, text, expected) in [
+        (files::AUTHORITIES, format!("{root}{}", leaf.key_pem), Some(root)),
+        (TLS_CERTIFICATE, leaf.pem() + root, Some(root)),
+        (TLS_CERTIFICATE, leaf.pem(), None),
+    ] {
+        assert_eq!(find_authority(&[(key.to_owned(), text.into())].into()).as_deref(), expected);
+    }
 }

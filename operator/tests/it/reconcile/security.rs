@@ -2,7 +2,8 @@
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use reckon_security::authority::{Authority, Validity};
+use reckon_security::authority::{Authority, Usage, Validity};
+use reckon_security::certificate::is_issued_by;
 
 use super::*;
 
@@ -174,4 +175,45 @@ async fn paused_store_gets_only_new_signing_keys() {
     assert_ne!(policy(), current);
     cluster.step().await;
     assert_eq!(policy(), current);
+}
+
+#[tokio::test]
+async fn documented_clients_trust_the_issued_certificate() {
+    let mut spec = three_replicas();
+    spec["tls"] = json!({ "clientCertificates": ["web"], "issuerRef": { "name": "company" } });
+    let grant = |to| json!({ "to": to, "can": ["*"], "scopes": ["*"] });
+    let grants = [json!({ "serviceAccount": "other/a" }), json!({ "user": "web" })].map(grant);
+    spec["access"] = json!({ "grants": grants });
+    let cluster = Cluster::with(spec).await;
+    let validity = Validity { not_before: 0, not_after: 4_000_000_000 };
+    let company = Authority::generate("company", validity).unwrap();
+    let names = ["orders.shop.svc".to_owned()];
+    let encode = |text: &str| ByteString(text.into());
+    for _renewal in 0..2 {
+        let issued = company.issue("orders", &names, Usage::Member, validity).unwrap();
+        let secret = json!({ "metadata": { "name": "orders-public" }, "data": {
+            "tls.crt": encode(&issued.certificate_pem), "tls.key": encode(&issued.key_pem),
+            "ca.crt": encode(company.certificate_pem()),
+        } });
+        cluster.server.create(&format!("{SECRETS}/orders-public"), secret);
+        cluster.step().await;
+        cluster.reconcile_until("the store is ready", Cluster::ready).await;
+        let mounted = |file| read_file(&cluster, "orders-security", file).unwrap();
+        assert!(mounted("public.pem").contains(&issued.certificate_pem));
+        let maps =
+            ["shop/configmaps/orders-ca", "other/configmaps/reckon-ca.orders.shop"].map(|it| {
+                let map = cluster.server.get(&format!("/api/v1/namespaces/{it}")).unwrap();
+                map["data"]["ca.crt"].as_str().unwrap().to_owned()
+            });
+        let secrets = ["orders-client-web", "orders-user-web"]
+            .map(|it| read_file(&cluster, it, "ca.crt").unwrap());
+        for trusted in maps.iter().chain(&secrets) {
+            assert!(is_issued_by(mounted("public.pem"), trusted));
+            assert!(is_issued_by(mounted("orders-0.pem"), trusted));
+        }
+        assert!(
+            !is_issued_by(mounted("public.pem"), mounted("ca.crt")),
+            "it must not pass as a member"
+        );
+    }
 }
