@@ -46,7 +46,7 @@ pub async fn sink_failure(
 /// The error with which a pod exited. It concerns the current endpoint only if the pod has this configuration.
 fn exit_error(pod: &Pod, configuration: &str) -> Option<SinkFailure> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let container = containers.first().filter(|container| !container.ready)?;
+    let container = containers.iter().find(|it| it.name == sink::CONTAINER && !it.ready)?;
     let mut states =
         [container.state.as_ref(), container.last_state.as_ref()].into_iter().flatten();
     let ended = states.find_map(|state| state.terminated.as_ref())?;
@@ -75,7 +75,10 @@ mod tests {
                 "state": { "waiting": { "reason": "CrashLoopBackOff" } },
                 "lastState": { "terminated": terminated },
             });
-            let status = json!({ "containerStatuses": [container] });
+            let proxy = json!({
+                "name": "istio-proxy", "image": "", "imageID": "", "ready": true, "restartCount": 0,
+            });
+            let status = json!({ "containerStatuses": [proxy, container] });
             let metadata = json!({ "annotations": { ANNOTATION_CONFIGURATION: "current" } });
             let pod = json!({ "metadata": metadata, "status": status });
             serde_json::from_value(pod).expect("a pod")
