@@ -19,7 +19,7 @@ use reckon_crds::{BackupRunning, EventStoreStatus};
 use reckon_security::authority::AuthorityError;
 use serde_json::json;
 use tokio::time::Instant;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::failpoint;
 use crate::ownership;
@@ -32,7 +32,7 @@ use crate::store::plan::{
     Action, Finding, ManagementMode, Plan, ReplicasPlan, reason, recent_growths, whole_seconds,
 };
 use crate::store::report::{self, complete_remediation};
-use crate::store::resources::{self, FINALIZER, LABEL_ROLE};
+use crate::store::resources::{self, ANNOTATION_CLUSTER_ID, FINALIZER, LABEL_ROLE};
 use crate::store::security;
 
 use objects::{apply_objects, delete_owned, shape_read_replicas};
@@ -176,7 +176,8 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
     let desired = &seen.observed.desired;
     let is_managed = desired.finalizer && !ownership::is_deleted(&seen.store);
     if is_managed && desired.mode != ManagementMode::Paused {
-        Box::pin(claims::prevent_pruning(context, seen)).await;
+        Box::pin(claims::annotate(context, seen)).await;
+        Box::pin(annotate_store(context, seen)).await;
     }
     let secured = if is_managed && seen.observed.set.is_some() {
         secure(context, seen).await
@@ -466,6 +467,24 @@ async fn record_fact(
     let written = report::write(context, &seen.store, &status).await;
     seen.store = with_action_name(action, written)?;
     Ok(())
+}
+
+/// Copies the cluster id to an annotation. A failure delays no other work: the next reconcile repeats the request.
+async fn annotate_store(context: &Context, seen: &mut Observation) {
+    let Some(id) = &seen.observed.status.cluster_id else { return };
+    if seen.store.annotations().get(ANNOTATION_CLUSTER_ID) == Some(id)
+        || !context.leadership.holds()
+    {
+        return;
+    }
+    let (name, version) = (seen.store.name_any(), seen.store.resource_version());
+    let patch = json!({
+        "metadata": { "resourceVersion": version, "annotations": { ANNOTATION_CLUSTER_ID: id } },
+    });
+    match merge(context, seen, "Annotate", &name, patch).await {
+        Ok(store) => seen.store = store,
+        Err(error) => warn!(%error, store = name, "a store could not be annotated"),
+    }
 }
 
 async fn set_finalizers(

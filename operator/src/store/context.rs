@@ -47,7 +47,7 @@ pub struct Context {
     pub(crate) jobs: Jobs,
     /// The answers to changes of definitions, by store.
     pub(crate) attempts: definitions::Attempts,
-    pub(super) turns: Turns,
+    pub turns: Turns,
     pub(super) reconciles: Reconciles,
 }
 

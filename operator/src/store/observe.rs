@@ -18,7 +18,6 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams, ObjectList};
 use kube::{Client, ResourceExt};
@@ -27,8 +26,8 @@ use reckon_crds::pods::{as_selector_text, member_labels};
 use reckon_crds::{Consistency, EventStore};
 use retention::ask_for_retention;
 use views::{
-    MissingForBackups, desired, membership_of_store, membership_seen, node_view, pod_view,
-    set_view, template_size, with_end_of_whole_log,
+    MissingForBackups, claim_template, desired, membership_of_store, membership_seen, node_view,
+    pod_view, set_view, with_end_of_whole_log,
 };
 
 use crate::nodes::{Address, Credentials};
@@ -38,7 +37,7 @@ use crate::store::context::Context;
 use crate::store::plan::{
     Answers, Checked, Membership, NodeView, Observed, PodView, may_have_lost_quorum,
 };
-use crate::store::resources::{LABEL_STORE, revision};
+use crate::store::resources::{ClaimTemplate, LABEL_STORE, revision, voter_settings};
 use crate::store::{definitions, security};
 
 pub use crate::requests::{Error, REQUEST_TIMEOUT, bounded};
@@ -53,14 +52,16 @@ pub struct Observation {
     pub addresses: Vec<Address>,
     /// The volume claims of the store.
     pub claims: Vec<PersistentVolumeClaim>,
-    /// The size in the claim template of the `StatefulSet` that exists.
-    pub template_size: Option<Quantity>,
+    /// The claim template of the `StatefulSet` that exists.
+    pub claim_template: Option<ClaimTemplate>,
     /// The same for the read replicas.
-    pub replica_template_size: Option<Quantity>,
+    pub replica_claim_template: Option<ClaimTemplate>,
     /// The generation of the `StatefulSet` that exists.
     pub set_generation: Option<i64>,
     /// The UID of the Secret with the backup credentials; if the Secret was deleted, its last UID.
     pub credentials: Option<String>,
+    /// The configuration file for new voters, while a node fails with the specified one.
+    pub fallback_settings: Option<String>,
     pub(crate) security: security::Seen,
     /// The plan for encryption rules, schemas and links, once it is made.
     pub(crate) definitions: Option<definitions::Plan>,
@@ -96,6 +97,7 @@ pub async fn observe(
     }
     let set = set.filter(is_own);
     let archive = Box::pin(archive::observe(client, &store, &pods.items)).await?;
+    let fallback_settings = voter_settings::fallback(&store, set.as_ref(), &pods.items);
     let access = security::credentials(&store, authority.as_ref());
     let mut addresses: Vec<Address> =
         pods.iter().filter_map(|pod| address(pod, namespace, access.clone())).collect();
@@ -144,7 +146,7 @@ pub async fn observe(
     };
     let mut pods: Vec<PodView> = pods
         .iter()
-        .filter_map(|pod| pod_view(name, set.as_ref(), pod, node(&pod.uid()?)))
+        .filter_map(|pod| pod_view(&store, name, set.as_ref(), pod, node(&pod.uid()?)))
         .collect();
     pods.sort_by_key(|pod| pod.ordinal);
     let claim_views = volumes::claims(client, &store, &pods, &claims.items).await;
@@ -171,10 +173,11 @@ pub async fn observe(
         observed,
         addresses,
         claims: claims.items,
-        template_size: set.as_ref().and_then(template_size),
-        replica_template_size: replicas.template_size,
+        claim_template: set.as_ref().and_then(claim_template),
+        replica_claim_template: replicas.claim_template,
         set_generation: set.as_ref().and_then(|set| set.metadata.generation),
         credentials,
+        fallback_settings,
         security,
         definitions: None,
     }))

@@ -559,6 +559,7 @@ async fn sink_runs_the_image_of_the_store() {
     cluster.server.change(&path("eventstores", "orders"), |store| {
         store["spec"]["image"] = json!("reckon.dev/node:2");
     });
+    cluster.server.change(STORE_POD, |pod| pod["spec"] = json!({}));
     cluster.subscribe(json!({ "sink": { "url": "http://a" } }));
     cluster.settle().await;
     let deployment = cluster.server.get(DEPLOYMENT).unwrap();

@@ -1,5 +1,5 @@
-//! Tells Argo CD and Flux to keep the volume claims of a store. The claims are patched, because the claim template of an
-//! existing `StatefulSet` cannot change.
+//! Annotates the volume claims of a store with its cluster id, and tells Argo CD and Flux to keep them. The claims are
+//! patched, because the claim template of an existing `StatefulSet` cannot change.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,7 @@ use tracing::warn;
 use crate::requests;
 use crate::store::context::Context;
 use crate::store::observe::Observation;
+use crate::store::resources::ANNOTATION_CLUSTER_ID;
 
 /// Annotations, each with the options that it must have.
 const KEEP: [(&str, &[&str]); 3] = [
@@ -21,10 +22,15 @@ const KEEP: [(&str, &[&str]); 3] = [
 ];
 
 /// Adds the annotations that claims lack. A failure delays no other work: the next reconcile repeats the request.
-pub(super) async fn prevent_pruning(context: &Context, seen: &Observation) {
+pub(super) async fn annotate(context: &Context, seen: &Observation) {
     let namespace = seen.store.namespace().unwrap_or_default();
     for claim in seen.claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none()) {
-        let annotations = missing_annotations(claim.annotations());
+        let mut annotations = missing_annotations(claim.annotations());
+        if let Some(id) = &seen.observed.status.cluster_id
+            && claim.annotations().get(ANNOTATION_CLUSTER_ID) != Some(id)
+        {
+            annotations.insert(ANNOTATION_CLUSTER_ID, id.clone());
+        }
         if annotations.is_empty() || !context.leadership.holds() {
             continue;
         }
@@ -33,7 +39,7 @@ pub(super) async fn prevent_pruning(context: &Context, seen: &Observation) {
         let merging =
             requests::merge::<PersistentVolumeClaim>(&context.client, &namespace, &name, patch);
         if let Err(error) = merging.await {
-            warn!(%error, namespace, claim = name, "a claim could not be protected from pruning");
+            warn!(%error, namespace, claim = name, "a claim could not be annotated");
         }
     }
 }

@@ -91,7 +91,7 @@ pub(super) async fn shape_read_replicas(
     };
     let size = wanted_size(&seen.store);
     let inputs = inputs(context, seen, Shape { replicas, available_min: 0 }, &size);
-    let inputs = Inputs { template_size: seen.replica_template_size.as_ref(), ..inputs };
+    let inputs = Inputs { claim_template: seen.replica_claim_template.as_ref(), ..inputs };
     let objects = ReplicaObjects::build(inputs, wanted)?;
     let exists = view.set.as_ref().is_some_and(|set| set.replicas == replicas);
     if exists && context.applied_replicas.fresh(&uid(seen), &objects) {
@@ -133,7 +133,7 @@ fn inputs<'a>(
         store: &seen.store,
         shape,
         pods: &context.pods,
-        template_size: seen.template_size.as_ref(),
+        claim_template: seen.claim_template.as_ref(),
         volume_size,
         credentials: seen.credentials.as_deref(),
         lacks_backup_claim: lacks_backup_claim(seen),
@@ -143,6 +143,7 @@ fn inputs<'a>(
             .as_ref()
             .is_some_and(|it| it.missing.is_some()),
         lacks_security_files: seen.security.lacks_files(),
+        fallback_settings: seen.fallback_settings.as_deref(),
     }
 }
 

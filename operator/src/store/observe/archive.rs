@@ -7,7 +7,7 @@ use reckon_crds::EventStore;
 use super::Error;
 use crate::requests;
 use crate::store::plan::ArchiveView;
-use crate::store::resources::ARCHIVE_URL_VARIABLE;
+use crate::store::resources::{ARCHIVE_URL_VARIABLE, pod};
 
 /// `None` without `spec.archive`.
 pub(super) async fn observe(
@@ -33,7 +33,7 @@ pub(super) async fn observe(
 }
 
 fn has_url(pod: &Pod, url: &str) -> bool {
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let containers = pod::node(pod.spec.as_ref()).into_iter();
     let mut variables = containers.flat_map(|container| container.env.iter().flatten());
     variables.any(|it| it.name == ARCHIVE_URL_VARIABLE && it.value.as_deref() == Some(url))
 }

@@ -5,18 +5,17 @@ use std::sync::Arc;
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
 use reckon_api::v1;
 use reckon_crds::EventStore;
 use reckon_crds::pods::{LABEL_COMPONENT, read_replica_labels};
 
-use super::views::{node_view, pod_view, set_view, template_size};
+use super::views::{claim_template, node_view, pod_view, set_view};
 use super::{Error, address, bounded, volumes};
 use crate::nodes::{Address, Credentials};
 use crate::store::context::Context;
 use crate::store::plan::ReplicasView;
-use crate::store::resources::Names;
+use crate::store::resources::{ClaimTemplate, Names};
 use crate::{ownership, requests};
 
 /// The observation of the read replicas.
@@ -26,7 +25,7 @@ pub(super) struct Seen {
     pub addresses: Vec<Address>,
     /// The answers of the nodes at `addresses`.
     pub answers: Vec<Option<v1::StatusResponse>>,
-    pub template_size: Option<Quantity>,
+    pub claim_template: Option<ClaimTemplate>,
 }
 
 /// Takes the pods of read replicas from those of all members.
@@ -63,9 +62,12 @@ pub(super) async fn observe(
     let view = ReplicasView {
         count,
         set: set.as_ref().map(set_view),
-        pods: pods.iter().filter_map(|pod| pod_view(&name, set.as_ref(), pod, node(pod))).collect(),
+        pods: pods
+            .iter()
+            .filter_map(|pod| pod_view(store, &name, set.as_ref(), pod, node(pod)))
+            .collect(),
         claims: claims.iter().filter_map(|claim| volumes::claim_view(&name, claim)).collect(),
         name,
     };
-    Ok(Seen { view, addresses, answers, template_size: set.as_ref().and_then(template_size) })
+    Ok(Seen { view, addresses, answers, claim_template: set.as_ref().and_then(claim_template) })
 }

@@ -7,6 +7,7 @@ use k8s_openapi::jiff::SignedDuration;
 use kube::ResourceExt;
 use reckon_api::v1;
 use reckon_crds::EventStore;
+use reckon_crds::pods::NODE_CONTAINER;
 
 use super::{is_ready, retention};
 use crate::ownership;
@@ -14,7 +15,9 @@ use crate::store::plan::{
     AutoGrow, BackupWanted, Desired, DiskView, FenceView, GrowthStep, LogId, ManagementMode,
     Member, Membership, NodeView, PodView, SetView, ordinal,
 };
-use crate::store::resources::{FINALIZER, LABEL_ROLE, bytes, revision};
+use crate::store::resources::{
+    ClaimTemplate, FINALIZER, LABEL_ROLE, LABEL_STORE_UID, bytes, had_store, pod, revision,
+};
 
 /// The membership, if it belongs to this store and its leader is known.
 pub(super) fn membership_of_store(
@@ -141,12 +144,17 @@ fn start_problem(pod: &Pod) -> Option<String> {
             message.map_or("", String::as_str).chars().take(START_PROBLEM_CHARS_MAX).collect();
         if message.is_empty() { reason.to_owned() } else { format!("{reason}: {message}") }
     };
-    let containers = status.container_statuses.iter().flatten();
-    let waiting = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref());
-    let reasons = waiting.filter_map(|waiting| Some((waiting.reason.as_deref()?, waiting)));
-    let mut start_problems = reasons.filter(|(reason, _)| START_PROBLEMS.contains(reason));
-    if let Some((reason, waiting)) = start_problems.next() {
-        return Some(describe(reason, waiting.message.as_ref()));
+    let containers =
+        status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
+    let problems = containers.filter_map(|container| {
+        let waiting = container.state.as_ref()?.waiting.as_ref()?;
+        let reason = waiting.reason.as_deref().filter(|reason| START_PROBLEMS.contains(reason))?;
+        Some((container.name.as_str(), describe(reason, waiting.message.as_ref())))
+    });
+    match problems.min_by_key(|(name, _)| *name != NODE_CONTAINER) {
+        Some((NODE_CONTAINER, problem)) => return Some(problem),
+        Some((name, problem)) => return Some(format!("container {name}: {problem}")),
+        None => {}
     }
     let mut conditions = status.conditions.iter().flatten();
     let unschedulable = conditions.find(|one| {
@@ -158,7 +166,8 @@ fn start_problem(pod: &Pod) -> Option<String> {
 }
 
 pub(super) fn pod_view(
-    store: &str,
+    store: &EventStore,
+    set_name: &str,
     set: Option<&StatefulSet>,
     pod: &Pod,
     node: Option<NodeView>,
@@ -167,14 +176,14 @@ pub(super) fn pod_view(
     let name = pod.name_any();
     Some(PodView {
         uid: pod.uid()?,
-        ordinal: ordinal(store, &name)?,
+        ordinal: ordinal(set_name, &name)?,
         ready,
         deleting: pod.metadata.deletion_timestamp.is_some(),
         created_at: pod.metadata.creation_timestamp.as_ref().map(|time| time.0),
-        image: pod.spec.as_ref().and_then(|spec| spec.containers.first()?.image.clone()),
+        image: pod::node_image(pod.spec.as_ref()),
         orphan: pod.owner_references().is_empty(),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
-        revision: revision::of_pod(pod, set),
+        revision: revision::of_pod(pod, set, store.spec.restore_from.as_ref()),
         role_label: pod.labels().get(LABEL_ROLE).cloned(),
         start_problem: start_problem(pod),
         node,
@@ -188,19 +197,15 @@ pub(super) fn set_view(set: &StatefulSet) -> SetView {
         update_revision: revision::newest(set),
         deleting: set.metadata.deletion_timestamp.is_some(),
         uid: set.uid().unwrap_or_default(),
-        claim_bytes: template_size(set).as_ref().and_then(bytes).unwrap_or(0),
-        image: image(set),
+        claim_bytes: claim_template(set).and_then(|claim| bytes(&claim.size)).unwrap_or(0),
+        image: set.spec.as_ref().and_then(|spec| pod::node_image(spec.template.spec.as_ref())),
     }
 }
 
-fn image(set: &StatefulSet) -> Option<String> {
-    let pod = set.spec.as_ref()?.template.spec.as_ref()?;
-    pod.containers.first()?.image.clone()
-}
-
-pub(super) fn template_size(set: &StatefulSet) -> Option<Quantity> {
+pub(super) fn claim_template(set: &StatefulSet) -> Option<ClaimTemplate> {
     let claim = set.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?;
-    claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage").cloned()
+    let size = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.clone();
+    Some(ClaimTemplate { size, store_uid: claim.labels().get(LABEL_STORE_UID).cloned() })
 }
 
 /// The objects in `spec.backup` that pods cannot use, by name.
@@ -215,6 +220,7 @@ pub(super) fn desired(store: &EventStore, node_image: &str, missing: MissingForB
     Desired {
         name: store.name_any(),
         uid: store.uid().unwrap_or_default(),
+        had_store: had_store(&store.metadata),
         replicas: store.spec.replicas,
         mode: match (store.spec.paused, store.spec.hibernate) {
             (true, _) => ManagementMode::Paused,

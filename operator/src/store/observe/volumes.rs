@@ -17,10 +17,13 @@ use reckon_crds::EventStore;
 
 use super::bounded;
 use crate::store::plan::{ClaimClass, ClaimView, PendingClaim, PodView, Resize};
-use crate::store::resources::{LABEL_STORE_UID, Names, bytes, wanted_size};
+use crate::store::resources::{LABEL_STORE_UID, Names, bytes, had_store, wanted_size};
 
-/// The label and the field that pin volumes to single machines. Other labels are ignored: a zone, for example, may get
-/// new machines later.
+/// The names, without a prefix, of the labels by which drivers pin volumes to single machines, such as
+/// `topology.topolvm.io/node`. A zone, in contrast, may get new machines later.
+const MACHINE_LABELS: [&str; 4] = ["hostname", "node", "nodeid", "nodename"];
+/// The annotation of a claim with the machine for which its volume was created.
+const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 const HOSTNAME: &str = "kubernetes.io/hostname";
 const NODE_NAME: &str = "metadata.name";
 
@@ -74,6 +77,7 @@ pub(super) fn claim_view(store: &str, claim: &PersistentVolumeClaim) -> Option<C
         ordinal,
         deleting: claim.metadata.deletion_timestamp.is_some(),
         made_for: claim.labels().get(LABEL_STORE_UID).cloned(),
+        had_store: had_store(&claim.metadata),
         requested_bytes: requested.and_then(bytes).unwrap_or(0),
         capacity_bytes: capacity.and_then(bytes).unwrap_or(0),
         resize: resize_state(claim),
@@ -182,10 +186,12 @@ async fn is_lost(client: &Client, claim: &PersistentVolumeClaim) -> bool {
     };
     let required = volume.spec.and_then(|spec| spec.node_affinity?.required);
     let terms = required.map(|required| required.node_selector_terms).unwrap_or_default();
-    let selectors: Option<Vec<ListParams>> = terms.iter().map(machine_selector).collect();
+    let selected = claim.annotations().get(SELECTED_NODE).map(String::as_str);
+    let selectors: Option<Vec<_>> =
+        terms.iter().map(|term| machine_selectors(term, selected)).collect();
     let Some(selectors) = selectors.filter(|selectors| !selectors.is_empty()) else { return false };
     let machines: Api<Node> = Api::all(client.clone());
-    for selector in selectors {
+    for selector in selectors.concat() {
         match bounded(machines.list_metadata(&selector)).await {
             Ok(found) if found.items.is_empty() => {}
             Ok(_) => return false,
@@ -198,17 +204,32 @@ async fn is_lost(client: &Client, claim: &PersistentVolumeClaim) -> bool {
     true
 }
 
-/// The selector of the machines that a term pins a volume to; `None` if the term does not pin it to single machines.
-fn machine_selector(term: &NodeSelectorTerm) -> Option<ListParams> {
+/// The selectors of the machines that a term pins a volume to; `None` if the term does not pin it to single machines. Any
+/// label pins it whose value is the name of the `selected` machine.
+fn machine_selectors(term: &NodeSelectorTerm, selected: Option<&str>) -> Option<Vec<ListParams>> {
+    let named = |name: &str| ListParams::default().fields(&format!("{NODE_NAME}={name}"));
     let fields = term.match_fields.iter().flatten();
     let mut by_name = fields.filter(|one| one.key == NODE_NAME && one.operator == "In");
     if let Some([name]) = by_name.next().and_then(|one| one.values.as_deref()) {
-        return Some(ListParams::default().fields(&format!("{NODE_NAME}={name}")));
+        return Some(vec![named(name)]);
     }
-    let labels = term.match_expressions.iter().flatten();
-    let mut by_host = labels.filter(|one| one.key == HOSTNAME && one.operator == "In");
-    let hosts = by_host.next()?.values.as_deref().filter(|hosts| !hosts.is_empty())?;
-    Some(ListParams::default().labels(&format!("{HOSTNAME} in ({})", hosts.join(","))))
+    let labels = term.match_expressions.iter().flatten().filter(|one| one.operator == "In");
+    let (key, values) = labels.filter_map(|one| Some((&one.key, one.values.as_deref()?))).find(
+        |(key, values)| match values {
+            [] => false,
+            [value] if value == "true" => false,
+            [value] if Some(value.as_str()) == selected => true,
+            _ => key.rsplit('/').next().is_some_and(|name| MACHINE_LABELS.contains(&name)),
+        },
+    )?;
+    let mut selectors =
+        vec![ListParams::default().labels(&format!("{key} in ({})", values.join(",")))];
+    if key != HOSTNAME {
+        // A machine lacks the label of a driver until the driver has registered there.
+        let machines: BTreeSet<_> = values.iter().map(String::as_str).chain(selected).collect();
+        selectors.extend(machines.into_iter().map(named));
+    }
+    Some(selectors)
 }
 
 /// The object that was read; `None` if it does not exist or may not be read.
@@ -270,30 +291,31 @@ mod tests {
         );
     }
 
-    /// Checks the label selector or field selector for the machines of a term.
+    /// Checks the selectors for the machines of a term, of a volume that was created for `m1`.
     #[track_caller]
-    fn check_pin(term: Value, labels: Option<&str>, fields: Option<&str>) {
-        let found = machine_selector(&serde_json::from_value(term).expect("a term"));
-        let selectors = found.map(|list| (list.label_selector, list.field_selector));
-        let expect = (labels.map(str::to_owned), fields.map(str::to_owned));
-        assert_eq!(
-            selectors,
-            Some(expect).filter(|(labels, fields)| labels.is_some() || fields.is_some())
-        );
+    fn check_pin(term: Value, expect: &[&str]) {
+        let found = machine_selectors(&serde_json::from_value(term).expect("a term"), Some("m1"));
+        let found =
+            found.into_iter().flatten().filter_map(|it| it.label_selector.or(it.field_selector));
+        assert_eq!(found.collect::<Vec<_>>(), expect);
     }
 
     #[test]
     fn only_volumes_on_single_machines_can_be_lost() {
         let label = |key: &str, values: Value| json!({ "matchExpressions": [{ "key": key, "operator": "In", "values": values }] });
+        let m1 = "metadata.name=m1";
+        check_pin(label(HOSTNAME, json!(["m1", "m2"])), &["kubernetes.io/hostname in (m1,m2)"]);
         check_pin(
-            label(HOSTNAME, json!(["m1", "m2"])),
-            Some("kubernetes.io/hostname in (m1,m2)"),
-            None,
+            label("openebs.io/nodeid", json!(["7"])),
+            &["openebs.io/nodeid in (7)", "metadata.name=7", m1],
         );
-        check_pin(label("topology.kubernetes.io/zone", json!(["z1"])), None, None);
+        check_pin(label("example.com/server", json!(["m1"])), &["example.com/server in (m1)", m1]);
+        check_pin(label("topology.kubernetes.io/zone", json!(["z1"])), &[]);
+        check_pin(label("openebs.io/csi-node", json!(["mayastor"])), &[]);
+        check_pin(label("example.com/node", json!(["true"])), &[]);
         let field = json!({ "key": NODE_NAME, "operator": "In", "values": ["m1"] });
-        check_pin(json!({ "matchFields": [field] }), None, Some("metadata.name=m1"));
+        check_pin(json!({ "matchFields": [field] }), &[m1]);
         let not = json!({ "key": HOSTNAME, "operator": "NotIn", "values": ["m1"] });
-        check_pin(json!({ "matchExpressions": [not] }), None, None);
+        check_pin(json!({ "matchExpressions": [not] }), &[]);
     }
 }

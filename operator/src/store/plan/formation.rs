@@ -206,6 +206,7 @@ fn choose_first_volume(observed: &Observed) -> (Option<Action>, Verdict) {
         })
     });
     match candidate {
+        Some(_) if expects_data(observed) => (None, lost_volumes_verdict()),
         Some(_) if let Some(verdict) = unplaced_pods_verdict(observed) => (None, verdict),
         Some(intent) => {
             let verdict = first_member_verdict(&intent);
@@ -213,6 +214,20 @@ fn choose_first_volume(observed: &Observed) -> (Option<Action>, Verdict) {
         }
         None => (None, waiting_verdict("Waiting for the first node to answer.")),
     }
+}
+
+/// Whether empty volumes mean a loss, as after a restore of only the Kubernetes objects. `restoreFrom` repairs it only in
+/// a new resource: in an old one it names the state from which the lost store began.
+fn expects_data(observed: &Observed) -> bool {
+    let has_used_claim = observed.claims.iter().any(|claim| claim.had_store && !claim.deleting);
+    observed.desired.had_store || (has_used_claim && observed.desired.restore_from.is_none())
+}
+
+pub(super) fn lost_volumes_verdict() -> Verdict {
+    let message = "All volumes are empty, but the store existed before. Restore its volumes. Or delete \
+                   this EventStore and its claims, and create a new one from your manifest: with \
+                   spec.restoreFrom to use a backup.";
+    Verdict::stalled(reason::VOLUMES_LOST, message).with_quorum(false)
 }
 
 /// Adopts the volumes of an earlier store when all of them, or a majority of its voters, report the same cluster id.

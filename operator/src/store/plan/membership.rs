@@ -125,11 +125,7 @@ fn plan_without_leader(observed: &Observed) -> Plan {
     let emptied = !observed.pods.is_empty()
         && observed.pods.iter().all(|pod| pod.node.as_ref().is_some_and(|node| node.node_id == 0));
     let verdict = if emptied {
-        Verdict::stalled(
-            reason::VOLUMES_LOST,
-            "All volumes are empty, but the store existed before. Restore its volumes, or delete \
-             this EventStore and create a new one.",
-        )
+        super::formation::lost_volumes_verdict()
     } else {
         Verdict::working(
             reason::NO_QUORUM,

@@ -82,6 +82,8 @@ pub struct Desired {
     pub name: String,
     /// The UID of the `EventStore`, which becomes the cluster id of a new store.
     pub uid: String,
+    /// The resource has belonged to a formed store, even if its status does not say so.
+    pub had_store: bool,
     /// The specified number of voters.
     pub replicas: i32,
     /// How far the operator manages the store.
@@ -261,6 +263,8 @@ pub struct ClaimView {
     pub deleting: bool,
     /// The UID of the `EventStore` that the claim was created for.
     pub made_for: Option<String>,
+    /// The claim has belonged to a formed store.
+    pub had_store: bool,
     /// The requested size, in bytes.
     pub requested_bytes: u128,
     /// The size of its volume, in bytes; 0 before the volume exists.

@@ -75,7 +75,11 @@ pub fn is_applied(observed: &Observed) -> bool {
 
 /// Whether a pod must get another image because the operator has a new default image.
 pub fn follows_operator(observed: &Observed) -> bool {
-    let other = |image: &String| !is_same_image(image, &observed.desired.image);
+    let other = |image: &String| {
+        // An admission webhook may add the digest of a tag.
+        let tagged = image.split_once('@').map_or(image.as_str(), |(tagged, _)| tagged);
+        ![image, tagged].iter().any(|it| is_same_image(it, &observed.desired.image))
+    };
     let mut images = observed.pods.iter().filter_map(|pod| pod.image.as_ref());
     observed.desired.image_of_operator && images.any(other)
 }

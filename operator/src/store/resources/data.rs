@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{
 use reckon_crds::{ARCHIVES_FOLDER, ArchiveSpec};
 
 use super::Inputs;
+use super::pod::node_mut;
 use super::stateful_set::{image, pending_restore};
 use crate::store::plan::{FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_KURRENTDB, image_lacks_level};
 
@@ -20,7 +21,9 @@ const KURRENTDB_VARIABLE: &str = "RECKON_PROTOCOLS_KURRENTDB";
 /// Nodes use this folder if it exists, without a setting.
 const MASTER_KEYS_FOLDER: &str = "/var/run/reckon/master-keys";
 
-/// Adds the parts to a pod whose first container is the node.
+pub(super) const MASTER_KEYS_VOLUME: &str = "master-keys";
+
+/// Adds the parts to a pod.
 pub(super) fn complete_pod(inputs: Inputs<'_>, mut pod: PodSpec) -> PodSpec {
     let spec = &inputs.store.spec;
     if let Some(archive) = &spec.archive
@@ -31,7 +34,7 @@ pub(super) fn complete_pod(inputs: Inputs<'_>, mut pod: PodSpec) -> PodSpec {
     }
     if spec.serves_kurrentdb() && !image_lacks_level(image(inputs), FEATURE_LEVEL_OF_KURRENTDB) {
         let (name, value) = (KURRENTDB_VARIABLE.to_owned(), Some("true".to_owned()));
-        pod.containers[0].env.get_or_insert_default().push(EnvVar {
+        node_mut(&mut pod).env.get_or_insert_default().push(EnvVar {
             name,
             value,
             value_from: None,
@@ -44,14 +47,14 @@ pub(super) fn complete_pod(inputs: Inputs<'_>, mut pod: PodSpec) -> PodSpec {
             optional: Some(pending_restore(inputs.store).is_none()),
             ..SecretVolumeSource::default()
         });
-        let volume = Volume { name: "master-keys".to_owned(), secret, ..Volume::default() };
+        let volume = Volume { name: MASTER_KEYS_VOLUME.to_owned(), secret, ..Volume::default() };
         mount(&mut pod, volume, MASTER_KEYS_FOLDER);
     }
     pod
 }
 
 fn add_archive(pod: &mut PodSpec, archive: &ArchiveSpec) {
-    let node = &mut pod.containers[0];
+    let node = node_mut(pod);
     node.env.get_or_insert_default().push(EnvVar {
         name: ARCHIVE_URL_VARIABLE.to_owned(),
         value: Some(archive.url.clone()),
@@ -74,8 +77,8 @@ fn add_archive(pod: &mut PodSpec, archive: &ArchiveSpec) {
     }
 }
 
-fn mount(pod: &mut PodSpec, volume: Volume, folder: &str) {
-    pod.containers[0].volume_mounts.get_or_insert_default().push(VolumeMount {
+pub(super) fn mount(pod: &mut PodSpec, volume: Volume, folder: &str) {
+    node_mut(pod).volume_mounts.get_or_insert_default().push(VolumeMount {
         name: volume.name.clone(),
         mount_path: folder.to_owned(),
         read_only: volume.secret.is_some().then_some(true),
@@ -91,6 +94,7 @@ fn mount(pod: &mut PodSpec, volume: Volume, folder: &str) {
 mod tests {
     use serde_json::{Value, json};
 
+    use super::super::stateful_set::depends_on_restore;
     use super::super::tests::{set, store};
     use super::*;
 
@@ -116,10 +120,7 @@ mod tests {
         })));
         let node = &pod["containers"][0];
         assert_eq!(pod.to_string().matches("claimName").count(), 1);
-        assert_eq!(
-            *last(&node["volumeMounts"]),
-            json!({ "name": "backups", "mountPath": "/archives" })
-        );
+        assert_eq!(node["volumeMounts"][4], json!({ "name": "backups", "mountPath": "/archives" }));
         assert_eq!(last(&node["envFrom"])["secretRef"]["name"], "b");
     }
 
@@ -129,7 +130,10 @@ mod tests {
             let spec = json!({ "encryption": { "masterKeySecret": "keys" }, "restoreFrom": from });
             let (_, pod) = set(&store(spec));
             let expected = json!({ "secretName": "keys", "optional": optional });
-            assert_eq!(last(&pod["volumes"])["secret"], expected);
+            assert_eq!(pod["volumes"][2]["secret"], expected);
+            let (pod, from) = (serde_json::from_value(pod).unwrap(), json!({ "url": "s3://old" }));
+            let from = serde_json::from_value(from).unwrap();
+            assert_eq!(depends_on_restore(Some(&pod), &from), !optional);
         }
     }
 

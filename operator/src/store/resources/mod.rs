@@ -15,6 +15,7 @@ mod services;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
+pub mod voter_settings;
 
 use std::collections::BTreeMap;
 
@@ -50,6 +51,13 @@ pub const ANNOTATION_CONFIGURATION: &str = "reckon.dev/configuration";
 /// The annotation of a pod with the value of `spec.restart`.
 pub const ANNOTATION_RESTART: &str = "reckon.dev/restart";
 
+/// The annotation of an `EventStore` and its claims with the cluster id. Unlike the status, it survives a restore of
+/// Kubernetes objects.
+pub const ANNOTATION_CLUSTER_ID: &str = "reckon.dev/cluster-id";
+
+/// Without this annotation, `kubectl logs` and `kubectl exec` use the first container.
+const ANNOTATION_DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+
 /// The name of the volume claim template.
 pub const CLAIM_TEMPLATE: &str = "data";
 
@@ -84,8 +92,8 @@ pub struct Inputs<'a> {
     pub shape: Shape,
     /// The operator's settings for all pods.
     pub pods: &'a PodDefaults,
-    /// The size in the claim template of the existing `StatefulSet`. Claim templates cannot change, but claims can.
-    pub template_size: Option<&'a Quantity>,
+    /// The claim template of the existing `StatefulSet`. Claim templates cannot change, but claims can.
+    pub claim_template: Option<&'a ClaimTemplate>,
     /// The target size of each volume.
     pub volume_size: &'a Quantity,
     /// The UID of the Secret with the backup credentials; absent if there never was one.
@@ -96,6 +104,23 @@ pub struct Inputs<'a> {
     pub lacks_archive_objects: bool,
     /// The store is plain and cannot get its security files, so pods must start without them.
     pub lacks_security_files: bool,
+    /// The configuration file for new voters, while a node fails with the specified one.
+    pub fallback_settings: Option<&'a str>,
+}
+
+/// The values in the claim template of an existing `StatefulSet`.
+#[derive(Debug, Clone)]
+pub struct ClaimTemplate {
+    pub size: Quantity,
+    /// That of an earlier `EventStore`, if the `StatefulSet` was adopted.
+    pub store_uid: Option<String>,
+}
+
+/// Whether an `EventStore` or a claim has belonged to a formed store. Velero's label stands in for the annotation in
+/// backups from the time of an older operator.
+pub fn had_store(object: &ObjectMeta) -> bool {
+    object.annotations.as_ref().is_some_and(|it| it.contains_key(ANNOTATION_CLUSTER_ID))
+        || object.labels.as_ref().is_some_and(|it| it.contains_key("velero.io/restore-name"))
 }
 
 /// The target size of each volume: the specified size, or the size after automatic growth if that is larger.
@@ -113,6 +138,15 @@ impl Objects {
     pub fn build(inputs: Inputs<'_>) -> Result<Self, Error> {
         let store = inputs.store;
         let yaml = node_yaml(store)?;
+        let own = selector_labels(&store.name_any());
+        let mut set = stateful_set::stateful_set(inputs, &digest(yaml.as_bytes()), &own);
+        let template = &mut set.spec.get_or_insert_default().template;
+        voter_settings::embed(template, &yaml, inputs.fallback_settings);
+        let annotations =
+            template.metadata.get_or_insert_default().annotations.get_or_insert_default();
+        annotations
+            .entry(ANNOTATION_DEFAULT_CONTAINER.to_owned())
+            .or_insert_with(|| pods::NODE_CONTAINER.to_owned());
         Ok(Self {
             service_account: configuration::service_account(store),
             peers: services::peers(store),
@@ -120,11 +154,7 @@ impl Objects {
             leader: services::leader(store),
             budget: services::budget(store, inputs.shape.available_min),
             network_policy: network_policy::network_policy(store),
-            set: stateful_set::stateful_set(
-                inputs,
-                &digest(yaml.as_bytes()),
-                &selector_labels(&store.name_any()),
-            ),
+            set,
             configuration: configuration::config_map(store, yaml),
         })
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::networking::v1::{
-    NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
+    IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -13,6 +13,14 @@ use reckon_crds::EventStore;
 
 use super::{Names, PORT_CLIENT, PORT_HTTP, PORT_PEER, metadata, selector};
 use crate::subscription::sink;
+
+/// The ports on which Istio's ambient mode and Linkerd receive the connections of meshed pods, whatever their target
+/// port is. Without a mesh, no program listens there.
+const TUNNEL_PORTS: [i32; 2] = [15_008, 4_143];
+
+/// The source addresses of the kubelet's probes in Istio's ambient mode.
+const AMBIENT_PROBES: [&str; 2] =
+    ["169.254.7.127/32", "fd16:9254:7127:1337:ffff:ffff:ffff:ffff/128"];
 
 /// The network policy, if the specification asks for one. It always allows the connections that the store needs:
 /// between peers, and from the operator and the sinks to the client port.
@@ -34,11 +42,16 @@ pub fn network_policy(store: &EventStore) -> Option<NetworkPolicy> {
         None => vec![pods(LabelSelector::default()), operators],
         Some(clients) => clients.iter().cloned().chain([nodes.clone(), operators, sinks]).collect(),
     };
-    let ingress = vec![
+    let mut ingress = vec![
         rule(PORT_PEER, Some(vec![nodes])),
-        rule(PORT_CLIENT, Some(clients)),
+        rule(PORT_CLIENT, Some(clients.clone())),
         rule(PORT_HTTP, access.metrics.clone()),
     ];
+    // A tunnel leads to all ports, so it stays closed to pods that may only read metrics.
+    ingress.extend(TUNNEL_PORTS.map(|port| rule(port, Some(clients.clone()))));
+    if access.metrics.is_some() {
+        ingress.push(rule(PORT_HTTP, Some(AMBIENT_PROBES.map(addresses).into())));
+    }
     Some(NetworkPolicy {
         metadata: metadata(store, Names::network_policy(&name)),
         spec: Some(NetworkPolicySpec {
@@ -60,6 +73,11 @@ fn rule(port: i32, from: Option<Vec<NetworkPolicyPeer>>) -> NetworkPolicyIngress
     let no_pod = || vec![pods(labelled([("reckon.dev/no-pod", "")]))];
     let from = from.map(|peers| if peers.is_empty() { no_pod() } else { peers });
     NetworkPolicyIngressRule { from, ports: Some(vec![port]) }
+}
+
+fn addresses(cidr: &str) -> NetworkPolicyPeer {
+    let ip_block = Some(IPBlock { cidr: cidr.to_owned(), except: None });
+    NetworkPolicyPeer { ip_block, ..NetworkPolicyPeer::default() }
 }
 
 fn pods(selector: LabelSelector) -> NetworkPolicyPeer {

@@ -2,11 +2,12 @@
 //! level of the pod security standards.
 
 use k8s_openapi::api::core::v1::{
-    Capabilities, ConfigMapVolumeSource, EnvVar, HTTPGetAction, KeyToPath, LocalObjectReference,
-    PodSecurityContext, Probe, ResourceRequirements, SeccompProfile, SecretVolumeSource,
-    SecurityContext, Volume, VolumeMount,
+    Capabilities, ConfigMapVolumeSource, Container, EnvVar, HTTPGetAction, KeyToPath,
+    LocalObjectReference, PodSecurityContext, PodSpec, Probe, ResourceRequirements, SeccompProfile,
+    SecretVolumeSource, SecurityContext, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use reckon_crds::pods::NODE_CONTAINER;
 use reckon_crds::{ImagePullSecret, Resources, TrustedCertificates};
 
 /// The user id in the images.
@@ -33,6 +34,21 @@ impl PodDefaults {
     pub fn of_image(node_image: impl Into<String>) -> Self {
         Self { node_image: node_image.into(), user: Some(USER_DEFAULT) }
     }
+}
+
+/// The container of the node. A service mesh may put its proxy before it.
+pub fn node(pod: Option<&PodSpec>) -> Option<&Container> {
+    pod?.containers.iter().find(|container| container.name == NODE_CONTAINER)
+}
+
+pub fn node_image(pod: Option<&PodSpec>) -> Option<String> {
+    node(pod)?.image.clone()
+}
+
+/// The container of the node, in a pod that the operator has built.
+pub(super) fn node_mut(pod: &mut PodSpec) -> &mut Container {
+    let mut all = pod.containers.iter_mut();
+    all.find(|container| container.name == NODE_CONTAINER).expect("each built pod has a node")
 }
 
 pub fn security(user: Option<i64>) -> PodSecurityContext {

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{EnvVar, Service};
 use kube::ResourceExt;
 use reckon_crds::{ReadReplicas, pods};
 
-use super::{Error, Inputs, Names, digest, node_yaml, services, stateful_set};
+use super::{Error, Inputs, Names, digest, node_yaml, pod, services, stateful_set};
 
 /// The objects of the read replicas.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,7 +19,7 @@ pub struct ReplicaObjects {
 }
 
 impl ReplicaObjects {
-    /// `inputs` has the number of pods, and the claim size of their `StatefulSet`.
+    /// `inputs` has the number of pods, and the claim template of their `StatefulSet`.
     pub fn build(inputs: Inputs<'_>, wanted: &ReadReplicas) -> Result<Self, Error> {
         let mut store = inputs.store.clone();
         store.spec.resources = wanted.resources.clone().unwrap_or(store.spec.resources);
@@ -53,7 +53,7 @@ impl ReplicaObjects {
                 Some(Duration::from(wanted.max_lag).as_millis().to_string()),
             ),
         ];
-        let node = &mut spec.template.spec.get_or_insert_default().containers[0];
+        let node = pod::node_mut(spec.template.spec.get_or_insert_default());
         node.env.get_or_insert_default().extend(settings.into_iter().filter_map(
             |(name, value)| {
                 Some(EnvVar { name: name.to_owned(), value: Some(value?), value_from: None })

@@ -6,8 +6,12 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use kube::ResourceExt;
+use reckon_crds::RestoreFrom;
 use serde_json::json;
 
+use super::pod::node_image;
+use super::stateful_set::depends_on_restore;
+use super::voter_settings::ANNOTATION_LACKS_SETTINGS;
 use super::{ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, Inputs, digest, monitoring};
 
 /// The annotation of a pod with a digest of the specification's fields that affect pods.
@@ -27,6 +31,9 @@ const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// The label that a `StatefulSet` puts on its pods.
 const LABEL_REVISION: &str = "controller-revision-hash";
+
+/// The init container with which Velero delays a pod while it writes the files of its volumes.
+const VELERO_CONTAINER: &str = "restore-wait";
 
 type Annotations = BTreeMap<String, String>;
 
@@ -89,21 +96,36 @@ pub fn newest(set: &StatefulSet) -> Option<String> {
 /// annotations that existed then are unchanged.
 ///
 /// A pod without the claim for its backups is outdated when new pods have this claim. A pod with the claim stays current
-/// when the claim is deleted: its replacement would gain nothing. The same applies to the objects for archives.
-pub fn of_pod(pod: &Pod, set: Option<&StatefulSet>) -> Option<String> {
-    let template = set.and_then(|set| Some((set, template_annotations(set)?)));
+/// when the claim is deleted: its replacement would gain nothing. The same applies to the objects for archives, and to settings.
+pub fn of_pod(
+    pod: &Pod,
+    set: Option<&StatefulSet>,
+    restore: Option<&RestoreFrom>,
+) -> Option<String> {
+    if awaits_files(pod) {
+        // Its replacement would start on an incomplete volume.
+        return set.and_then(newest);
+    }
+    let new_pod = set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+    if restore.is_some_and(|from| {
+        depends_on_restore(pod.spec.as_ref(), from) && !depends_on_restore(new_pod, from)
+    }) {
+        return Some("of the restore".to_owned());
+    }
+    let template = set.and_then(template_annotations);
     if let Some(revision) = pod_revision(pod.annotations()) {
         let is_outdated =
-            [ANNOTATION_LACKS_CLAIM, ANNOTATION_LACKS_ARCHIVE].into_iter().any(|lack| {
-                let new_pods_lack_it = template.is_some_and(|(_, it)| it.contains_key(lack));
-                pod.annotations().contains_key(lack) && !new_pods_lack_it
-            });
-        return Some(if is_outdated { format!("{revision} without claim") } else { revision });
+            [ANNOTATION_LACKS_CLAIM, ANNOTATION_LACKS_ARCHIVE, ANNOTATION_LACKS_SETTINGS]
+                .into_iter()
+                .any(|lack| {
+                    let new_pods_lack_it = template.is_some_and(|it| it.contains_key(lack));
+                    pod.annotations().contains_key(lack) && !new_pods_lack_it
+                });
+        return Some(if is_outdated { format!("{revision} incomplete") } else { revision });
     }
-    if let Some((set, annotations)) = template
+    if let Some(annotations) = template
         && let Some(revision) = pod_revision(annotations)
-        && first_image(pod.spec.as_ref())
-            == first_image(set.spec.as_ref().and_then(|it| it.template.spec.as_ref()))
+        && node_image(pod.spec.as_ref()) == node_image(new_pod)
         && [ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, ANNOTATION_RESTARTED_AT]
             .iter()
             .all(|name| pod.annotations().get(*name) == annotations.get(*name))
@@ -125,13 +147,19 @@ fn pod_revision(annotations: &Annotations) -> Option<String> {
     Some(others.fold(specification.clone(), |all, other| format!("{all} {other}")))
 }
 
-fn template_annotations(set: &StatefulSet) -> Option<&Annotations> {
+pub(super) fn template_annotations(set: &StatefulSet) -> Option<&Annotations> {
     let PodTemplateSpec { metadata, .. } = &set.spec.as_ref()?.template;
     metadata.as_ref()?.annotations.as_ref()
 }
 
-fn first_image(pod: Option<&k8s_openapi::api::core::v1::PodSpec>) -> Option<&str> {
-    pod?.containers.first()?.image.as_deref()
+/// Whether Velero has yet to complete the volumes of a pod.
+fn awaits_files(pod: &Pod) -> bool {
+    let mut containers = pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten());
+    let statuses = pod.status.iter().flat_map(|it| it.init_container_statuses.iter().flatten());
+    let mut exits = statuses
+        .filter(|it| it.name == VELERO_CONTAINER)
+        .filter_map(|it| it.state.as_ref()?.terminated.as_ref());
+    containers.any(|it| it.name == VELERO_CONTAINER) && !exits.any(|exit| exit.exit_code == 0)
 }
 
 #[cfg(test)]
@@ -158,7 +186,7 @@ mod tests {
     fn pod(annotations: &Value, image: &str) -> Pod {
         serde_json::from_value(json!({
             "metadata": { "annotations": annotations, "labels": { LABEL_REVISION: "hash-1" } },
-            "spec": { "containers": [{ "name": "node", "image": image }] },
+            "spec": { "containers": [{ "name": "proxy" }, { "name": "node", "image": image }] },
         }))
         .expect("a pod")
     }
@@ -192,7 +220,11 @@ mod tests {
             ((&new, "node:1"), (&lacks_archive, "node:1"), true),
         ] {
             let (pod, set) = (pod(pods.0, pods.1), set(sets.0, sets.1));
-            assert_eq!(of_pod(&pod, Some(&set)) == newest(&set), is_current, "{pods:?} {sets:?}");
+            assert_eq!(
+                of_pod(&pod, Some(&set), None) == newest(&set),
+                is_current,
+                "{pods:?} {sets:?}"
+            );
         }
     }
 }

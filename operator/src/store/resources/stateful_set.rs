@@ -21,9 +21,11 @@ use reckon_crds::{
 use reckon_security::files::DEFAULT_FOLDER;
 
 use super::configuration::NODE_YAML;
+use super::data::MASTER_KEYS_VOLUME;
 use super::{
     ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, CLAIM_TEMPLATE, Inputs, LABEL_STORE_UID, Names,
-    PORT_CLIENT, PORT_HTTP, PORT_PEER, labels, metadata, monitoring, pod, revision, selector,
+    PORT_CLIENT, PORT_HTTP, PORT_PEER, had_store, labels, metadata, monitoring, pod, revision,
+    selector,
 };
 
 /// How long a node may take to transfer leadership, finish its requests and close its files, in seconds.
@@ -36,6 +38,7 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 const ZONE: &str = "topology.kubernetes.io/zone";
 const CONFIGURATION_FOLDER: &str = "/etc/reckon";
 const DATA_FOLDER: &str = "/data";
+const RESTORE_VOLUME: &str = "restore";
 const SECURITY_VOLUME: &str = "security";
 
 type Labels = BTreeMap<String, String>;
@@ -75,9 +78,10 @@ pub fn stateful_set(inputs: Inputs<'_>, configuration_digest: &str, own: &Labels
 
 fn claim_template(inputs: Inputs<'_>) -> PersistentVolumeClaim {
     let store = inputs.store;
-    let size = inputs.template_size.unwrap_or(inputs.volume_size).clone();
+    let size = inputs.claim_template.map_or(inputs.volume_size, |it| &it.size).clone();
+    let uid = inputs.claim_template.and_then(|it| it.store_uid.clone()).or_else(|| store.uid());
     let mut claim_labels = labels(&store.name_any());
-    claim_labels.insert(LABEL_STORE_UID.to_owned(), store.uid().unwrap_or_default());
+    claim_labels.insert(LABEL_STORE_UID.to_owned(), uid.unwrap_or_default());
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(CLAIM_TEMPLATE.to_owned()),
@@ -202,7 +206,7 @@ fn repositories(inputs: Inputs<'_>) -> impl Iterator<Item = RepositoryVolume<'_>
         read_only: false,
     });
     let restore = restore.map(|claim| RepositoryVolume {
-        name: "restore",
+        name: RESTORE_VOLUME,
         claim,
         folder: RESTORE_FOLDER,
         read_only: true,
@@ -247,7 +251,22 @@ fn volume_mounts(inputs: Inputs<'_>) -> Vec<VolumeMount> {
 /// `spec.restoreFrom` until the store exists. Pods that start later need neither its claim nor its Secret.
 pub(super) fn pending_restore(store: &EventStore) -> Option<&RestoreFrom> {
     let has_begun = store.status.as_ref().is_some_and(|status| status.cluster_id.is_some());
-    store.spec.restore_from.as_ref().filter(|_| !has_begun)
+    store.spec.restore_from.as_ref().filter(|_| !has_begun && !had_store(&store.metadata))
+}
+
+/// Whether a pod cannot start without an object that only its restore requires.
+pub(super) fn depends_on_restore(pod: Option<&PodSpec>, from: &RestoreFrom) -> bool {
+    let sources = pod::node(pod).into_iter().flat_map(|node| node.env_from.iter().flatten());
+    let mut secrets = sources.filter_map(|source| source.secret_ref.as_ref());
+    let mut volumes = pod.into_iter().flat_map(|pod| pod.volumes.iter().flatten());
+    secrets.any(|it| it.optional == Some(false) && from.credentials.as_ref() == Some(&it.name))
+        || volumes.any(|volume| match volume.name.as_str() {
+            RESTORE_VOLUME => from.volume.is_some(),
+            MASTER_KEYS_VOLUME => {
+                volume.secret.as_ref().is_some_and(|it| it.optional == Some(false))
+            }
+            _ => false,
+        })
 }
 
 /// The Secrets with the credentials of backups and of OTLP, as environment variables. The operator does not read them. The
@@ -279,11 +298,7 @@ fn container(inputs: Inputs<'_>) -> Container {
         image: Some(image(inputs).to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec!["/reckon-node".to_owned()]),
-        args: Some(vec![
-            "run".to_owned(),
-            "--config".to_owned(),
-            format!("{CONFIGURATION_FOLDER}/{NODE_YAML}"),
-        ]),
+        args: Some(arguments(CONFIGURATION_FOLDER)),
         env: Some(environment(store)),
         env_from: Some(variables_from_secrets(store)).filter(|list| !list.is_empty()),
         ports: Some(
@@ -305,6 +320,11 @@ fn container(inputs: Inputs<'_>) -> Container {
         readiness_probe: Some(pod::probe("/readyz", 2, 2)),
         ..Container::default()
     }
+}
+
+/// The arguments of a node whose configuration file is in this folder.
+pub(super) fn arguments(folder: &str) -> Vec<String> {
+    vec!["run".to_owned(), "--config".to_owned(), format!("{folder}/{NODE_YAML}")]
 }
 
 fn environment(store: &EventStore) -> Vec<EnvVar> {

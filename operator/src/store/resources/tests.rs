@@ -25,12 +25,13 @@ fn build(store: &EventStore) -> Objects {
         store,
         shape: Shape { replicas: 3, available_min: 2 },
         pods: &PodDefaults::of_image("reckon.dev/node:test"),
-        template_size: None,
+        claim_template: None,
         volume_size: &wanted_size(store),
         credentials: None,
         lacks_backup_claim: false,
         lacks_archive_objects: false,
         lacks_security_files: false,
+        fallback_settings: None,
     })
     .expect("objects of a valid store")
 }
@@ -60,17 +61,18 @@ fn pods_start_together_and_restart_by_the_operator() {
 #[test]
 fn existing_claim_template_is_not_changed() {
     let store = store(json!({ "storage": { "size": "5Gi" } }));
-    let before = Quantity("1Gi".to_owned());
+    let before = ClaimTemplate { size: Quantity("1Gi".to_owned()), store_uid: None };
     let objects = Objects::build(Inputs {
         store: &store,
         shape: Shape { replicas: 3, available_min: 2 },
         pods: &PodDefaults::of_image("reckon.dev/node:test"),
-        template_size: Some(&before),
+        claim_template: Some(&before),
         volume_size: &wanted_size(&store),
         credentials: None,
         lacks_backup_claim: false,
         lacks_archive_objects: false,
         lacks_security_files: false,
+        fallback_settings: None,
     })
     .unwrap();
     let set = serde_json::to_value(objects.set).unwrap();
@@ -123,7 +125,7 @@ fn container_has_the_settings_of_the_node() {
     assert_eq!(container["name"], "node");
     assert_eq!(container["image"], "reckon.dev/node:test");
     assert_eq!(container["command"], json!(["/reckon-node"]));
-    assert_eq!(container["args"], json!(["run", "--config", "/etc/reckon/node.yaml"]));
+    assert_eq!(container["args"], json!(["run", "--config", "/var/run/reckon/settings/node.yaml"]));
     let environment: BTreeMap<&str, &Value> = container["env"]
         .as_array()
         .unwrap()
@@ -381,9 +383,13 @@ fn pods_of_a_restored_store_need_no_backup() {
     store.status = serde_json::from_value(json!({ "clusterID": "store-uid" })).unwrap();
     let (after, pod) = set(&store);
     assert_eq!(pod["containers"][0]["envFrom"], Value::Null);
-    assert_eq!(pod["volumes"].as_array().unwrap().len(), 2, "only configuration and security");
+    assert_eq!(
+        pod["volumes"].as_array().unwrap().len(),
+        3,
+        "only configuration, security and settings"
+    );
     let annotations = |set: &Value| set["spec"]["template"]["metadata"]["annotations"].clone();
-    assert_eq!(annotations(&before), annotations(&after), "this must not replace pods");
+    assert_eq!(annotations(&before), annotations(&after), "later pods have the same revision");
 }
 
 #[test]
@@ -429,12 +435,13 @@ fn cluster_can_assign_the_user() {
             store: &store,
             shape: Shape { replicas: 3, available_min: 2 },
             pods: &pods,
-            template_size: None,
+            claim_template: None,
             volume_size: &wanted_size(&store),
             credentials: None,
             lacks_backup_claim: false,
             lacks_archive_objects: false,
             lacks_security_files: false,
+            fallback_settings: None,
         });
         let set = serde_json::to_value(objects.unwrap().set).unwrap();
         let context = set["spec"]["template"]["spec"]["securityContext"].clone();

@@ -253,3 +253,21 @@ async fn missing_backup_stalls_the_restored_store() {
     assert_eq!(cluster.store().unwrap()["status"]["clusterID"], Value::Null);
     cluster.expect_events(&["RestoreFailed"]);
 }
+
+#[tokio::test]
+async fn ready_pods_need_nothing_of_their_restore() {
+    for (from, replicas, replaced) in [
+        (json!({ "url": "s3://old", "credentials": "finished" }), 3, 3),
+        (json!({ "url": "file:///restore/old", "volume": "finished" }), 1, 1),
+        (json!({ "url": "s3://old" }), 3, 0),
+    ] {
+        let spec =
+            json!({ "replicas": replicas, "storage": { "size": "1Gi" }, "restoreFrom": from });
+        let cluster = Cluster::with(spec).await;
+        cluster.reconcile_until("the pods exist", |it| it.server.get(SET).is_some()).await;
+        let first = cluster.pod_uids();
+        cluster.reconcile_until("the store is ready", Cluster::ready).await;
+        assert!(!json!(cluster.server.list(PODS)).to_string().contains("finished"), "{from}");
+        assert_eq!(cluster.pod_uids().iter().filter(|uid| !first.contains(uid)).count(), replaced);
+    }
+}

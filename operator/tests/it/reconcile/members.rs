@@ -141,6 +141,16 @@ async fn split_brain_is_reported_and_stops_membership_changes() {
 
 #[tokio::test]
 async fn only_members_on_deleted_machines_are_replaced() {
+    check_replacement("kubernetes.io/hostname").await;
+}
+
+/// The machine lacks the label while its driver is not registered.
+#[tokio::test]
+async fn member_pinned_by_driver_label_is_replaced() {
+    check_replacement("topology.topolvm.io/node").await;
+}
+
+async fn check_replacement(key: &str) {
     let cluster = Cluster::with(json!({
         "replicas": 3,
         "storage": { "size": "1Gi" },
@@ -148,7 +158,7 @@ async fn only_members_on_deleted_machines_are_replaced() {
     }))
     .await;
     cluster.reconcile_until("the store is ready", Cluster::ready).await;
-    let hosts = json!([{ "key": "kubernetes.io/hostname", "operator": "In", "values": ["m2"] }]);
+    let hosts = json!([{ "key": key, "operator": "In", "values": ["m2"] }]);
     cluster.server.create(
         "/api/v1/persistentvolumes/pv-2",
         json!({
@@ -168,7 +178,7 @@ async fn only_members_on_deleted_machines_are_replaced() {
     let claim_uid = uid(&claim);
     cluster.nodes.disconnect(2);
     let away = |cluster: &Cluster| {
-        !cluster.store().unwrap()["status"]["members"][2]["awaySince"].is_null()
+        !cluster.store().expect("a store")["status"]["members"][2]["awaySince"].is_null()
     };
     cluster.reconcile_until("the member is away", away).await;
     let long_ago = |store: &mut Value| {

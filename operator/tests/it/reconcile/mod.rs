@@ -2,11 +2,14 @@
 //! on loopback.
 
 mod backups;
+mod configuration;
 mod members;
+mod meshes;
 mod objects;
 mod provisioning;
 mod retention;
 mod security;
+mod velero;
 mod versions;
 mod volumes;
 
@@ -143,6 +146,18 @@ impl Cluster {
                 "{reason} is not among {published:?}"
             );
         }
+    }
+
+    fn pod(&self, name: &str) -> Value {
+        self.server.get(&format!("{PODS}/{name}")).expect("a pod")
+    }
+
+    /// Adds the status of a container to a list of a pod, until the next step has ended.
+    fn report_container(&self, pod: &str, list: &str, name: &str, state: &Value) {
+        let status = json!([{
+            "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state,
+        }]);
+        self.server.change(&format!("{PODS}/{pod}"), |pod| pod["status"][list] = status);
     }
 
     fn pod_uids(&self) -> Vec<Value> {

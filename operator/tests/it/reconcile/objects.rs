@@ -4,7 +4,8 @@ use reckon_operator::uninstall::remove_finalizers;
 
 use super::*;
 
-const POLICY: &str = "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/orders-nodes";
+pub(super) const POLICY: &str =
+    "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies/orders-nodes";
 
 #[tokio::test]
 async fn only_the_stores_own_network_policy_is_deleted() {

@@ -167,7 +167,8 @@ impl ApiServer {
                 metadata["name"] = json!(name);
                 metadata["labels"]["controller-revision-hash"] = json!(revision(set));
                 metadata["ownerReferences"] = owner;
-                self.create(&path, json!({ "metadata": metadata, "spec": {} }));
+                let spec = &set["spec"]["template"]["spec"];
+                self.create(&path, json!({ "metadata": metadata, "spec": spec }));
             }
             Some(pod) if pod["metadata"]["ownerReferences"].is_null() => {
                 self.change(&path, |pod| pod["metadata"]["ownerReferences"] = owner);
