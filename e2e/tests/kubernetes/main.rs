@@ -18,6 +18,7 @@ mod lifecycle;
 mod maintenance;
 mod manual;
 mod memory;
+mod meshes;
 mod operations;
 mod plugin;
 mod read_replicas;
@@ -71,6 +72,7 @@ const TESTS: &[Test] = tests![
     Namespace: sidecar::sidecar_survives_failover_and_rollover,
     Namespace: gateway::gateway_loses_nothing_and_separates_stores,
     Namespace: read_replicas::read_replicas_serve_without_affecting_the_store,
+    Namespace: meshes::injected_container_hides_no_rollout_or_failure,
     Namespace: operations::broken_image_stops_rollout_after_one_pod,
     Namespace: failures::killing_leaders_loses_no_acknowledged_event,
     Namespace: maintenance::member_with_lost_volume_is_replaced,
