@@ -12,6 +12,7 @@ use kube::ResourceExt;
 use kube::api::Api;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::{self, Store};
+use kube::runtime::watcher;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -23,7 +24,7 @@ use crate::requests;
 const RECONCILES_MAX: usize = 4;
 
 /// How long a watch lasts before it is renewed, in seconds. A dead connection is detected shortly after.
-pub const WATCH_SECONDS: u32 = 30;
+const WATCH_SECONDS: u32 = 30;
 
 /// The delay after an action: the next step waits for its effect.
 pub const AFTER_ACTION: Duration = Duration::from_millis(100);
@@ -106,14 +107,15 @@ impl Reconciles {
     }
 
     /// Runs the steps of one reconcile as soon as fewer than [`RECONCILES_MAX`] others run.
-    pub async fn run_once<A: ActionError>(
+    pub async fn run_once<A: ActionError, F: Future<Output = Result<Action, Error<A>>>>(
         &self,
         uid: &str,
-        steps: impl Future<Output = Result<Action, Error<A>>>,
+        steps: impl FnOnce() -> F,
     ) -> Result<Action, Error<A>> {
         let _permit = self.permits.acquire().await.expect("the semaphore is never closed");
         let begun = Instant::now();
-        let result = steps.await;
+        // The steps are large, and thousands of reconciles can wait.
+        let result = Box::pin(steps()).await;
         let failed = result.as_ref().err().map(Error::reason);
         self.metrics.reconciled(self.kind, begun.elapsed(), failed);
         match result {
@@ -182,6 +184,11 @@ impl Reconciles {
             () = counting => {}
         }
     }
+}
+
+/// The settings of all watches.
+pub fn watch_config() -> watcher::Config {
+    watcher::Config::default().timeout(WATCH_SECONDS).page_size(requests::PAGE_OBJECTS)
 }
 
 /// The objects of one namespace, or of all.

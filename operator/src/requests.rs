@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
+use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, Preconditions};
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,6 +19,9 @@ pub const FIELD_MANAGER: &str = "reckon-operator";
 
 /// The timeout of a request to the API server.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The number of objects in a page of a list. Each needs tens of kilobytes while its page is decoded.
+pub const PAGE_OBJECTS: u32 = 100;
 
 /// The cause in the refusal of a new object in a namespace that is being deleted.
 const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
@@ -87,6 +90,25 @@ impl<K> Namespaced for K where
 /// The objects of one namespace.
 pub fn api<K: Namespaced>(client: &Client, namespace: &str) -> Api<K> {
     Api::namespaced(client.clone(), namespace)
+}
+
+/// Lists the selected objects, without their managed fields. Only one page of the others is in memory.
+pub async fn list<K: Namespaced>(
+    objects: &Api<K>,
+    is_selected: impl Fn(&K) -> bool,
+) -> Result<Vec<K>, Error> {
+    let (mut selected, mut params) = (Vec::new(), ListParams::default().limit(PAGE_OBJECTS));
+    loop {
+        let page = bounded(objects.list(&params)).await?;
+        for mut object in page.items.into_iter().filter(&is_selected) {
+            object.meta_mut().managed_fields = None;
+            selected.push(object);
+        }
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(selected);
+        }
+    }
 }
 
 /// The metadata of the object with this name, if it exists.

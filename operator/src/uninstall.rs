@@ -3,14 +3,13 @@
 
 use std::time::Duration;
 
-use kube::api::{Api, ListParams};
+use kube::api::Api;
 use kube::{Client, ResourceExt};
 use reckon_crds::{EventStore, Subscription};
 use tracing::info;
 
 use crate::reconcile::api;
-use crate::requests::{self, Namespaced};
-use crate::requests::{Error, bounded};
+use crate::requests::{self, Error, Namespaced};
 use crate::store::resources::FINALIZER;
 use crate::subscription::observe::FINALIZER as SUBSCRIPTION_FINALIZER;
 
@@ -45,14 +44,14 @@ async fn remove_finalizer<K: Namespaced>(
     objects: &Api<K>,
     finalizer: &str,
 ) -> Result<usize, Error> {
-    let listed = match bounded(objects.list(&ListParams::default())).await {
+    let held = |object: &K| object.finalizers().iter().any(|one| one == finalizer);
+    let listed = match requests::list(objects, held).await {
         // The resource definition was deleted, and all its objects with it.
         Err(error) if error.is_unserved() => return Ok(0),
-        listed => listed?.items,
+        listed => listed?,
     };
-    let held = |object: &K| object.finalizers().iter().any(|one| one == finalizer);
     let mut removed = 0;
-    for object in listed.into_iter().filter(held) {
+    for object in listed {
         let mut finalizers = object.finalizers().to_vec();
         finalizers.retain(|one| one != finalizer);
         match requests::set_finalizers(client, &object, finalizers).await {

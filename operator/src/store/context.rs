@@ -17,6 +17,7 @@ use crate::metrics::Metrics;
 use crate::nodes::Nodes;
 use crate::reconcile::Reconciles;
 use crate::requests::FIELD_MANAGER;
+use crate::subscription::watched::Watched;
 
 /// The kind of the resource, in metrics.
 pub const KIND: &str = "EventStore";
@@ -48,6 +49,7 @@ pub struct Context {
     /// The answers to changes of definitions, by store.
     pub(crate) attempts: definitions::Attempts,
     pub turns: Turns,
+    pub(crate) subscriptions: Watched,
     pub(super) reconciles: Reconciles,
 }
 
@@ -83,6 +85,7 @@ impl Context {
             applied_replicas: act::Applied::default(),
             jobs: Jobs::default(),
             attempts: definitions::Attempts::default(),
+            subscriptions: Watched::default(),
             turns: Turns::default(),
         }
     }

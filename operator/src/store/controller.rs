@@ -6,9 +6,9 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
+use kube::runtime::Controller;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
-use kube::runtime::{Controller, watcher};
 use kube::{Client, ResourceExt};
 use reckon_crds::{EventStore, Subscription, condition};
 
@@ -18,8 +18,7 @@ use super::plan::{Outcome, Plan, plan};
 use super::resources::LABEL_STORE;
 use super::{act, definitions, observe, report, turns};
 use crate::reconcile::{
-    self, AFTER_ACTION, ActionError as _, SETTLED, WATCH_SECONDS, WORKING, api, count_conditions,
-    has_condition,
+    self, AFTER_ACTION, ActionError as _, SETTLED, WORKING, api, count_conditions, has_condition,
 };
 
 /// The conditions by which metrics count stores.
@@ -51,7 +50,7 @@ pub type Error = reconcile::Error<act::Error>;
 /// Reconciles a store once: observes, plans, acts and reports. Returns when the next reconcile follows.
 pub async fn reconcile(cached: Arc<EventStore>, context: Arc<Context>) -> Result<Action, Error> {
     let uid = cached.uid().unwrap_or_default();
-    context.reconciles.run_once(&uid, Box::pin(run_once(&cached, &context))).await
+    context.reconciles.run_once(&uid, || run_once(&cached, &context)).await
 }
 
 async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Error> {
@@ -145,7 +144,7 @@ pub async fn run(
     let stores: Api<EventStore> = api(&watching, namespace);
     let sets: Api<StatefulSet> = api(&watching, namespace);
     let pods: Api<Pod> = api(&watching, namespace);
-    let all = watcher::Config::default().timeout(WATCH_SECONDS);
+    let all = reconcile::watch_config();
     let ours = all.clone().labels(LABEL_STORE);
     let controller = Controller::new(stores, all.clone()).owns(sets, ours.clone()).watches(
         pods,

@@ -6,19 +6,23 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::Api;
+use kube::runtime::Controller;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
-use kube::runtime::{Controller, watcher};
 use kube::{Client, ResourceExt};
 use reckon_crds::{EventStore, Subscription, condition};
 
+use super::observe::Observation;
 use super::plan::{Outcome, plan, reason};
 use super::sink::LABEL_SUBSCRIPTION;
+use super::store_changes::StoreChanges;
+use super::stores::Stores;
 use super::{act, observe, report};
 use crate::reconcile::{
-    self, AFTER_ACTION, ActionError as _, Reconciles, SETTLED, WATCH_SECONDS, WORKING, api,
-    count_conditions,
+    self, AFTER_ACTION, ActionError as _, Reconciles, SETTLED, WORKING, api, count_conditions,
+    has_condition,
 };
+use crate::requests;
 use crate::store::act::Applied;
 use crate::store::context::Context as Operator;
 
@@ -39,6 +43,12 @@ const COUNTED_CONDITIONS: [&str; 6] = [
 /// together.
 const JITTER_PERCENT: u64 = 20;
 
+/// The most refreshes per second. With more subscriptions, the interval grows: each refresh can write to the API server.
+const REFRESH_RATE_MAX: u64 = 20;
+
+/// How long the subscriptions of a store share its pods and the answers that identify its nodes.
+const STORE_AGE_MAX: Duration = Duration::from_secs(2);
+
 /// Why a reconcile failed.
 pub type Error = reconcile::Error<act::Error>;
 
@@ -46,8 +56,11 @@ pub type Error = reconcile::Error<act::Error>;
 pub struct Context {
     /// The clients, the lease and the metrics, shared with the reconciles of stores.
     pub operator: Arc<Operator>,
-    /// The interval at which the numbers in the status are refreshed.
+    /// The shortest interval at which the numbers in the status are refreshed.
     pub refresh: Duration,
+    /// How long subscriptions share the result of locating their store.
+    pub store_age_max: Duration,
+    pub(super) stores: Stores,
     /// The sink deployments that were last applied, by subscription.
     pub sinks: Applied<Deployment>,
     /// Apart from those of stores, so that a store that does not answer cannot delay the reconciles of stores.
@@ -64,29 +77,31 @@ impl Context {
     /// Creates the shared context.
     pub fn new(operator: Arc<Operator>, refresh: Duration) -> Self {
         let reconciles = Reconciles::new(KIND, Arc::clone(&operator.metrics));
-        Self { operator, refresh, sinks: Applied::default(), reconciles }
+        let (stores, sinks) = Default::default();
+        Self { operator, refresh, store_age_max: STORE_AGE_MAX, stores, sinks, reconciles }
+    }
+
+    /// The interval at which the numbers in the status are refreshed.
+    pub(super) fn refresh_interval(&self) -> Duration {
+        let count = self.operator.subscriptions.count() as u64;
+        self.refresh.max(Duration::from_secs(count / REFRESH_RATE_MAX))
     }
 }
 
 /// Reconciles a subscription once: observes, plans, acts and reports. Returns when the next reconcile follows.
 pub async fn reconcile(cached: Arc<Subscription>, context: Arc<Context>) -> Result<Action, Error> {
     let uid = cached.uid().unwrap_or_default();
-    context.reconciles.run_once(&uid, Box::pin(run_once(&cached, &context))).await
+    context.reconciles.run_once(&uid, || run_once(&cached, &context)).await
 }
 
 async fn run_once(cached: &Subscription, context: &Context) -> Result<Action, Error> {
-    let namespace = cached.namespace().unwrap_or_default();
     let uid = cached.uid().unwrap_or_default();
-    let observation = Box::pin(observe::observe(context, &namespace, &cached.name_any())).await;
+    let observation = Box::pin(observe_as_needed(context, cached)).await;
     let Some(mut seen) = observation.map_err(Error::Observe)? else {
         context.sinks.forget(&uid);
         return Ok(Action::await_change());
     };
     let mut plan = plan(&seen.observed);
-    if seen.subscription.status.is_none() && !seen.observed.desired.deleting {
-        // Users see conditions before the first action, which may take long.
-        report::report(context, &mut seen, &plan, None).await.map_err(Error::Report)?;
-    }
     let acted = act::act(context, &mut seen, &plan).await;
     if acted.as_ref().is_ok_and(|done| done.gone) {
         context.sinks.forget(&uid);
@@ -94,6 +109,12 @@ async fn run_once(cached: &Subscription, context: &Context) -> Result<Action, Er
     }
     if acted.as_ref().is_ok_and(|done| done.reshaped) {
         plan.verdict = plan.verdict.of_changed_deployment();
+    }
+    if acted.is_ok() && seen.subscription.status.is_none() && plan.verdict.sink.is_none() {
+        // A new subscription is complete now. Its first status says so, which saves a write and a wait in the queue.
+        let again = Box::pin(observe::observe_with(context, seen.subscription, None)).await;
+        seen = again.map_err(Error::Observe)?;
+        plan = super::plan::plan(&seen.observed);
     }
     let failure = acted.as_ref().err().filter(|error| !error.conflict());
     report::report(context, &mut seen, &plan, failure).await.map_err(Error::Report)?;
@@ -106,9 +127,28 @@ async fn run_once(cached: &Subscription, context: &Context) -> Result<Action, Er
         Outcome::Working if summary.reason == reason::DELETING => SETTLED,
         Outcome::Working if summary.reason == reason::SINK_STARTING => WORKING,
         Outcome::Working | Outcome::Settled | Outcome::Stalled => {
-            add_jitter(context.refresh, &uid, seen.observed.now)
+            add_jitter(context.refresh_interval(), &uid, seen.observed.now)
         }
     }))
+}
+
+/// Refreshes a subscription without a sink from the watched resource. Actions follow only from a live one.
+async fn observe_as_needed(
+    context: &Context,
+    cached: &Subscription,
+) -> Result<Option<Observation>, requests::Error> {
+    let is_applied = cached.status.as_ref().is_some_and(|status| {
+        status.observed_generation == cached.metadata.generation
+            && !has_condition(&status.conditions, condition::REGISTERED, "False")
+    });
+    if is_applied && cached.spec.sink.is_none() {
+        let seen = Box::pin(observe::observe_with(context, cached.clone(), None)).await?;
+        if plan(&seen.observed).actions.is_empty() {
+            return Ok(Some(seen));
+        }
+    }
+    let namespace = cached.namespace().unwrap_or_default();
+    Box::pin(observe::observe(context, &namespace, &cached.name_any())).await
 }
 
 /// An interval with a random addition of up to [`JITTER_PERCENT`].
@@ -125,18 +165,21 @@ pub async fn run(watching: Client, namespace: Option<&str>, context: Arc<Context
     let subscriptions: Api<Subscription> = api(&watching, namespace);
     let deployments: Api<Deployment> = api(&watching, namespace);
     let stores: Api<EventStore> = api(&watching, namespace);
-    let all = watcher::Config::default().timeout(WATCH_SECONDS);
+    let all = reconcile::watch_config();
     let ours = all.clone().labels(LABEL_SUBSCRIPTION);
     let controller = Controller::new(subscriptions, all.clone()).owns(deployments, ours);
     let known = controller.store();
-    let of_store = known.clone();
+    let (watched, shared) = (known.clone(), Arc::clone(&context));
+    let changes = StoreChanges::default();
     let controller = controller.watches(stores, all, move |store: EventStore| {
         let (name, namespace) = (store.name_any(), store.namespace());
-        let of_store = of_store.state();
-        of_store
-            .into_iter()
-            .filter(move |one| one.namespace() == namespace && one.spec.store_ref.name == name)
-            .map(|one| ObjectRef::from_obj(one.as_ref()))
+        if !changes.affects_subscriptions(store) {
+            return Vec::new();
+        }
+        shared.stores.forget(namespace.as_deref().unwrap_or_default(), &name);
+        let mut own = watched.state();
+        own.retain(|one| one.metadata.namespace == namespace && one.spec.store_ref.name == name);
+        own.iter().map(|one| ObjectRef::from_obj(one.as_ref())).collect()
     });
     let reconciles = controller.run(
         reconcile,
@@ -150,5 +193,7 @@ pub async fn run(watching: Client, namespace: Option<&str>, context: Arc<Context
             context.operator.metrics.set_subscriptions(name, status, count);
         });
     };
-    context.reconciles.drive(namespace, known, reconciles, || (), count).await;
+    let cache = Arc::new(known.clone());
+    let synced = || context.operator.subscriptions.register(namespace, &cache);
+    context.reconciles.drive(namespace, known, reconciles, synced, count).await;
 }

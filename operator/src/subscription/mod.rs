@@ -14,3 +14,6 @@ pub mod report;
 pub mod service;
 pub mod sink;
 mod sink_failure;
+mod store_changes;
+mod stores;
+pub(crate) mod watched;

@@ -1,34 +1,26 @@
-//! The first step of a reconcile: reads Kubernetes and the store live, and returns plain data.
-//!
-//! This module decides nothing. The answer of a node counts only if it reports the UID of the current pod and the
-//! cluster id of the store, because a pod address may have been reused.
+//! The first step of a reconcile: reads Kubernetes and the store, and returns plain data. It decides nothing.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, PodSpec, Secret};
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{Api, ListParams};
-use kube::{Client, ResourceExt};
+use kube::ResourceExt;
+use kube::api::Api;
 use reckon_crds::pods::NODE_CONTAINER;
-use reckon_crds::{EventStore, Sink, Subscription, SubscriptionStatus};
+use reckon_crds::{EventStore, Sink, Subscription};
 use ring::hmac;
-use tonic::Status;
 
 use super::controller::Context;
-use super::definition::{self, definition, difference};
-use super::plan::{Desired, Observed, Registration, SinkNeeds, SinkView, StoreView};
-use super::service::Service;
+use super::definition::{self, definition};
+use super::plan::{Desired, Observed, SinkNeeds, SinkView};
 use super::sink;
 use super::sink_failure::sink_failure;
 use crate::nodes::Address;
 use crate::ownership;
 use crate::requests::api;
 use crate::requests::{Error, bounded};
-use crate::store::observe::{address, is_ready};
-use crate::store::plan::{Role, is_same_image};
-use crate::store::resources::{LABEL_ROLE, selector_text};
-use crate::store::security;
+use crate::store::plan::is_same_image;
 
 /// The finalizer of a `Subscription`.
 pub const FINALIZER: &str = "reckon.dev/subscription";
@@ -59,40 +51,37 @@ pub async fn observe(
     resource: &str,
 ) -> Result<Option<Observation>, Error> {
     let client = &context.operator.client;
-    let subscriptions: Api<Subscription> = api(client, namespace);
+    let (subscriptions, deployments) = (api(client, namespace), api(client, namespace));
     let Some(subscription) = bounded(subscriptions.get_opt(resource)).await? else {
         return Ok(None);
     };
-    let stores: Api<EventStore> = api(client, namespace);
-    let deployments: Api<Deployment> = api(client, namespace);
-    let deployment_name = sink::name(resource);
-    let (store, deployment, secrets) = tokio::try_join!(
-        bounded(stores.get_opt(&subscription.spec.store_ref.name)),
-        bounded(deployments.get_opt(&deployment_name)),
+    let deployment = bounded(deployments.get_opt(&sink::name(resource))).await?;
+    Box::pin(observe_with(context, subscription, deployment)).await.map(Some)
+}
+
+/// Observes a subscription whose resource and deployment are known.
+pub async fn observe_with(
+    context: &Context,
+    subscription: Subscription,
+    deployment: Option<Deployment>,
+) -> Result<Observation, Error> {
+    let (operator, client) = (&context.operator, &context.operator.client);
+    let namespace = subscription.namespace().unwrap_or_default();
+    let store = &subscription.spec.store_ref.name;
+    let (located, secrets) = tokio::try_join!(
+        context.stores.locate(operator, &namespace, store, context.store_age_max),
         read_secrets(context, &subscription),
     )?;
+    let store = located.store.clone();
     let mut desired = desired(&subscription, &secrets);
     let status = store.as_ref().and_then(|store| store.status.as_ref());
     let level = status.and_then(|status| status.feature_level).unwrap_or_default();
     if let Ok(definition) = &mut desired.definition {
         definition.reset_settings_above(level);
     }
-    let existing = store.as_ref().filter(|store| store.metadata.deletion_timestamp.is_none());
-    let nodes = match existing {
-        Some(store) => ready_pods(client, store, namespace).await?,
-        None => Vec::new(),
-    };
-    let (store_view, address) = match (&store, existing) {
-        (None, _) => (StoreView::Missing, None),
-        (Some(_), None) => (StoreView::Deleting, None),
-        (Some(_), Some(store)) => ask_store(context, store, &nodes, &desired.name).await,
-    };
+    let (store_view, address) = located.ask(&operator.nodes, &desired.name).await;
     let status = subscription.status.clone().unwrap_or_default();
-    let rival = if needs_rival_check(&desired, &status, &store_view) {
-        find_rival(&subscriptions, &subscription).await?
-    } else {
-        None
-    };
+    let rival = find_rival(context, &subscription).await?;
     let mut sink = deployment.as_ref().map(|found| sink_view(found, &subscription));
     if let Some(view) = sink.as_mut().filter(|view| view.ours && view.available < view.replicas)
         && let Ok(Some(defined)) = desired.definition.as_ref().map(|wanted| wanted.sink.as_ref())
@@ -105,10 +94,10 @@ pub async fn observe(
     }
     let specified = store.as_ref().and_then(|store| store.spec.image.as_deref());
     let specified = specified.unwrap_or(&context.operator.pods.node_image);
-    let node_image = node_image(&nodes, deployment.as_ref(), specified);
+    let node_image = node_image(&located.pods, deployment.as_ref(), specified);
     let observed =
         Observed { now: Timestamp::now(), status, sink, store: store_view, desired, rival };
-    Ok(Some(Observation {
+    Ok(Observation {
         observed,
         address,
         store,
@@ -117,7 +106,7 @@ pub async fn observe(
         sink_generation: deployment.as_ref().and_then(|found| found.metadata.generation),
         sink_uid: deployment.as_ref().and_then(ResourceExt::uid),
         subscription,
-    }))
+    })
 }
 
 fn desired(subscription: &Subscription, secrets: &Secrets) -> Desired {
@@ -140,22 +129,6 @@ fn desired(subscription: &Subscription, secrets: &Secrets) -> Desired {
     }
 }
 
-/// The ready pods of a store, the leader first.
-async fn ready_pods(
-    client: &Client,
-    store: &EventStore,
-    namespace: &str,
-) -> Result<Vec<Pod>, Error> {
-    let pods: Api<Pod> = api(client, namespace);
-    let ours = ListParams::default().labels(&selector_text(&store.name_any()));
-    let mut pods = bounded(pods.list(&ours)).await?.items;
-    pods.retain(is_ready);
-    pods.sort_by_key(|pod| {
-        pod.labels().get(LABEL_ROLE).is_none_or(|role| role != Role::Leader.label())
-    });
-    Ok(pods)
-}
-
 /// The image for the sink: the one that is specified for the store's nodes, as soon as all of them run it. Until then the
 /// sink keeps its image, so that it is not upgraded before its store.
 fn node_image(nodes: &[Pod], sink: Option<&Deployment>, specified: &str) -> String {
@@ -175,82 +148,25 @@ fn container_image<'a>(pod: &'a PodSpec, container: &str) -> Option<&'a str> {
     pod.containers.iter().find(|one| one.name == container)?.image.as_deref()
 }
 
-/// Reads a subscription from these nodes of its store until one answers. Also returns the node that answered.
-async fn ask_store(
-    context: &Context,
-    store: &EventStore,
-    nodes: &[Pod],
-    name: &str,
-) -> (StoreView, Option<Address>) {
-    let unreachable = |why: &str| (StoreView::Unreachable(why.to_owned()), None);
-    let Some(cluster_id) = store.status.as_ref().and_then(|status| status.cluster_id.as_ref())
-    else {
-        return unreachable("it has not been initialised yet.");
-    };
-    if nodes.is_empty() {
-        return unreachable("none of its pods is ready.");
-    }
-    let namespace = store.namespace().unwrap_or_default();
-    let credentials = match security::read_authority(&context.operator.client, store).await {
-        Ok(authority) => security::credentials(store, authority.as_ref()),
-        Err(error) => return unreachable(&format!("its authority cannot be read: {error}.")),
-    };
-    let mut refusal = None;
-    for address in nodes.iter().filter_map(|pod| address(pod, &namespace, credentials.clone())) {
-        let Some(status) = context.operator.nodes.status(&address).await else { continue };
-        if status.cluster_id != *cluster_id {
-            continue;
-        }
-        match read_subscription(&Service::new(&context.operator.nodes, &address), name).await {
-            Ok(view) => return (view, Some(address)),
-            Err(status) => refusal = Some(status),
-        }
-    }
-    match refusal {
-        Some(status) => unreachable(status.message()),
-        None => unreachable("none of its nodes answers."),
-    }
-}
-
-async fn read_subscription(service: &Service<'_>, name: &str) -> Result<StoreView, Status> {
-    let Some(subscription) = service.get(name).await? else {
-        return Ok(StoreView::Without);
-    };
-    // The health is optional: without it the status has fewer numbers.
-    let health = service.health(name).await.ok().flatten();
-    Ok(StoreView::With(Box::new(Registration { subscription, health })))
-}
-
-/// Whether the planner needs to know of other resources for the same subscription. It does until the subscription
-/// belongs to this resource, and before every change or deletion. Otherwise the request for the list is saved.
-fn needs_rival_check(desired: &Desired, status: &SubscriptionStatus, store: &StoreView) -> bool {
-    let same = match (&desired.definition, store) {
-        (Ok(wanted), StoreView::With(registration)) => {
-            let stored = registration.subscription.definition.as_ref();
-            stored.is_some_and(|stored| difference(wanted, stored).is_none())
-        }
-        _ => false,
-    };
-    desired.deleting || status.key.is_none() || !same
-}
-
 /// An older resource that specifies the same subscription of the same store.
 async fn find_rival(
-    subscriptions: &Api<Subscription>,
+    context: &Context,
     subscription: &Subscription,
 ) -> Result<Option<String>, Error> {
     let age = |one: &Subscription| {
         let created = one.metadata.creation_timestamp.as_ref().map(|time| time.0);
         (created, one.uid())
     };
-    let all = bounded(subscriptions.list(&ListParams::default())).await?;
-    let rivals = all.into_iter().filter(|other| {
-        other.uid() != subscription.uid()
-            && other.spec.store_ref == subscription.spec.store_ref
-            && definition::name(other) == definition::name(subscription)
+    let (name, namespace) = (definition::name(subscription), subscription.namespace());
+    let is_rival = |other: &Subscription| {
+        other.spec.store_ref == subscription.spec.store_ref
+            && other.metadata.name != subscription.metadata.name
+            && definition::name(other) == name
             && age(other) < age(subscription)
-    });
-    Ok(rivals.min_by_key(age).map(|rival| rival.name_any()))
+    };
+    let (operator, namespace) = (&context.operator, namespace.unwrap_or_default());
+    let rivals = operator.subscriptions.find(&operator.client, &namespace, is_rival).await?;
+    Ok(rivals.iter().min_by_key(|rival| age(rival)).map(|rival| rival.name_any()))
 }
 
 /// What the operator needs to know of a sink's secrets.

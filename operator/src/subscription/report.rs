@@ -37,7 +37,7 @@ pub async fn report(
     }
     let old = seen.subscription.status.clone().unwrap_or_default();
     let new = status(&seen.observed, &seen.subscription, plan, failure);
-    if !is_due(&old, &new, seen.observed.now, context.refresh) {
+    if !is_due(&old, &new, seen.observed.now, context.refresh_interval()) {
         return Ok(());
     }
     let written = requests::apply_status(&context.operator.client, &seen.subscription, &new).await;

@@ -51,7 +51,7 @@ impl Cluster {
         let server = ApiServer::default();
         let store = FakeStore::start(1, &server).await;
         let operator = operator(&server, &store, Leadership::forever(), NODE_IMAGE);
-        let context = Arc::new(Context::new(Arc::clone(&operator), refresh));
+        let context = context(Arc::clone(&operator), refresh);
         let cluster = Self { server, store, operator, context };
         cluster.server.create(&path("eventstores", "orders"), store_resource());
         cluster.wait_until_store_is_ready().await;
@@ -190,6 +190,13 @@ impl Cluster {
             });
         });
     }
+}
+
+/// No watch reports the changes of the store here, so each reconcile locates it.
+fn context(operator: Arc<controller::Context>, refresh: Duration) -> Arc<Context> {
+    let mut context = Context::new(operator, refresh);
+    context.store_age_max = Duration::ZERO;
+    Arc::new(context)
 }
 
 fn operator(
@@ -542,7 +549,7 @@ async fn gone_sink_has_no_pods_until_changed() {
 
     // Another operator finds the answer in the status.
     cluster.server.delete(SINK_POD);
-    cluster.context = Arc::new(Context::new(Arc::clone(&cluster.operator), NEVER));
+    cluster.context = context(Arc::clone(&cluster.operator), NEVER);
     cluster.settle().await;
     assert_eq!(replicas(&cluster), 0);
     cluster.expect("SinkReady", "False", "SinkGone");
@@ -585,7 +592,7 @@ async fn sink_is_upgraded_after_its_store() {
 
     let next = "reckon.dev/node:2";
     let operator = operator(&cluster.server, &cluster.store, Leadership::forever(), next);
-    cluster.context = Arc::new(Context::new(operator, NEVER));
+    cluster.context = context(operator, NEVER);
     cluster.settle().await;
     assert_eq!(image(&cluster), NODE_IMAGE, "the store is not upgraded yet");
     run(&cluster, next);
@@ -760,7 +767,7 @@ async fn replica_without_lease_changes_nothing() {
     let leases: Api<Lease> = Api::namespaced(cluster.server.client(), "reckon");
     let (_candidate, standby) = Candidate::new(leases, "operator".into(), "second".into());
     let operator = operator(&cluster.server, &cluster.store, standby, NODE_IMAGE);
-    cluster.context = Arc::new(Context::new(operator, NEVER));
+    cluster.context = context(operator, NEVER);
     cluster.subscribe(json!({}));
     let before = cluster.server.writes();
     cluster.step().await;
@@ -768,4 +775,37 @@ async fn replica_without_lease_changes_nothing() {
     assert!(cluster.subscriptions().changes().is_empty());
     let finalizer = subscription::observe::FINALIZER;
     assert!(!cluster.subscription().unwrap().to_string().contains(finalizer));
+}
+
+#[tokio::test]
+async fn first_status_of_new_subscription_is_ready() {
+    let cluster = Cluster::new().await;
+    cluster.subscribe(json!({}));
+    cluster.step().await;
+    cluster.expect("Ready", "True", "Registered");
+}
+
+#[tokio::test]
+async fn refresh_reads_no_single_object_again() {
+    let mut cluster = Cluster::new().await;
+    Arc::get_mut(&mut cluster.context).unwrap().store_age_max = NEVER;
+    cluster.subscribe(json!({}));
+    cluster.settle().await;
+    for path in [&path("subscriptions", "billing"), &path("eventstores", "orders"), DEPLOYMENT] {
+        cluster.server.forbid(path);
+    }
+    cluster.try_step("billing").await.unwrap();
+    cluster.expect("Ready", "True", "Registered");
+}
+
+#[tokio::test]
+async fn late_watch_registers_no_deleted_subscription() {
+    let cluster = Cluster::new().await;
+    cluster.subscribe(json!({}));
+    cluster.settle().await;
+    let watched = serde_json::from_value(cluster.subscription().unwrap()).unwrap();
+    cluster.server.delete(&path("subscriptions", "billing"));
+    cluster.settle().await;
+    reconcile(Arc::new(watched), Arc::clone(&cluster.context)).await.unwrap();
+    assert_eq!(cluster.subscriptions().changes(), ["Create", "Delete"]);
 }

@@ -2,14 +2,13 @@
 //! which reach the API server one after the other, in any order.
 
 use kube::ResourceExt;
-use kube::api::ListParams;
 use reckon_crds::{Subscription, condition};
 
 use super::plan::owned_links;
 use crate::reconcile::has_condition;
 use crate::requests;
 use crate::store::context::Context;
-use crate::store::observe::{Error, Observation, bounded};
+use crate::store::observe::{Error, Observation};
 
 /// A sentence about the subscriptions that the store may still get. `None`: there are none, or the specification
 /// changes no retention rule and deletes no link.
@@ -29,14 +28,21 @@ pub async fn awaited_subscriptions(
     if age < context.commit_delay {
         return Ok(Some("The operator waits for Subscriptions of the same commit.".to_owned()));
     }
-    let all =
-        requests::api::<Subscription>(&context.client, &store.namespace().unwrap_or_default());
-    let listed = bounded(all.list(&ListParams::default())).await?;
-    let is_registered = |one: &Subscription| {
+    let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
+    let is_awaited = |one: &Subscription| {
         let status = one.status.as_ref();
-        status.is_some_and(|it| has_condition(&it.conditions, condition::REGISTERED, "True"))
+        one.spec.store_ref.name == name
+            && one.metadata.deletion_timestamp.is_none()
+            && !status
+                .is_some_and(|it| has_condition(&it.conditions, condition::REGISTERED, "True"))
     };
-    let mut own = listed.iter().filter(|one| one.spec.store_ref.name == store.name_any());
-    let awaited = own.find(|one| one.metadata.deletion_timestamp.is_none() && !is_registered(one));
-    Ok(awaited.map(|one| format!("Subscription {} is not registered yet.", one.name_any())))
+    let watched = context.subscriptions.find(&context.client, &namespace, is_awaited).await?;
+    let mut awaited = watched.iter().map(|one| one.name_any()).min();
+    if awaited.is_none() {
+        // A watch can be late, so only the API server can permit a removal.
+        let listed =
+            requests::list(&requests::api(&context.client, &namespace), is_awaited).await?;
+        awaited = listed.first().map(ResourceExt::name_any);
+    }
+    Ok(awaited.map(|name| format!("Subscription {name} is not registered yet.")))
 }

@@ -150,8 +150,8 @@ pub async fn observe(
 ) -> Result<Observed, Error> {
     let (client, store, observed) = (&context.client, &seen.store, &seen.observed);
     let issuer = context.issuer.read(client).await;
-    let sinks = Box::pin(list_sinks(client, store)).await?;
     let (supplied, supplied_authority) = read_supplied(client, store).await?;
+    let sinks = Box::pin(list_sinks(context, store)).await?;
     let replicas = observed.set.as_ref().map_or(observed.desired.replicas, |set| set.replicas);
     let mut answers: BTreeMap<String, Answer> = (0..replicas)
         .map(|ordinal| (format!("{}-{ordinal}", store.name_any()), Answer::Missing))
@@ -203,13 +203,13 @@ pub async fn observe(
 /// The subscriptions with a sink that own their account. A subscription creates it only after it is registered, so a
 /// resource that conflicts with another subscription gets no grant for that one.
 async fn list_sinks(
-    client: &Client,
+    context: &Context,
     store: &EventStore,
 ) -> Result<BTreeMap<String, String>, Error> {
     let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
-    let all = api::<Subscription>(client, &namespace);
-    let mut listed = bounded(all.list(&ListParams::default())).await?.items;
-    listed.retain(|it| it.spec.sink.is_some() && it.spec.store_ref.name == name);
+    let client = &context.client;
+    let has_sink = |it: &Subscription| it.spec.sink.is_some() && it.spec.store_ref.name == name;
+    let listed = context.subscriptions.find(client, &namespace, has_sink).await?;
     if listed.is_empty() {
         return Ok(BTreeMap::new());
     }

@@ -1,0 +1,55 @@
+//! The `Subscription`s as their watches have them. A list from the API server costs too much for each reconcile.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use kube::Client;
+use kube::runtime::reflector::Store;
+use reckon_crds::Subscription;
+
+use crate::requests::{self, Error};
+
+/// The caches of running watches, by their namespace. `None`: all namespaces.
+type Caches = HashMap<Option<String>, Weak<Store<Subscription>>>;
+
+/// Finds subscriptions without a request. A watch delivers changes in their order, so it has all resources that were
+/// created before one that it has delivered.
+#[derive(Debug, Default)]
+pub struct Watched {
+    caches: Mutex<Caches>,
+}
+
+impl Watched {
+    /// Uses the complete cache of a watch until the caller drops it.
+    pub fn register(&self, namespace: Option<&str>, cache: &Arc<Store<Subscription>>) {
+        self.lock().insert(namespace.map(str::to_owned), Arc::downgrade(cache));
+    }
+
+    /// The number of subscriptions in all namespaces.
+    pub fn count(&self) -> usize {
+        self.lock().values().filter_map(Weak::upgrade).map(|cache| cache.len()).sum()
+    }
+
+    /// The selected subscriptions of a namespace. They come from the API server until the watch has its first list.
+    pub async fn find(
+        &self,
+        client: &Client,
+        namespace: &str,
+        is_selected: impl Fn(&Subscription) -> bool,
+    ) -> Result<Vec<Arc<Subscription>>, Error> {
+        let scopes = [None, Some(namespace.to_owned())];
+        let cache = scopes.iter().find_map(|scope| self.lock().get(scope)?.upgrade());
+        let Some(cache) = cache else {
+            let listed = requests::list(&requests::api(client, namespace), is_selected).await?;
+            return Ok(listed.into_iter().map(Arc::new).collect());
+        };
+        let mut found = cache.state();
+        found
+            .retain(|one| one.metadata.namespace.as_deref() == Some(namespace) && is_selected(one));
+        Ok(found)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Caches> {
+        self.caches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
