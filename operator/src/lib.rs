@@ -4,6 +4,7 @@
 //! and `report`. The operator depends on the API types and the nodes' protocol, but not on the
 //! internals of a node.
 
+mod applier;
 pub mod config;
 mod definitions;
 mod failpoint;

@@ -37,7 +37,7 @@ use crate::store::security;
 
 use objects::{apply_objects, delete_owned, shape_read_replicas};
 
-/// Unchanged objects are applied again after this time, to revert changes by other clients.
+/// Objects are read again after this time, to revert changes by other clients.
 const REAPPLY_AFTER: Duration = Duration::from_mins(1);
 
 /// Why an action failed.

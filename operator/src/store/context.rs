@@ -12,6 +12,7 @@ use super::resources::{Objects, PodDefaults, ReplicaObjects};
 use super::security::IssuerCache;
 use super::turns::Turns;
 use super::{act, definitions};
+use crate::applier::Applier;
 use crate::lease::Leadership;
 use crate::metrics::Metrics;
 use crate::nodes::Nodes;
@@ -49,6 +50,7 @@ pub struct Context {
     /// The answers to changes of definitions, by store.
     pub(crate) attempts: definitions::Attempts,
     pub turns: Turns,
+    pub(crate) applier: Applier,
     pub(crate) subscriptions: Watched,
     pub(super) reconciles: Reconciles,
 }
@@ -85,6 +87,7 @@ impl Context {
             applied_replicas: act::Applied::default(),
             jobs: Jobs::default(),
             attempts: definitions::Attempts::default(),
+            applier: Applier::default(),
             subscriptions: Watched::default(),
             turns: Turns::default(),
         }

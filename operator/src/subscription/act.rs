@@ -160,7 +160,7 @@ async fn one(context: &Context, seen: &mut Observation, action: &Action) -> Resu
             let client = &context.operator.client;
             let namespace = seen.subscription.namespace().unwrap_or_default();
             let deployment = sink::name(&seen.subscription.name_any());
-            let uid = seen.sink_uid.as_ref();
+            let uid = seen.deployment.as_ref().and_then(|found| found.uid.as_ref());
             let deleted = requests::delete::<k8s_openapi::api::apps::v1::Deployment>(
                 client,
                 &namespace,
@@ -209,11 +209,11 @@ async fn apply_sink(context: &Context, seen: &Observation) -> Result<bool, Error
         return Ok(false);
     }
     let namespace = subscription.namespace().unwrap_or_default();
-    let (client, seen_uid) = (&context.operator.client, seen.sink_uid.as_ref());
-    let applied = requests::apply(client, &namespace, &deployment, seen_uid).await;
+    let (client, found) = (&context.operator.client, seen.deployment.as_ref());
+    let applied = context.operator.applier.apply(client, &namespace, &deployment, found).await;
     let applied = kubernetes(APPLY_SINK, applied)?;
     context.sinks.note(uid, deployment);
-    Ok(applied.metadata.generation != seen.sink_generation)
+    Ok(applied.generation != found.and_then(|found| found.generation))
 }
 
 /// Applies the `ServiceAccount` of the sink. Kubernetes deletes it with the subscription.
@@ -225,12 +225,11 @@ async fn apply_account(
     let client = &context.operator.client;
     let (namespace, name) = (subscription.namespace().unwrap_or_default(), account.name_any());
     let found = requests::metadata::<ServiceAccount>(client, &namespace, &name).await;
-    let uid = match kubernetes(APPLY_SINK, found)? {
-        Some(found) if sink::is_own(&found, subscription) => found.uid,
-        Some(_) => return Err(Error::ForeignAccount { name }),
-        None => None,
-    };
-    let applied = requests::apply(client, &namespace, account, uid.as_ref()).await;
+    let found = kubernetes(APPLY_SINK, found)?;
+    if found.as_ref().is_some_and(|found| !sink::is_own(found, subscription)) {
+        return Err(Error::ForeignAccount { name });
+    }
+    let applied = context.operator.applier.apply(client, &namespace, account, found.as_ref()).await;
     kubernetes(APPLY_SINK, applied).map(drop)
 }
 

@@ -6,7 +6,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, PodSpec, Secret};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use kube::api::Api;
+use kube::api::{Api, ObjectMeta};
 use reckon_crds::pods::NODE_CONTAINER;
 use reckon_crds::{EventStore, Sink, Subscription};
 use ring::hmac;
@@ -38,10 +38,8 @@ pub struct Observation {
     pub node_image: String,
     /// A digest that changes with the values of the sink's secrets, but does not reveal them.
     pub secrets_digest: String,
-    /// The generation of the existing deployment.
-    pub sink_generation: Option<i64>,
-    /// The UID of the existing deployment.
-    pub sink_uid: Option<String>,
+    /// The metadata of the existing deployment.
+    pub deployment: Option<ObjectMeta>,
 }
 
 /// Observes a subscription; `None` if it does not exist.
@@ -103,8 +101,7 @@ pub async fn observe_with(
         store,
         node_image,
         secrets_digest: secrets.digest,
-        sink_generation: deployment.as_ref().and_then(|found| found.metadata.generation),
-        sink_uid: deployment.as_ref().and_then(ResourceExt::uid),
+        deployment: deployment.map(|found| found.metadata),
         subscription,
     })
 }

@@ -809,3 +809,18 @@ async fn late_watch_registers_no_deleted_subscription() {
     reconcile(Arc::new(watched), Arc::clone(&cluster.context)).await.unwrap();
     assert_eq!(cluster.subscriptions().changes(), ["Create", "Delete"]);
 }
+
+#[tokio::test]
+async fn only_changed_objects_are_applied_again() {
+    let cluster = Cluster::new().await;
+    cluster.subscribe(json!({ "sink": { "url": "http://a" } }));
+    cluster.settle().await;
+    let uid = cluster.subscription().unwrap()["metadata"]["uid"].take();
+    for expected in [0, 1] {
+        let before = cluster.server.writes();
+        cluster.context.sinks.forget(uid.as_str().unwrap());
+        cluster.step().await;
+        assert_eq!(cluster.server.writes() - before, expected);
+        cluster.server.change(ACCOUNT, |it| it["automountServiceAccountToken"] = json!(true));
+    }
+}

@@ -44,14 +44,14 @@ pub(super) async fn apply_objects(
     // All names are checked before the first object is written, so that a store with a name conflict leaves no objects
     // behind.
     let (account, configuration, peers, clients, leader, budget, policy, set) = tokio::try_join!(
-        existing_uid(context, seen, &objects.service_account),
-        existing_uid(context, seen, &objects.configuration),
-        existing_uid(context, seen, &objects.peers),
-        existing_uid(context, seen, &objects.clients),
-        existing_uid(context, seen, &objects.leader),
-        existing_uid(context, seen, &objects.budget),
-        existing_policy_uid(context, seen, objects.network_policy.as_ref()),
-        existing_uid(context, seen, &objects.set),
+        existing(context, seen, &objects.service_account),
+        existing(context, seen, &objects.configuration),
+        existing(context, seen, &objects.peers),
+        existing(context, seen, &objects.clients),
+        existing(context, seen, &objects.leader),
+        existing(context, seen, &objects.budget),
+        existing_policy(context, seen, objects.network_policy.as_ref()),
+        existing(context, seen, &objects.set),
     )?;
     if seen.observed.set.is_none() {
         secure(context, seen).await?;
@@ -72,7 +72,7 @@ pub(super) async fn apply_objects(
     }
     let set = apply(context, seen, &objects.set, set).await?;
     context.applied.note(uid, objects);
-    Ok(set.metadata.generation != seen.set_generation)
+    Ok(set.generation != seen.set_generation)
 }
 
 /// Applies or deletes the objects of the read replicas.
@@ -99,8 +99,8 @@ pub(super) async fn shape_read_replicas(
     }
     check_claims(context, seen, &view.name, &view.claims, replicas).await?;
     let (service, set) = tokio::try_join!(
-        existing_uid(context, seen, &objects.service),
-        existing_uid(context, seen, &objects.set),
+        existing(context, seen, &objects.service),
+        existing(context, seen, &objects.set),
     )?;
     apply(context, seen, &objects.service, service).await?;
     apply(context, seen, &objects.set, set).await?;
@@ -178,26 +178,25 @@ async fn check_claims(
     Ok(())
 }
 
-/// The UID of the existing object with the same name, if there is one. Returns an error if it does not belong to the
-/// store.
-async fn existing_uid<K: Namespaced>(
+/// The existing object with the same name, if there is one. Returns an error if it does not belong to the store.
+async fn existing<K: Namespaced>(
     context: &Context,
     seen: &Observation,
     object: &K,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<ObjectMeta>, Error> {
     let found = metadata::<K>(context, seen, APPLY, &object.name_any()).await?;
     let Some(found) = found else { return Ok(None) };
     ownership::check_ownership::<K>(&found, &seen.store)?;
-    Ok(found.uid)
+    Ok(Some(found))
 }
 
-async fn existing_policy_uid(
+async fn existing_policy(
     context: &Context,
     seen: &Observation,
     policy: Option<&NetworkPolicy>,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<ObjectMeta>, Error> {
     match policy {
-        Some(policy) => existing_uid(context, seen, policy).await,
+        Some(policy) => existing(context, seen, policy).await,
         None => Ok(None),
     }
 }
@@ -215,13 +214,13 @@ async fn apply<K>(
     context: &Context,
     seen: &Observation,
     object: &K,
-    seen_uid: Option<String>,
-) -> Result<K, Error>
+    found: Option<ObjectMeta>,
+) -> Result<ObjectMeta, Error>
 where
     K: Namespaced + Serialize,
 {
     let client = &context.client;
-    let applied = requests::apply(client, &namespace(seen), object, seen_uid.as_ref()).await;
+    let applied = context.applier.apply(client, &namespace(seen), object, found.as_ref()).await;
     with_action_name(APPLY, applied)
 }
 

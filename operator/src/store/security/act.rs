@@ -376,7 +376,9 @@ async fn request_certificate(client: &Client, store: &EventStore) -> Result<(), 
             spec[field] = json!(list);
         }
     }
-    if controlled.is_some_and(|it| it.data["spec"] == spec) {
+    // Users and policies can add other fields, such as `renewBefore`.
+    let own = ["secretName", "issuerRef", "dnsNames", "ipAddresses"];
+    if controlled.is_some_and(|it| own.iter().all(|field| it.data["spec"][field] == spec[field])) {
         return Ok(());
     }
     let patch = Patch::Apply(json!({
