@@ -41,7 +41,7 @@ pub fn next_version() -> String {
 const CERTIFICATES: &str = "etc/ssl/certs/ca-certificates.crt";
 
 /// The environment variable that selects the programs for the pods of tests. `tested`, the default: the programs that
-/// `cargo test` builds. `released`: release builds, for measurements.
+/// `cargo test` builds. `released`: release builds, for measurements. An absolute path: the programs in this folder.
 pub const PROGRAMS_VARIABLE: &str = "RECKON_E2E_PROGRAMS";
 
 /// The last release without TLS.
@@ -115,7 +115,10 @@ impl Profile {
         match &*named.to_string_lossy() {
             "" | "tested" => Ok(Self::Tested),
             "released" => Ok(Self::Released),
-            other => bail!("{PROGRAMS_VARIABLE} is `{other}`, must be `tested` or `released`"),
+            folder if folder.starts_with('/') => Ok(Self::Tested),
+            other => bail!(
+                "{PROGRAMS_VARIABLE} is `{other}`, must be `tested`, `released` or an absolute path"
+            ),
         }
     }
 
@@ -234,12 +237,20 @@ impl Programs {
     /// The programs in the folder of the running program, where `cargo demo` has built them.
     pub fn beside_this_program() -> Result<Self> {
         let own = std::env::current_exe().context("cannot find the path of this executable")?;
-        let paths = ["reckon-node", "reckon", "reckon-operator"]
-            .into_iter()
-            .map(|name| (name.to_owned(), own.with_file_name(name)))
-            .filter(|(_, path)| path.exists())
-            .collect();
-        Ok(Self { profile: Profile::Tested, paths })
+        Ok(Self::in_folder(own.parent().context("this executable is in no folder")?))
+    }
+
+    /// The programs that `RECKON_E2E_PROGRAMS` selects.
+    pub async fn of_tests(progress: Progress) -> Result<Self> {
+        match std::env::var_os(PROGRAMS_VARIABLE).map(PathBuf::from) {
+            Some(folder) if folder.is_absolute() => Ok(Self::in_folder(&folder)),
+            _ => Self::build_with_plugin(Profile::of_tests()?, REGISTRY, progress).await,
+        }
+    }
+
+    fn in_folder(folder: &Path) -> Self {
+        let paths = PACKAGES.iter().map(|(_, name)| ((*name).to_owned(), folder.join(name)));
+        Self { profile: Profile::Tested, paths: paths.filter(|(_, path)| path.exists()).collect() }
     }
 
     /// The programs of the earlier release that `EARLIER_RECKON_NODE` names.
@@ -304,6 +315,11 @@ impl Programs {
     /// Writes the image of a node into `folder`, with `version` as its tag.
     pub fn node_image(&self, folder: &Path, version: &str) -> Result<Built> {
         self.image(folder, REGISTRY, "node", &NODE_PROGRAMS, version)
+    }
+
+    /// Writes the image of the operator into `folder`, with `version` as its tag.
+    pub fn operator_image(&self, folder: &Path, version: &str) -> Result<Built> {
+        self.image(folder, REGISTRY, "operator", &["reckon-operator"], version)
     }
 
     /// Writes the image of the service that sinks deliver to into `folder`.

@@ -245,6 +245,23 @@ impl Kubernetes {
         Ok(())
     }
 
+    /// Installs the custom resource definitions in these files or folders, and waits until they are served.
+    pub async fn install_types(&self, paths: &[PathBuf]) -> Result<()> {
+        // Server-side, because the definitions are too large for the annotation of a client-side apply.
+        for step in [["apply", "--server-side"], ["wait", "--for=condition=Established"]] {
+            let files = paths.iter().map(|path| format!("--filename={}", path.display()));
+            run_async(self.kubectl_command().args(step).args(files)).await?;
+        }
+        Ok(())
+    }
+
+    /// Lists the objects of a custom type in all namespaces.
+    pub async fn list(&self, api_version: &str, plural: &str) -> Result<Vec<Value>> {
+        let request = http::Request::get(format!("/apis/{api_version}/{plural}"));
+        let mut list: Value = self.client().request(request.body(Vec::new())?).await?;
+        Ok(serde_json::from_value(list["items"].take())?)
+    }
+
     /// Reads an `EventStore` from the API server.
     pub async fn store(&self, namespace: &str, name: &str) -> Result<Value> {
         self.read_resource("EventStore", "eventstores", namespace, name).await

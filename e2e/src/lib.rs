@@ -10,6 +10,7 @@ pub mod cache;
 pub mod cluster;
 pub mod command;
 pub mod demo;
+mod go_module;
 pub mod images;
 #[cfg(feature = "kubernetes")]
 pub mod kubernetes;
@@ -20,6 +21,8 @@ pub mod loopback;
 pub mod manual;
 mod master_key;
 pub mod monitoring;
+#[cfg(feature = "kubernetes")]
+pub mod neighbour;
 pub mod oci;
 pub mod processes;
 pub mod processors;

@@ -18,6 +18,8 @@ pub enum Needs {
     Machine,
     /// The whole installation, which the test does not restore. It is the last test of its cluster.
     Installation,
+    /// A further cluster without Reckon, which no other test uses.
+    EmptyCluster,
 }
 
 /// The tests of a run that wait or run.
@@ -42,6 +44,8 @@ struct State {
     running_max: usize,
     /// The indexes of the clusters on which tests may start.
     clusters: Vec<usize>,
+    /// The index of the next further cluster.
+    empty: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -54,8 +58,8 @@ struct Running {
 impl Schedule {
     /// Schedules `tests` on this number of clusters. Earlier tests start first. Each must call [`Self::wait_for_turn`].
     pub fn new(tests: Vec<(&'static str, Needs)>, clusters: usize, running_max: usize) -> Self {
-        let clusters = (0..clusters).collect();
-        let mut state = State { waiting: tests, running: Vec::new(), running_max, clusters };
+        let (empty, clusters) = (clusters, (0..clusters).collect());
+        let mut state = State { waiting: tests, running: Vec::new(), running_max, clusters, empty };
         state.start_tests();
         Self { state: Mutex::new(state), changed: Condvar::new() }
     }
@@ -113,8 +117,10 @@ impl State {
             let Some((place, test)) = next else { return };
             self.waiting.remove(place);
             self.running.push(test);
-            if test.needs == Needs::Installation {
-                self.retire(test.cluster);
+            match test.needs {
+                Needs::Installation => self.retire(test.cluster),
+                Needs::EmptyCluster => self.empty += 1,
+                _ => {}
             }
         }
     }
@@ -133,6 +139,7 @@ impl State {
             Needs::Namespace => shared.map(|test| test.cluster).or(idle),
             Needs::Installation if self.clusters.len() == 1 && self.waiting.len() > 1 => None,
             Needs::Nodes | Needs::Operator | Needs::Installation => idle,
+            Needs::EmptyCluster => Some(self.empty),
         }
     }
 
@@ -182,6 +189,11 @@ mod tests {
         check(&[Namespace; 4], 2, 2, &["a0 b0", "b0 c0", "c0 d0", "d0"]);
         check(&[Machine, Nodes, Machine, Namespace], 2, 9, &["a0", "b0 d1", "d1", "c0"]);
         check(&[Nodes, Namespace, Operator], 3, 1, &["a0", "b0", "c0"]);
+    }
+
+    #[test]
+    fn empty_clusters_are_used_once() {
+        check(&[EmptyCluster, EmptyCluster, Nodes], 1, 1, &["a1", "b2", "c0"]);
     }
 
     #[test]

@@ -150,11 +150,15 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
 {{/* The part of an admission policy that selects new pods which ask for a sidecar. */}}
 {{- define "reckon.clientPods" }}
   matchConstraints:
+    {{- /* With all defaults: Argo CD would show those of a MutatingAdmissionPolicy as a difference. */}}
+    matchPolicy: Equivalent
+    namespaceSelector: {}
     resourceRules:
       - apiGroups: [""]
         apiVersions: [v1]
         operations: [CREATE]
         resources: [pods]
+        scope: "*"
     objectSelector:
       matchExpressions:
         - key: reckon.dev/store-client

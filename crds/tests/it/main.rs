@@ -1,6 +1,5 @@
 //! Tests of the resource definitions, the charts and the manual.
 
-mod argocd;
 mod charts;
 mod definition;
 mod manual;

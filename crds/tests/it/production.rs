@@ -16,10 +16,6 @@ fn read<const N: usize>(file: &str) -> [Value; N] {
     documents.collect::<Vec<Value>>().try_into().expect("the number of documents")
 }
 
-fn resolve(path: &Value) -> PathBuf {
-    root().join(path.as_str().expect("a path"))
-}
-
 #[test]
 fn each_voter_requires_its_own_zone() {
     let ([store], [class]) = (read("store/store.yaml"), read("store/storage-class.yaml"));
@@ -49,35 +45,8 @@ fn pruning_keeps_store_class_and_checkpoints() {
 }
 
 #[test]
-fn argocd_orders_types_operator_and_store() {
-    let applications: [Value; 3] = read("argocd/applications.yaml");
-    let contents = ["templates/eventstores.yaml", "templates/deployment.yaml", "store.yaml"];
-    for (wave, (application, file)) in applications.iter().zip(contents).enumerate() {
-        let annotations = &application["metadata"]["annotations"];
-        assert_eq!(annotations["argocd.argoproj.io/sync-wave"], wave.to_string());
-        assert!(resolve(&application["spec"]["source"]["path"]).join(file).exists(), "{file}");
-    }
-    let source = &applications[1]["spec"]["source"];
-    let values = source["helm"]["valueFiles"][0].as_str().unwrap();
-    assert!(resolve(&source["path"]).join(values).exists(), "{values}");
-}
-
-#[test]
-fn flux_orders_types_operator_and_store() {
-    let [_, releases, stores] = read("flux/sync.yaml");
-    let [_, types, operator] = read("flux/operator/releases.yaml");
-    for (first, second) in [(&types, &operator), (&releases, &stores)] {
-        assert_eq!(second["spec"]["dependsOn"], json!([{ "name": first["metadata"]["name"] }]));
-    }
-    assert_eq!(releases["spec"]["wait"], true);
-    for (path, file) in [
-        (&types["spec"]["chart"]["spec"]["chart"], "templates/eventstores.yaml"),
-        (&operator["spec"]["chart"]["spec"]["chart"], "templates/deployment.yaml"),
-        (&releases["spec"]["path"], "releases.yaml"),
-        (&stores["spec"]["path"], "store.yaml"),
-    ] {
-        assert!(resolve(path).join(file).exists(), "{path} lacks {file}");
-    }
+fn flux_has_the_values_of_the_example() {
+    let [_, _, operator] = read("flux/operator/releases.yaml");
     let [values] = read("values.yaml");
     assert_eq!(operator["spec"]["values"], values);
 }

@@ -14,12 +14,14 @@ use tempfile::TempDir;
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
     process::Command,
+    sync::Mutex,
     time::interval,
 };
 
 use crate::{
     cache::Cache,
-    command::{run, run_async},
+    command::run_async,
+    go_module,
     oci::sha256_hex,
     progress::{Progress, REMINDER_INTERVAL},
 };
@@ -65,15 +67,32 @@ impl Binaries {
 
     /// Like [`Self::ensure`], but returns only the API server of the oldest supported version of Kubernetes.
     pub async fn ensure_oldest(cache: &Cache, progress: Progress) -> Result<Self> {
-        let module = module_folder("oldest");
+        let module = go_module::folder("oldest");
         let flags = version_flags(OLDEST_KUBERNETES_VERSION, OLDEST_KUBERNETES_MINOR);
-        let folder = cache.binaries(&digest_inputs(&module, &flags, &[])?);
+        let folder = cache.binaries(&digest_inputs(&module, &flags, &["go.sum"])?);
         if !folder.exists() {
             let partial = create_partial_folder(&folder)?;
             progress.print(format_args!(
                 "building the API server of Kubernetes {OLDEST_KUBERNETES_VERSION} from source (takes minutes, only once)"
             ));
             build(&module, partial.path(), &flags, &[API_SERVER], progress).await?;
+            move_to_cache(partial.path(), &folder, progress)?;
+        }
+        Ok(Self { folder })
+    }
+
+    /// Like [`Self::ensure`], for the tools of another module in `e2e`.
+    pub async fn ensure_tools(cache: &Cache, module: &str, progress: Progress) -> Result<Self> {
+        // Tests that run at the same time can need the same module.
+        static BUILDING: Mutex<()> = Mutex::const_new(());
+        let _building = BUILDING.lock().await;
+        let module = go_module::folder(module);
+        let mut sources = vec!["go.sum", "main.go"];
+        sources.retain(|file| module.join(file).exists());
+        let folder = cache.binaries(&digest_inputs(&module, "", &sources)?);
+        if !folder.exists() {
+            let partial = create_partial_folder(&folder)?;
+            build(&module, partial.path(), "", &["tool"], progress).await?;
             move_to_cache(partial.path(), &folder, progress)?;
         }
         Ok(Self { folder })
@@ -97,16 +116,11 @@ impl Binaries {
     }
 }
 
-/// The folder of a Go module in `e2e`.
-fn module_folder(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
-}
-
 /// The cache folder for the programs of a cluster.
 fn cluster_binaries_folder(cache: &Cache) -> Result<PathBuf> {
     let flags = linker_flags() + RUNC_TAGS;
-    let sources = ["cmd/coredns/main.go", "cmd/pause/main.go"];
-    Ok(cache.binaries(&digest_inputs(&module_folder("cluster"), &flags, &sources)?))
+    let sources = ["go.sum", "cmd/coredns/main.go", "cmd/pause/main.go"];
+    Ok(cache.binaries(&digest_inputs(&go_module::folder("cluster"), &flags, &sources)?))
 }
 
 /// Creates a temporary folder beside `folder`. The programs are built in it and then published, so that an interrupted
@@ -148,11 +162,11 @@ fn linker_flags() -> String {
     .join(" ")
 }
 
-/// Returns a digest of all inputs that determine the binaries. `sources` are the module's own source files.
+/// Returns a digest of all inputs that determine the binaries. `sources` are the module's files beside `go.mod`.
 fn digest_inputs(module: &Path, flags: &str, sources: &[&str]) -> Result<String> {
     let mut content = flags.to_owned();
     content.push_str(std::env::consts::ARCH);
-    for file in ["go.mod", "go.sum"].iter().chain(sources) {
+    for file in ["go.mod"].iter().chain(sources) {
         let path = module.join(file);
         content.push_str(
             &fs::read_to_string(&path)
@@ -173,21 +187,21 @@ const FLAGS: [&str; 5] = [
 ];
 
 async fn build_cluster(output: &Path, progress: Progress) -> Result<()> {
-    let module = &module_folder("cluster");
+    let module = &go_module::folder("cluster");
     progress.print(format_args!(
         "building Kubernetes {KUBERNETES_VERSION}, containerd, runc, etcd, CoreDNS and Helm from source (takes minutes, only once)"
     ));
-    let tools = run("go", &["-C", &module.to_string_lossy(), "list", "tool"])?;
+    let tools = run_async(go_module::command(module).args(["list", "tool"])).await?;
     let tools: Vec<&str> =
         tools.lines().filter(|tool| *tool != RUNC).chain(["./cmd/..."]).collect();
     build(module, output, &linker_flags(), &tools, progress).await?;
     // Go names a binary after the last element of the package path that is not a version: here `server`.
     fs::rename(output.join("server"), output.join("etcd"))?;
 
-    let mut list = go_command(module);
+    let mut list = go_module::command(module);
     list.env("CGO_ENABLED", "1").args(["list", "-deps", "-tags", RUNC_TAGS, RUNC]);
     let listed = run_async(&mut list).await?;
-    let mut runc = go_command(module);
+    let mut runc = go_module::command(module);
     runc.env("CGO_ENABLED", "1")
         .arg("build")
         .args(FLAGS)
@@ -206,10 +220,10 @@ async fn build(
     packages: &[&str],
     progress: Progress,
 ) -> Result<()> {
-    let mut list = go_command(module);
+    let mut list = go_module::command(module);
     list.env("CGO_ENABLED", "0").args(["list", "-deps"]).args(packages);
     let listed = progress.during("downloading the source code", run_async(&mut list)).await?;
-    let mut build = go_command(module);
+    let mut build = go_module::command(module);
     build
         .env("CGO_ENABLED", "0")
         .arg("build")
@@ -217,13 +231,8 @@ async fn build(
         .arg(format!("-ldflags=-s -w {linker_flags}"))
         .arg(format!("-o={}/", output.display()))
         .args(packages);
-    compile(&mut build, "Kubernetes", listed.lines().count(), progress).await
-}
-
-fn go_command(module: &Path) -> Command {
-    let mut command = Command::new("go");
-    command.current_dir(module).env("GOFLAGS", "-mod=readonly").env("GOWORK", "off");
-    command
+    let what = format!("the module `{}`", module.file_name().unwrap_or_default().display());
+    compile(&mut build, &what, listed.lines().count(), progress).await
 }
 
 /// Runs `go build -v`, which prints one line for each compiled package, and reports the number of lines as progress.
@@ -279,7 +288,7 @@ mod tests {
         for (name, version) in
             [("cluster", KUBERNETES_VERSION), ("oldest", OLDEST_KUBERNETES_VERSION)]
         {
-            let pinned = fs::read_to_string(module_folder(name).join("go.mod")).unwrap();
+            let pinned = fs::read_to_string(go_module::folder(name).join("go.mod")).unwrap();
             let expected = format!("k8s.io/kubernetes {version} ");
             assert!(pinned.contains(&expected), "{name}/go.mod does not pin {version}");
         }

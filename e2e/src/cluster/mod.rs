@@ -19,9 +19,10 @@ pub mod requirements;
 pub mod roles;
 
 use std::{
-    fmt, fs,
+    env, fmt, fs,
     net::Ipv4Addr,
     path::{Path, PathBuf},
+    process::Command,
     sync::Arc,
     time::Duration,
 };
@@ -35,7 +36,8 @@ use kube::{
 };
 
 pub use self::{
-    binaries::Binaries, machine::Machine, network::CLUSTERS_MAX, node::Node, oldest_api::OldestApi,
+    binaries::Binaries, control_plane::PROVISIONER, machine::Machine, network::CLUSTERS_MAX,
+    node::Node, oldest_api::OldestApi,
 };
 use self::{
     control_plane::{Parts, dns_health, objects, proxy_health},
@@ -119,6 +121,26 @@ impl Cluster {
     #[must_use]
     pub fn program(&self, name: &str) -> PathBuf {
         self.parts.binaries.path(name)
+    }
+
+    /// Starts a program with the rights of an administrator, until the cluster is removed. It runs in the network
+    /// namespace of the gateway, so its ports are not open on this machine, and it has its own home folder.
+    pub fn start_beside(&self, name: &str, program: &Command) -> Result<()> {
+        let home = self.parts.folder.join("beside").join(name);
+        fs::create_dir_all(&home)?;
+        let path = format!("{}:{}", self.parts.binaries.folder().display(), env::var("PATH")?);
+        let mut command = Command::new("nsenter");
+        command
+            .arg(format!("--net=/run/netns/{}", self.parts.network.gateway_namespace()))
+            .arg(program.get_program())
+            .args(program.get_args())
+            .current_dir(&home)
+            .env_clear()
+            .envs(GO_ENVIRONMENT)
+            .envs([("HOME", &home), ("TMPDIR", &home), ("KUBECONFIG", &self.kubeconfig())])
+            .env("PATH", path)
+            .envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        self.parts.processes.spawn(name, &mut command)
     }
 
     /// All nodes.
@@ -230,7 +252,7 @@ async fn start_components(
     fs::write(node::api_ready(folder), "")?;
     parts.start_controllers()?;
     parts.start_gateway(nodes[0].name())?;
-    let mut kubectl = std::process::Command::new(parts.binaries.path("kubectl"));
+    let mut kubectl = Command::new(parts.binaries.path("kubectl"));
     kubectl.arg("--kubeconfig").arg(&kubeconfig).args(["create", "--filename=-"]);
     run_with_input(&mut kubectl, &objects(parts.network).to_string())?;
     parts.start_dns()?;

@@ -18,12 +18,10 @@ use kube::{
 };
 use serde_json::json;
 
-use super::{
-    control_plane::{PROVISIONER, STORAGE_CLASS},
-    node,
-};
+use super::{control_plane::PROVISIONER, node};
 
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+const WANTED_PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 
 /// Provisions volumes until the process is killed.
@@ -71,6 +69,9 @@ struct Provisioner {
 
 impl Provisioner {
     async fn reconcile(&self, claim: &PersistentVolumeClaim) -> Result<()> {
+        if claim.annotations().get(WANTED_PROVISIONER).is_none_or(|it| it != PROVISIONER) {
+            return Ok(());
+        }
         self.provision(claim).await?;
         self.grow(claim).await
     }
@@ -80,11 +81,10 @@ impl Provisioner {
     async fn grow(&self, claim: &PersistentVolumeClaim) -> Result<()> {
         let (Some(spec), Some(status)) = (&claim.spec, &claim.status) else { return Ok(()) };
         let bound = status.phase.as_deref() == Some("Bound");
-        let ours = spec.storage_class_name.as_deref() == Some(STORAGE_CLASS);
         let wanted = spec.resources.as_ref().and_then(|it| it.requests.as_ref()?.get("storage"));
         let capacity = status.capacity.as_ref().and_then(|capacity| capacity.get("storage"));
         let (Some(wanted), Some(volume)) = (wanted, &spec.volume_name) else { return Ok(()) };
-        if !bound || !ours || capacity == Some(wanted) {
+        if !bound || capacity == Some(wanted) {
             return Ok(());
         }
         let grown = Patch::Merge(json!({ "spec": { "capacity": { "storage": wanted } } }));
@@ -101,7 +101,7 @@ impl Provisioner {
     async fn provision(&self, claim: &PersistentVolumeClaim) -> Result<()> {
         let (Some(spec), Some(status)) = (&claim.spec, &claim.status) else { return Ok(()) };
         let pending = status.phase.as_deref() == Some("Pending");
-        if !pending || spec.storage_class_name.as_deref() != Some(STORAGE_CLASS) {
+        if !pending {
             return Ok(());
         }
         let Some(node) = claim.annotations().get(SELECTED_NODE) else { return Ok(()) };
@@ -116,7 +116,7 @@ impl Provisioner {
             "spec": {
                 "capacity": { "storage": storage },
                 "accessModes": spec.access_modes,
-                "storageClassName": STORAGE_CLASS,
+                "storageClassName": spec.storage_class_name,
                 "persistentVolumeReclaimPolicy": "Delete",
                 "claimRef": {
                     "apiVersion": "v1",

@@ -287,23 +287,16 @@ struct Monitoring {
 impl Monitoring {
     async fn install(fixture: &Fixture) -> Result<Self> {
         let files = monitoring::definitions().await?;
+        fixture.kubernetes.install_types(&files).await?;
         let files: Vec<String> =
             files.iter().map(|file| format!("--filename={}", file.display())).collect();
         let flag = format!("--api-versions={},{MUTATING_POLICY}", monitoring::TYPES.join(","));
-        let installed = Self { files, flag };
-        // Server-side, because the definitions are too large for the annotation of a client-side apply.
-        installed.kubectl(fixture, &["apply", "--server-side"]).await?;
-        installed.kubectl(fixture, &["wait", "--for=condition=Established"]).await?;
-        Ok(installed)
+        Ok(Self { files, flag })
     }
 
     async fn remove(self, fixture: &Fixture) -> Result<()> {
-        self.kubectl(fixture, &["delete"]).await
-    }
-
-    async fn kubectl(&self, fixture: &Fixture, arguments: &[&str]) -> Result<()> {
         let files: Vec<&str> = self.files.iter().map(String::as_str).collect();
-        fixture.kubernetes.kubectl(&[arguments, &files[..]].concat()).await.map(drop)
+        fixture.kubernetes.kubectl(&[&["delete"], &files[..]].concat()).await.map(drop)
     }
 }
 

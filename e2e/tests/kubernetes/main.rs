@@ -8,15 +8,18 @@
 //! plugin of kubectl are then ignored.
 
 mod backups;
+mod cert_manager;
 mod charts;
 mod data;
 mod failpoints;
 mod failures;
 mod gateway;
+mod gitops;
 mod kurrentdb;
 mod lifecycle;
 mod maintenance;
 mod manual;
+mod many_resources;
 mod memory;
 mod meshes;
 mod operations;
@@ -46,9 +49,6 @@ use crate::suite::{Suite, Test};
 
 const LAST_TEST: &str = "removed_cluster_leaves_nothing_on_the_machine";
 
-/// Runs only with `--ignored` or `--include-ignored`, because it needs the programs of an earlier release.
-const IGNORED_TEST: &str = "upgrade_from_earlier_release_loses_nothing";
-
 /// Creates one test for each function, with the name of the function.
 macro_rules! tests {
     ($($needs:ident : $module:ident :: $test:ident),+ $(,)?) => {
@@ -56,6 +56,7 @@ macro_rules! tests {
             name: stringify!($test),
             needs: Needs::$needs,
             body: |fixture| Box::pin($module::$test(fixture)),
+            is_for_release: false,
         }),+]
     };
 }
@@ -64,7 +65,6 @@ macro_rules! tests {
 const TESTS: &[Test] = tests![
     // The first, because it measures operators that have not managed other stores.
     Operator: serving::idle_nodes_and_operators_use_little_memory,
-    Namespace: releases::upgrade_from_earlier_release_loses_nothing,
     Namespace: subscriptions::sink_receives_all_events_despite_failures,
     Namespace: charts::api_server_accepts_charts_with_every_value,
     Namespace: subscriptions::rolling_upgrade_loses_no_append_or_delivery,
@@ -114,6 +114,15 @@ const TESTS: &[Test] = tests![
     Machine: memory::small_memory_limit_never_kills_a_node,
 ];
 
+/// These need the programs of an earlier release or of other projects, or take minutes.
+const RELEASE_TESTS: &[Test] = tests![
+    Namespace: releases::upgrade_from_earlier_release_loses_nothing,
+    EmptyCluster: gitops::argocd_follows_commits_without_loss,
+    EmptyCluster: gitops::flux_follows_commits_without_loss,
+    Operator: cert_manager::certificate_of_cert_manager_is_renewed,
+    Machine: many_resources::operator_manages_a_thousand_subscriptions,
+];
+
 fn main() -> ExitCode {
     if let Some(code) = roles::run_role() {
         return code;
@@ -121,19 +130,21 @@ fn main() -> ExitCode {
     logging::start();
     let mut arguments = Arguments::from_args();
     let is_selected = |test: &Test| {
-        let trial = trial(test.name, || Ok(Completion::Completed));
+        let trial = trial(test, || Ok(Completion::Completed));
         !arguments.is_filtered_out(&trial) && !arguments.is_ignored(&trial)
     };
-    let selected: Vec<Test> = TESTS.iter().copied().filter(is_selected).collect();
+    let for_release = RELEASE_TESTS.iter().map(|&test| Test { is_for_release: true, ..test });
+    let tests = TESTS.iter().copied().chain(for_release);
+    let selected: Vec<Test> = tests.clone().filter(is_selected).collect();
     let running_max = arguments.test_threads.unwrap_or(RUNNING_MAX);
     let suite = Arc::new(Suite::new(&selected, running_max.max(1)));
     let mut trials = Vec::new();
-    for &test in TESTS {
+    for test in tests {
         let suite = suite.clone();
-        trials.push(trial(test.name, move || suite.run(test)));
+        trials.push(trial(&test, move || suite.run(test)));
     }
     let last = suite.clone();
-    trials.push(trial(LAST_TEST, move || last.run_last(LAST_TEST)));
+    trials.push(Trial::ignorable_test(LAST_TEST, move || last.run_last(LAST_TEST)));
     // Each test waits for its turn in its own thread.
     arguments.test_threads = Some(trials.len());
     let conclusion = libtest_mimic::run(&arguments, trials);
@@ -142,6 +153,6 @@ fn main() -> ExitCode {
     conclusion.exit_code()
 }
 
-fn trial(name: &str, run: impl FnOnce() -> Result<Completion, Failed> + Send + 'static) -> Trial {
-    Trial::ignorable_test(name, run).with_ignored_flag(name == IGNORED_TEST)
+fn trial(test: &Test, run: impl FnOnce() -> Result<Completion, Failed> + Send + 'static) -> Trial {
+    Trial::ignorable_test(test.name, run).with_ignored_flag(test.is_for_release)
 }

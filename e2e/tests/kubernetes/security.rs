@@ -25,12 +25,16 @@ use crate::{
 const APPENDS: u64 = 100;
 
 /// The only right of the application in `checkout.yaml`.
-const GRANT: &str = "  access:
+pub const GRANT: &str = "  access:
     grants:
       - to: {serviceAccount: checkout}
         can: [stream/append]
         scopes: ['stream/orders-*']
 ";
+
+/// The flags for the files that it mounts.
+pub const CA: &str = "--ca-file=/var/run/orders/ca.crt";
+pub const TOKEN: &str = "--token-file=/var/run/orders/token";
 
 /// A claim as release 0.1.0 leaves it: without security settings. The operator treats its store as an existing one.
 const EARLIER_CLAIM: &str = "apiVersion: v1
@@ -47,17 +51,11 @@ spec:
 ";
 
 pub async fn projected_token_has_only_granted_rights(fixture: Arc<Fixture>) -> Result<()> {
-    const CA: &str = "--ca-file=/var/run/orders/ca.crt";
-    const TOKEN: &str = "--token-file=/var/run/orders/token";
     const OTHER_TOKEN: &str = "--token-file=/var/run/orders/other-token";
     fixture.kubernetes.apply(&fixture.namespace, &manifest("orders", 1, GRANT))?;
     fixture.wait_ready("orders").await?;
     wait_for_security(&fixture, "Enforced").await?;
-    let application = include_str!("checkout.yaml")
-        .replace("VERSION", VERSION)
-        .replace("NAMESPACE", &fixture.namespace);
-    fixture.kubernetes.apply(&fixture.namespace, &application)?;
-    fixture.kubectl(&["wait", "--for=condition=Ready", "pod/checkout", "--timeout=60s"]).await?;
+    start_application(&fixture).await?;
 
     append_from_pod(&fixture, "orders-1", &[CA, TOKEN]).await?;
     check_refusal(&fixture, "carts-1", &[CA, TOKEN], "INSUFFICIENT_PERMISSIONS").await?;
@@ -220,7 +218,7 @@ async fn upgrade_store(fixture: &Fixture, ledger: &Ledger) -> Result<()> {
 }
 
 /// Writers repeat calls that fail with a temporary error. An application would have received this error.
-fn check_no_call_failed(ledger: &Ledger) -> Result<()> {
+pub fn check_no_call_failed(ledger: &Ledger) -> Result<()> {
     let error = ledger.first_error();
     ensure!(error.is_none(), "a writer received an error: {error:?}");
     Ok(())
@@ -237,8 +235,18 @@ pub async fn wait_for_security(fixture: &Fixture, reason: &str) -> Result<Value>
     .await
 }
 
+/// Starts the pod of `checkout.yaml`.
+pub async fn start_application(fixture: &Fixture) -> Result<()> {
+    let application = include_str!("checkout.yaml")
+        .replace("VERSION", VERSION)
+        .replace("NAMESPACE", &fixture.namespace);
+    fixture.kubernetes.apply(&fixture.namespace, &application)?;
+    fixture.kubectl(&["wait", "--for=condition=Ready", "pod/checkout", "--timeout=60s"]).await?;
+    Ok(())
+}
+
 /// Appends an event with the command line in the pod of the application.
-async fn append_from_pod(fixture: &Fixture, stream: &str, flags: &[&str]) -> Result<()> {
+pub async fn append_from_pod(fixture: &Fixture, stream: &str, flags: &[&str]) -> Result<()> {
     let endpoint = format!("--endpoint=orders.{}.svc:7430", fixture.namespace);
     let append =
         ["exec", "checkout", "--", "/reckon", &endpoint, "append", stream, "--type=Placed"];

@@ -16,8 +16,8 @@ use libtest_mimic::{Completion, Failed};
 use reckon_api::Client;
 use reckon_e2e::{
     cache::Cache,
-    cluster::{Binaries, Cluster, Machine, fingerprint::Fingerprint, requirements},
-    images::{Built, Profile, Programs, REGISTRY},
+    cluster::{Binaries, CLUSTERS_MAX, Cluster, Machine, fingerprint::Fingerprint, requirements},
+    images::{Built, Profile, Programs},
     kubernetes::{
         Endpoint, Kubernetes, OPERATOR_NAMESPACE, REQUIRE_VARIABLE, context_from_environment,
     },
@@ -39,9 +39,18 @@ pub const SOON: Duration = Duration::from_mins(1);
 /// Limit for a whole test.
 const TEST_LIMIT: Duration = Duration::from_mins(10);
 
-/// The names of the local clusters in the output. A test that breaks nodes or the operator needs a cluster for itself,
+/// Limit for a whole test before a release. It can include the build of other projects' programs.
+const RELEASE_TEST_LIMIT: Duration = Duration::from_hours(1);
+
+/// The names of the local clusters in the output.
+const CLUSTERS: [&str; CLUSTERS_MAX] = ["cluster 0", "cluster 1", "cluster 2", "cluster 3"];
+
+/// The most clusters in which the suite installs Reckon. A test that breaks nodes or the operator needs one for itself,
 /// and such tests take most of the time.
-const CLUSTERS: [&str; 3] = ["cluster 0", "cluster 1", "cluster 2"];
+const INSTALLED_MAX: usize = 3;
+
+/// The namespace in an empty cluster: that of `charts/production`.
+const EXAMPLE_NAMESPACE: &str = "shop";
 
 type Body = fn(Arc<Fixture>) -> Pin<Box<dyn Future<Output = Result<()>> + Send>>;
 
@@ -51,6 +60,8 @@ pub struct Test {
     pub name: &'static str,
     pub needs: Needs,
     pub body: Body,
+    /// Whether it runs only with `--ignored`, as in `.ci/release`.
+    pub is_for_release: bool,
 }
 
 /// The reason why a test cannot run on this cluster.
@@ -61,7 +72,7 @@ pub struct Unsupported(pub &'static str);
 /// The environment of a test.
 #[derive(Debug)]
 pub struct Fixture {
-    /// The cluster, in which Reckon is installed.
+    /// The cluster. Reckon is installed, unless the test needs an empty one.
     pub kubernetes: Arc<Kubernetes>,
     /// The programs of Reckon, if the cluster is a local one.
     pub programs: Option<Programs>,
@@ -118,7 +129,9 @@ impl Suite {
     /// Schedules these tests, at most `running_max` at a time. Each must be passed to [`Self::run`] in its own thread.
     pub fn new(tests: &[Test], running_max: usize) -> Self {
         // An idle cluster uses about a sixth of a processor, so a small machine is faster with fewer of them.
-        let local = std::thread::available_parallelism().map_or(1, usize::from).min(CLUSTERS.len());
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let empty = tests.iter().filter(|test| test.needs == Needs::EmptyCluster).count();
+        let local = processors.min(INSTALLED_MAX).min(CLUSTERS.len() - empty);
         let clusters = if context_from_environment().is_some() { 1 } else { local };
         let tests = tests.iter().map(|test| (test.name, test.needs)).collect();
         Self {
@@ -138,14 +151,15 @@ impl Suite {
             Err(completion) => return Ok(completion),
         };
         let _processors = self.processors.reserve();
-        let kubernetes = self.start_cluster(&clusters, turn.cluster())?;
+        let kubernetes = self.start_cluster(&clusters, turn.cluster(), test.needs)?;
         let programs = match &clusters.place {
             Place::Existing(_) => None,
             Place::Local(local) => Some(local.programs.clone()),
         };
         let progress = self.progress.labelled(test.name);
         progress.print(format_args!("starts on {}", CLUSTERS[turn.cluster()]));
-        let namespace = test.name.replace('_', "-");
+        let name = if test.needs == Needs::EmptyCluster { EXAMPLE_NAMESPACE } else { test.name };
+        let namespace = name.replace('_', "-");
         let namespace = namespace[..namespace.len().min(40)].trim_end_matches('-').to_owned();
         let fixture = Arc::new(Fixture { kubernetes, programs, namespace, progress });
         let Err(error) = timed(test.name, || self.runtime.block_on(fixture.run(test))) else {
@@ -168,7 +182,7 @@ impl Suite {
             Ok(clusters) => clusters,
             Err(completion) => return Ok(completion),
         };
-        self.start_cluster(&clusters, 0)?;
+        self.start_cluster(&clusters, 0, Needs::Namespace)?;
         self.end();
         let Clusters { started, place } =
             Arc::into_inner(clusters).ok_or("a test still uses the clusters")?;
@@ -214,7 +228,12 @@ impl Suite {
     }
 
     /// Returns one cluster. Starts it and installs Reckon, unless another test has done so.
-    fn start_cluster(&self, clusters: &Clusters, index: usize) -> Result<Arc<Kubernetes>, Failed> {
+    fn start_cluster(
+        &self,
+        clusters: &Clusters,
+        index: usize,
+        needs: Needs,
+    ) -> Result<Arc<Kubernetes>, Failed> {
         let progress = self.progress.labelled(CLUSTERS[index]);
         let start = async {
             let (kubernetes, images) = match &clusters.place {
@@ -225,7 +244,9 @@ impl Suite {
                 }
             };
             kubernetes.load_images(images, progress).await?;
-            kubernetes.install(progress).await?;
+            if needs != Needs::EmptyCluster {
+                kubernetes.install(progress).await?;
+            }
             anyhow::Ok(Arc::new(kubernetes))
         };
         let started = clusters.started[index].get_or_init(|| {
@@ -243,7 +264,6 @@ impl Suite {
 /// Builds the programs and images, and prepares the machine. An existing cluster needs none of this.
 async fn prepare(progress: Progress) -> Result<State> {
     let up = |place| State::Up(Arc::new(Clusters { started: Default::default(), place }));
-    let profile = Profile::of_tests()?;
     if let Some(context) = context_from_environment() {
         return Ok(up(Place::Existing(context)));
     }
@@ -259,8 +279,7 @@ async fn prepare(progress: Progress) -> Result<State> {
     }
     // Build both at the same time: without caches each takes minutes and does not use all processors all the time.
     let kubernetes = Binaries::ensure(&cache, progress);
-    let (_, programs) =
-        tokio::try_join!(kubernetes, Programs::build_with_plugin(profile, REGISTRY, progress))?;
+    let (_, programs) = tokio::try_join!(kubernetes, Programs::of_tests(progress))?;
     let archives = tempfile::tempdir()?;
     let images = programs.images(archives.path())?;
     // After the build, because the processes of a concurrent build would count as processes of a cluster.
@@ -376,13 +395,17 @@ impl Fixture {
 
     /// Creates the namespace, runs the test and cleans up.
     async fn run(self: Arc<Self>, test: Test) -> Result<()> {
-        self.create_namespace().await?;
+        let is_shared = test.needs != Needs::EmptyCluster;
+        if is_shared {
+            self.create_namespace().await?;
+        }
         if test.needs == Needs::Nodes && self.kubernetes.local().is_some() {
             self.wait_for_unowned_pods().await?;
         }
         let body = AssertUnwindSafe((test.body)(self.clone())).catch_unwind();
-        let outcome = match tokio::time::timeout(TEST_LIMIT, body).await {
-            Err(_) => Err(anyhow!("the test has not finished after {} s", TEST_LIMIT.as_secs())),
+        let limit = if test.is_for_release { RELEASE_TEST_LIMIT } else { TEST_LIMIT };
+        let outcome = match tokio::time::timeout(limit, body).await {
+            Err(_) => Err(anyhow!("the test has not finished after {} s", limit.as_secs())),
             Ok(Err(panic)) => Err(anyhow!("panicked: {}", panic_message(panic.as_ref()))),
             Ok(Ok(outcome)) => outcome,
         };
@@ -393,6 +416,9 @@ impl Fixture {
                 self.progress.print(format_args!("failed: {error:#}"));
                 self.print_diagnostics().await;
             }
+        }
+        if !is_shared {
+            return outcome;
         }
         outcome.and(self.clean_up().await.context("cannot remove the stores of the test"))
     }
