@@ -21,6 +21,7 @@ spec:
     syncOptions: [ServerSideApply=true]
     retry:
       limit: 10
+      refresh: true
       backoff: {duration: 10s, factor: 2, maxDuration: 3m}
 ---
 apiVersion: argoproj.io/v1alpha1
@@ -50,6 +51,7 @@ spec:
     syncOptions: [ServerSideApply=true, CreateNamespace=true]
     retry:
       limit: 10
+      refresh: true
       backoff: {duration: 10s, factor: 2, maxDuration: 3m}
 ---
 apiVersion: argoproj.io/v1alpha1
@@ -74,4 +76,5 @@ spec:
     syncOptions: [ServerSideApply=true]
     retry:
       limit: 10
+      refresh: true
       backoff: {duration: 10s, factor: 2, maxDuration: 3m}

@@ -6,6 +6,7 @@ metadata:
   # The store needs its class to grow and replace volumes.
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
     kustomize.toolkit.fluxcd.io/prune: disabled
 provisioner: ebs.csi.aws.com
 parameters:

@@ -54,7 +54,9 @@ pub async fn certificate_of_cert_manager_is_renewed(fixture: Arc<Fixture>) -> Re
     kubernetes.install_types(&[source.join("deploy/crds")]).await?;
     cluster.start_beside("cert-manager", &Command::new(built.program("cert-manager")))?;
     kubernetes.apply(&fixture.namespace, ISSUER)?;
-    let fields = format!("{GRANT}  tls: {{issuerRef: {{name: company, kind: Issuer}}}}\n");
+    let fields = format!(
+        "{GRANT}  tls: {{issuerRef: {{name: company, kind: Issuer}}, rolloverDelay: 2s}}\n"
+    );
     kubernetes.apply(&fixture.namespace, &manifest("orders", 3, &fields))?;
     fixture.wait_ready("orders").await?;
     wait_for_security(&fixture, "Enforced").await?;

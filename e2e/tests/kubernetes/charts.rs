@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::suite::Fixture;
 
 /// Each value of the chart `reckon` with another value than its default, in the format of `helm --set-json`.
-const VALUES: [(&str, &str); 57] = [
+const VALUES: [(&str, &str); 58] = [
     ("global.imageRegistry", r#""mirror.example:5000/team""#),
     ("fullnameOverride", r#""events""#),
     ("image.digest", DIGEST),
@@ -42,6 +42,7 @@ const VALUES: [(&str, &str); 57] = [
     ("gateway.domains", r#"["events.example.com"]"#),
     ("gateway.openStores", "true"),
     ("gateway.service.type", r#""LoadBalancer""#),
+    ("gateway.service.appProtocol", r#""grpc""#),
     ("gateway.service.port", "443"),
     ("gateway.service.annotations", r#"{"example.com/internal":"yes"}"#),
     ("gateway.resources.requests.cpu", r#""100m""#),
