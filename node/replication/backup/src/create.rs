@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use object_store::{ObjectStoreExt as _, PutPayload};
 use reckon_base::limits;
@@ -55,9 +56,8 @@ pub async fn create(
     let volume_id = source.store.volume_id().to_string();
     let lock = Lock::acquire(folder, &volume_id, "backup", job).await?;
     let created = write(folder, source, &checkpoint, &lock, job).await;
-    lock.release().await;
     drop(pin);
-    created
+    lock.release(created).await
 }
 
 async fn write(
@@ -81,8 +81,7 @@ async fn write(
         let keyring = (!needed.iter().eq(reader.keys().masters().keys())).then_some(keyring);
         check_keys(folder, &manifest, &checkpoint.state, keyring, Some(reader), job).await?;
     }
-    let missing: BTreeSet<_> =
-        folder.lost_files(&manifest).await?.into_iter().map(|file| &file.digest).collect();
+    let missing = find_unusable_files(folder, &manifest, lock, job).await?;
     let is_missing = |file: &File| missing.contains(&file.digest);
 
     job.begin_phase(Phase::Uploading, manifest.bytes());
@@ -128,6 +127,35 @@ async fn write(
     }
     let uploaded_bytes = uploaded.iter().map(|file| file.bytes).sum();
     Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })
+}
+
+/// The digests of the files that the folder lacks, or cannot return.
+async fn find_unusable_files<'a>(
+    folder: &Folder,
+    manifest: &'a Manifest,
+    lock: &Lock,
+    job: &Job,
+) -> Result<BTreeSet<&'a String>, BackupError> {
+    let mut unusable: BTreeSet<_> =
+        folder.lost_files(manifest).await?.into_iter().map(|file| &file.digest).collect();
+    let listed: Vec<_> = manifest.objects().filter(|it| !unusable.contains(&it.digest)).collect();
+    for files in listed.chunks(limits::BACKUP_PROBES_IN_FLIGHT_MAX) {
+        job.check()?;
+        // The caller ends a job that reports no progress.
+        job.add_skipped(0);
+        let probes = join_all(files.iter().map(|file| folder.probe_file(file))).await;
+        if probes.iter().any(Result::is_err) {
+            // An outage must end the backup, instead of causing an upload of all files.
+            lock.check().await?;
+        }
+        for (file, probe) in files.iter().zip(probes) {
+            if let Err(error) = probe {
+                tracing::warn!(%error, "an unreadable file of earlier backups is written again");
+                unusable.insert(&file.digest);
+            }
+        }
+    }
+    Ok(unusable)
 }
 
 fn unreadable(error: impl std::fmt::Display) -> BackupError {

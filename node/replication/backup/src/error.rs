@@ -159,6 +159,11 @@ impl BackupError {
         Self::Damaged { object: object.to_owned(), what: what.into() }
     }
 
+    pub(super) fn not_removed(path: &object_store::path::Path) -> Self {
+        let why = "it still exists after its deletion".to_owned();
+        Self::Repository { what: format!("{path} cannot be removed"), why }
+    }
+
     pub(super) fn checkpoint(object: &str) -> impl FnOnce(CorruptCheckpoint) -> Self {
         move |error| Self::damaged(object, error.to_string())
     }

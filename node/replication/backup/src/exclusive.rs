@@ -1,7 +1,7 @@
 //! Creates an object only if it does not exist. The lock depends on this.
 //!
-//! Some repositories cannot refuse to replace an object: object stores without conditional writes, and shared
-//! folders without hard links. For these, [`Folder::create`] checks first whether the object exists, and
+//! Some repositories cannot refuse to replace an object: object stores that lack or ignore conditional writes, and
+//! shared folders without hard links. So [`Folder::create`] always checks first whether the object exists, and
 //! [`crate::lock`] ensures that only one of two concurrent writers continues.
 
 use std::error::Error;
@@ -17,28 +17,18 @@ use crate::repository::Folder;
 impl Folder {
     /// Creates an object. Returns `false` if it exists already.
     pub async fn create(&self, path: &Path, object: Vec<u8>) -> Result<bool, BackupError> {
-        let object = PutPayload::from(object);
-        let failed = || BackupError::repository(format!("{path} cannot be written"));
-        if !self.lacks_conditions.load(Ordering::Relaxed) {
-            let put = self.objects.put_opts(path, object.clone(), PutMode::Create.into()).await;
-            match put {
-                Ok(_) => return Ok(true),
-                Err(object_store::Error::AlreadyExists { .. }) => return Ok(false),
-                Err(error) if !is_unsupported(&error) => return Err(failed()(error)),
-                Err(error) => {
-                    let why = full_message(&error);
-                    tracing::info!(
-                        why,
-                        "the backup repository does not support conditional writes"
-                    );
-                    self.lacks_conditions.store(true, Ordering::Relaxed);
-                }
-            }
-        }
-        if self.get(path).await?.is_some() {
+        if self.has(path).await? {
             return Ok(false);
         }
-        self.objects.put(path, object).await.map(|_| true).map_err(failed())
+        let object = PutPayload::from(object);
+        if let Some(is_created) = self.put_if_absent(path, object.clone()).await? {
+            return Ok(is_created);
+        }
+        // The refused write may have taken longer than the lock waits for concurrent writers.
+        if self.has(path).await? {
+            return Ok(false);
+        }
+        self.objects.put(path, object).await.map(|_| true).map_err(not_written(path))
     }
 
     /// Whether the repository refuses to replace an object that was just created. Some object stores accept
@@ -48,8 +38,34 @@ impl Folder {
         path: &Path,
         object: Vec<u8>,
     ) -> Result<bool, BackupError> {
-        Ok(!self.create(path, object).await? && !self.lacks_conditions.load(Ordering::Relaxed))
+        Ok(self.put_if_absent(path, object.into()).await? == Some(false))
     }
+
+    /// Whether a conditional write was accepted. `None`: the repository has no such writes.
+    async fn put_if_absent(
+        &self,
+        path: &Path,
+        object: PutPayload,
+    ) -> Result<Option<bool>, BackupError> {
+        if self.lacks_conditions.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        match self.objects.put_opts(path, object, PutMode::Create.into()).await {
+            Ok(_) => Ok(Some(true)),
+            Err(object_store::Error::AlreadyExists { .. }) => Ok(Some(false)),
+            Err(error) if is_unsupported(&error) => {
+                let why = full_message(&error);
+                tracing::info!(why, "the backup repository does not support conditional writes");
+                self.lacks_conditions.store(true, Ordering::Relaxed);
+                Ok(None)
+            }
+            Err(error) => Err(not_written(path)(error)),
+        }
+    }
+}
+
+fn not_written(path: &Path) -> impl FnOnce(object_store::Error) -> BackupError {
+    BackupError::repository(format!("{path} cannot be written"))
 }
 
 /// Whether an error means that the object store or file system cannot create objects exclusively.

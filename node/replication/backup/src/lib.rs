@@ -7,9 +7,9 @@
 //! This module does not depend on Raft or requests. Its callers pass a pinned checkpoint to back up, or an
 //! empty volume to restore to.
 
+mod connection;
 mod create;
 pub mod digest;
-mod environment;
 mod error;
 mod exclusive;
 mod job;
@@ -23,6 +23,7 @@ mod repository;
 mod restore;
 mod verify;
 
+pub use connection::aws::aws_endpoint;
 pub use create::{Created, Source, create};
 pub use error::BackupError;
 pub use job::{Job, Phase, Progress, run_on_own_thread};

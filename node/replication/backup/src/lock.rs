@@ -71,7 +71,7 @@ impl Lock {
                     work = other.work,
                     "taking over a lock on backups that its holder does not renew"
                 );
-                folder.delete(&folder.lock_path()).await?;
+                remove(&folder, &other.nonce).await?;
                 continue;
             }
             seen.get_or_insert((other, Instant::now()));
@@ -99,19 +99,14 @@ impl Lock {
         }
     }
 
-    /// Releases the lock. If that fails, the next node takes it over.
-    pub async fn release(self) {
+    /// Releases the lock, and returns the result of its job. A lock that stays fails the job: it blocks later ones.
+    pub async fn release<T>(self, result: Result<T, BackupError>) -> Result<T, BackupError> {
         let Self { folder, nonce, renewal } = self;
         drop(renewal);
-        let released = async {
-            if read(&folder).await?.is_some_and(|claim| claim.nonce == nonce) {
-                folder.delete(&folder.lock_path()).await?;
-            }
-            Ok::<_, BackupError>(())
-        };
-        if let Err(error) = released.await {
-            tracing::warn!(%error, "the lock on backups could not be released");
-        }
+        let Err(error) = remove(&folder, &nonce).await else { return result };
+        tracing::warn!(%error, "the lock on backups could not be released");
+        let what = "the job is complete, but its lock stays and blocks later jobs".to_owned();
+        result.and(Err(BackupError::Repository { what, why: error.to_string() }))
     }
 }
 
@@ -128,6 +123,18 @@ async fn read(folder: &Folder) -> Result<Option<Claim>, BackupError> {
     let Some(object) = folder.get(&path).await? else { return Ok(None) };
     let claim = serde_json::from_slice(&object);
     claim.map(Some).map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))
+}
+
+/// Deletes the lock if it has this claim, and checks the result.
+async fn remove(folder: &Folder, nonce: &str) -> Result<(), BackupError> {
+    let path = folder.lock_path();
+    for _ in 0..limits::OBJECT_DELETIONS_MAX {
+        if !folder.has(&path).await? || read(folder).await?.is_none_or(|it| it.nonce != nonce) {
+            return Ok(());
+        }
+        folder.delete(&path).await?;
+    }
+    Err(BackupError::not_removed(&path))
 }
 
 /// Renews a claim while it is in the lock. A failed renewal is tried again at the next interval. Operations
@@ -179,7 +186,7 @@ mod tests {
         let refused = Lock::acquire(&folder, "b", "prune", &job()).await.unwrap_err();
         assert!(matches!(&refused, BackupError::Busy(work) if work == "backup"), "{refused}");
         held.check().await.unwrap();
-        held.release().await;
+        held.release(Ok(())).await.unwrap();
         Lock::acquire(&folder, "b", "prune", &job()).await.unwrap().check().await.unwrap();
     }
 
@@ -193,7 +200,7 @@ mod tests {
         let lost = dead.check().await.unwrap_err();
         assert!(matches!(lost, BackupError::LockLost), "{lost}");
         // Releasing a lost lock changes nothing.
-        dead.release().await;
+        dead.release(Ok(())).await.unwrap();
         taken.check().await.unwrap();
     }
 

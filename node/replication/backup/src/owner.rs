@@ -1,13 +1,12 @@
 //! The owner of a folder: a store, and one incarnation of it. Only the owner changes the folder. So neither a copy of
 //! the store nor another store with its cluster id can harm the backups.
 
-use object_store::ObjectStore;
 use object_store::path::Path;
 use reckon_engine::engine::Incarnation;
 use serde::{Deserialize, Serialize};
 
 use crate::error::BackupError;
-use crate::repository::{Folder, get};
+use crate::repository::Folder;
 
 const OWNER: &str = "owner.json";
 /// Has the incarnation that took the archives over. Absent: they belong to the owner of the backups in the same
@@ -41,9 +40,7 @@ impl Folder {
 
     /// Like [`Self::generation_for`], but a folder without an owner gets this one.
     pub async fn claim(&self, own: Option<Incarnation>) -> Result<u64, BackupError> {
-        if self.create(&self.owner_path(), self.encode_owner(own, 0)).await? {
-            return Ok(0);
-        }
+        self.create(&self.owner_path(), self.encode_owner(own, 0)).await?;
         Ok(self.generation_for(own).await?.unwrap_or_default())
     }
 
@@ -99,8 +96,15 @@ impl Folder {
         BackupError::OtherHistory { folder: self.path.to_string(), what }
     }
 
+    pub(super) async fn read_owner(&self) -> Result<Option<Owner>, BackupError> {
+        let path = self.owner_path();
+        let Some(object) = self.get(&path).await? else { return Ok(None) };
+        serde_json::from_slice(&object)
+            .map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))
+    }
+
     async fn owner(&self) -> Result<Option<Owner>, BackupError> {
-        match owner_of(&*self.objects, &self.path).await? {
+        match self.read_owner().await? {
             Some(owner) if owner.cluster_id != self.cluster_id() => Err(BackupError::Foreign {
                 folder: self.path.to_string(),
                 owner: owner.cluster_id,
@@ -122,16 +126,6 @@ impl Folder {
     fn owner_path(&self) -> Path {
         self.path.clone().join(OWNER)
     }
-}
-
-pub(super) async fn owner_of(
-    objects: &dyn ObjectStore,
-    folder: &Path,
-) -> Result<Option<Owner>, BackupError> {
-    let path = folder.clone().join(OWNER);
-    let Some(object) = get(objects, &path).await? else { return Ok(None) };
-    serde_json::from_slice(&object)
-        .map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))
 }
 
 fn text_of(incarnation: Incarnation) -> String {

@@ -11,7 +11,7 @@ use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{File, Manifest};
 use crate::repository::Folder;
-use crate::verify::verify_keys;
+use crate::verify::{probe_files, verify_keys};
 
 /// The backups to keep. A backup is kept if one of the rules applies. The newest backup is always kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,8 +54,7 @@ pub async fn prune(
         remove(folder, ids, &lock, job).await
     }
     .await;
-    lock.release().await;
-    removed
+    lock.release(removed).await
 }
 
 /// The ids of the backups to remove, and the number of the others. Fails if the backup that a restore would use is known
@@ -75,6 +74,7 @@ async fn choose(
             );
             return Err(BackupError::damaged(id, why));
         }
+        probe_files(folder, &newest.objects().cloned().collect::<Vec<_>>(), job).await?;
         verify_keys(folder, newest, None, None, job).await?;
     }
     let kept = (backups.len() - ids.len()) as u64;
@@ -97,8 +97,7 @@ pub async fn delete(
         remove(folder, vec![id.to_owned()], &lock, job).await
     }
     .await;
-    lock.release().await;
-    removed
+    lock.release(removed).await
 }
 
 async fn remove(

@@ -15,25 +15,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::TryStreamExt as _;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
-use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{
-    ClientConfigKey, ObjectStore, ObjectStoreExt as _, ObjectStoreScheme, PutPayload, RetryConfig,
-};
+use object_store::{ObjectStore, ObjectStoreExt as _, ObjectStoreScheme, PutPayload};
 use reckon_base::limits;
 use url::Url;
 
-use crate::environment;
-use crate::error::{BackupError, full_message};
+use crate::connection::connect;
+use crate::error::BackupError;
 use crate::manifest::{File, Manifest};
-use crate::owner::owner_of;
 
 const LOCK: &str = "lock.json";
 const MANIFESTS: &str = "manifests";
@@ -58,6 +52,7 @@ pub struct Folder {
     cluster_id: String,
     /// Whether the repository has turned out to have no conditional writes.
     pub(super) lacks_conditions: Arc<AtomicBool>,
+    has_versions: Arc<AtomicBool>,
 }
 
 impl Repository {
@@ -126,6 +121,7 @@ impl Repository {
             path,
             cluster_id: cluster_id.to_owned(),
             lacks_conditions: Arc::default(),
+            has_versions: Arc::default(),
         }
     }
 
@@ -135,7 +131,8 @@ impl Repository {
         let listed = listed.map_err(BackupError::repository("the repository cannot be listed"))?;
         let mut cluster_ids = Vec::new();
         for path in listed.common_prefixes {
-            if let Some(owner) = owner_of(&*self.objects, &path).await? {
+            let folder = Folder { path, ..self.folder("") };
+            if let Some(owner) = folder.read_owner().await? {
                 cluster_ids.push(owner.cluster_id);
             }
         }
@@ -227,6 +224,14 @@ impl Folder {
         Ok(backup.objects().filter(is_lost).collect())
     }
 
+    /// Reads the first byte of a file. A listing also has the files that cold storage or a policy makes unreadable.
+    pub(super) async fn probe_file(&self, file: &File) -> Result<(), BackupError> {
+        if file.bytes > 0 {
+            self.get_range(&self.file_path(&file.digest), 0..1).await?;
+        }
+        Ok(())
+    }
+
     pub async fn delete_file(&self, digest: &str) -> Result<(), BackupError> {
         self.delete(&self.file_path(digest)).await
     }
@@ -256,7 +261,45 @@ impl Folder {
 
     /// Reads a whole object, which must be small. Returns `None` if it does not exist.
     pub async fn get(&self, path: &Path) -> Result<Option<Bytes>, BackupError> {
-        get(&*self.objects, path).await
+        let failed = || BackupError::repository(format!("{path} cannot be read"));
+        match self.objects.get(path).await {
+            Ok(found) => {
+                self.note_version(found.meta.version.as_deref());
+                found.bytes().await.map(Some).map_err(failed())
+            }
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(failed()(error)),
+        }
+    }
+
+    /// Whether an object exists.
+    pub(super) async fn has(&self, path: &Path) -> Result<bool, BackupError> {
+        let what = format!("{path} cannot be looked up");
+        match self.objects.head(path).await {
+            Ok(object) => {
+                self.note_version(object.version.as_deref());
+                Ok(true)
+            }
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            // S3 gives this answer for a missing object unless the caller may list the whole bucket.
+            Err(object_store::Error::PermissionDenied { .. }) => {
+                let listed = self.objects.list_with_delimiter(path.parent().as_ref()).await;
+                let listed = listed.map_err(BackupError::repository(what))?;
+                Ok(listed.objects.iter().any(|object| object.location == *path))
+            }
+            Err(error) => Err(BackupError::repository(what)(error)),
+        }
+    }
+
+    /// Whether an object that was read so far had a version id. Such a bucket may keep deleted objects.
+    pub fn has_versions(&self) -> bool {
+        self.has_versions.load(Ordering::Relaxed)
+    }
+
+    fn note_version(&self, version: Option<&str>) {
+        // S3 uses this id for objects that were written without versioning.
+        let is_version = version.is_some_and(|id| !id.is_empty() && id != "null");
+        self.has_versions.fetch_or(is_version, Ordering::Relaxed);
     }
 
     /// The size of an object in bytes; `None` if it does not exist or the call fails.
@@ -306,18 +349,6 @@ impl Folder {
     }
 }
 
-pub(super) async fn get(
-    objects: &dyn ObjectStore,
-    path: &Path,
-) -> Result<Option<Bytes>, BackupError> {
-    let failed = || BackupError::repository(format!("{path} cannot be read"));
-    match objects.get(path).await {
-        Ok(found) => found.bytes().await.map(Some).map_err(failed()),
-        Err(object_store::Error::NotFound { .. }) => Ok(None),
-        Err(error) => Err(failed()(error)),
-    }
-}
-
 /// Backups inside the data folder would be lost together with it, and could overwrite its files.
 fn check_folder(folder: &FilePath, own_folder: &FilePath) -> Result<(), BackupError> {
     if real_path(folder).starts_with(real_path(own_folder)) {
@@ -335,59 +366,4 @@ fn real_path(path: &FilePath) -> PathBuf {
         }
         None => path.to_owned(),
     }
-}
-
-/// Connects to a remote object store with the settings from the environment.
-fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectStore>, BackupError> {
-    // This fails if another part of the process has set the provider before. All parts use ring.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let retry = RetryConfig {
-        max_retries: limits::BACKUP_CALL_RETRIES_MAX,
-        retry_timeout: limits::BACKUP_CALL_TIMEOUT,
-        ..RetryConfig::default()
-    };
-    // The crate's own resolver uses the system's, which a static binary does not have.
-    let own_resolver = ClientConfigKey::RandomizeAddresses;
-    let variables = std::env::vars_os();
-    let built = match scheme {
-        ObjectStoreScheme::AmazonS3 => environment::apply(
-            AmazonS3Builder::from_env(),
-            variables,
-            "AWS_",
-            |builder, key: AmazonS3ConfigKey, value| builder.with_config(key, value),
-        )
-        .with_url(url.as_str())
-        .with_config(AmazonS3ConfigKey::Client(own_resolver), "false")
-        .with_retry(retry)
-        .build()
-        .map(|store| Arc::new(store) as Arc<dyn ObjectStore>),
-        ObjectStoreScheme::GoogleCloudStorage => environment::apply(
-            GoogleCloudStorageBuilder::from_env(),
-            variables,
-            "GOOGLE_",
-            |builder, key: GoogleConfigKey, value| builder.with_config(key, value),
-        )
-        .with_url(url.as_str())
-        .with_config(GoogleConfigKey::Client(own_resolver), "false")
-        .with_retry(retry)
-        .build()
-        .map(|store| Arc::new(store) as Arc<dyn ObjectStore>),
-        ObjectStoreScheme::MicrosoftAzure => environment::apply(
-            MicrosoftAzureBuilder::from_env(),
-            variables,
-            "AZURE_",
-            |builder, key: AzureConfigKey, value| builder.with_config(key, value),
-        )
-        .with_url(url.as_str())
-        .with_config(AzureConfigKey::Client(own_resolver), "false")
-        .with_retry(retry)
-        .build()
-        .map(|store| Arc::new(store) as Arc<dyn ObjectStore>),
-        _ => {
-            let known = "it must begin with file://, s3://, gs:// or az://, \
-                 or with https:// and the host of one of these clouds";
-            return Err(BackupError::Url(known.to_owned()));
-        }
-    };
-    built.map_err(|error| BackupError::Url(full_message(&error)))
 }

@@ -1,5 +1,6 @@
 //! Verifies the files of backups in the repository.
 
+use futures::future::try_join_all;
 use reckon_base::limits;
 use reckon_engine::encryption::Keyring;
 use reckon_engine::engine::StateReader;
@@ -18,7 +19,7 @@ pub enum Thoroughness {
     /// Reads every byte and checks the digest.
     #[default]
     Contents,
-    /// Checks that each file exists and has the right size.
+    /// Checks that each file has the right size, and that its first byte can be read.
     Sizes,
 }
 
@@ -95,7 +96,24 @@ pub async fn verify_files(
         };
         first_damage.get_or_insert(damage);
     }
-    first_damage.map_or(Ok(()), Err)
+    match first_damage {
+        Some(damage) => Err(damage),
+        None if thoroughness == Thoroughness::Sizes => probe_files(folder, files, job).await,
+        None => Ok(()),
+    }
+}
+
+/// Fails unless the first byte of each file can be read.
+pub(super) async fn probe_files(
+    folder: &Folder,
+    files: &[File],
+    job: &Job,
+) -> Result<(), BackupError> {
+    for files in files.chunks(limits::BACKUP_PROBES_IN_FLIGHT_MAX) {
+        job.check()?;
+        try_join_all(files.iter().map(|file| folder.probe_file(file))).await?;
+    }
+    Ok(())
 }
 
 /// The description of a file in messages.

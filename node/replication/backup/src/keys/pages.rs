@@ -42,6 +42,11 @@ impl Folder {
         let mut due = source.reader.changed_key_pages(done.map_or(0, |done| done + 1))?;
         if done.is_none() {
             let listed = self.list_pages(source.lineage).await?;
+            let last = listed.iter().filter_map(|(page, it)| Some((*it.last()?, *page))).max();
+            if let Some((version, page)) = last {
+                // Shows whether the bucket had versions at the last change, also if no page is due.
+                self.has(&self.page(source.lineage, page).path_of(version)).await?;
+            }
             for (page, versions) in listed.iter().filter(|(_, versions)| versions.len() == 1) {
                 let &(_, revision, number) = versions.first().expect("there is one");
                 if due.get(page).is_some_and(|changed| revision >= *changed)

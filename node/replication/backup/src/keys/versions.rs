@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use object_store::path::Path;
+use reckon_base::limits;
 use reckon_engine::engine::keys::{KeyTable, KeyTableError};
 
 use super::{TABLE, damaged, failed};
@@ -63,11 +64,22 @@ impl Versions<'_> {
         Ok((version, table))
     }
 
+    /// Deletes the earlier versions, and checks the result: they may have erased keys.
     pub async fn delete_below(&self, kept: Version) -> Result<(), BackupError> {
         for version in self.list().await?.into_iter().filter(|version| *version < kept) {
-            self.folder.delete(&self.path_of(version)).await?;
+            self.delete(&self.path_of(version)).await?;
         }
         Ok(())
+    }
+
+    async fn delete(&self, path: &Path) -> Result<(), BackupError> {
+        for _ in 0..limits::OBJECT_DELETIONS_MAX {
+            self.folder.delete(path).await?;
+            if !self.folder.has(path).await? {
+                return Ok(());
+            }
+        }
+        Err(BackupError::not_removed(path))
     }
 
     pub async fn list(&self) -> Result<BTreeSet<Version>, BackupError> {

@@ -8,6 +8,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer};
 use object_store::client::{HttpConnector as _, HttpRequestBody, ReqwestConnector};
 use object_store::{ClientConfigKey, ClientOptions};
 use reckon_api::text;
+use reckon_backup::aws_endpoint;
 use reckon_base::limits;
 use serde_json::{Value, json};
 use url::Url;
@@ -32,19 +33,6 @@ pub(super) enum KmsError {
 
 const ENDPOINT: &str = "AWS_ENDPOINT_URL_KMS";
 
-/// The domain of a region's partition.
-fn domain(region: &str) -> &'static str {
-    match region.split('-').collect::<Vec<_>>()[..] {
-        ["cn", ..] => "amazonaws.com.cn",
-        ["eusc", ..] => "amazonaws.eu",
-        ["eu", "isoe", ..] => "cloud.adc-e.uk",
-        ["us", "iso", ..] => "c2s.ic.gov",
-        ["us", "isob", ..] => "sc2s.sgov.gov",
-        ["us", "isof", ..] => "csp.hci.ic.gov",
-        _ => "amazonaws.com",
-    }
-}
-
 impl Kms {
     pub fn from_environment() -> Self {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
@@ -62,7 +50,7 @@ impl Kms {
     async fn call(&self, ciphertext: &[u8]) -> Result<Vec<u8>, KmsError> {
         let region = self.0.get("AWS_REGION").or_else(|| self.0.get("AWS_DEFAULT_REGION"));
         let region = region.ok_or(KmsError::Variable("AWS_REGION"))?;
-        let url_of = |service: &str| format!("https://{service}.{region}.{}", domain(region));
+        let url_of = |service: &str| aws_endpoint(service, region);
         let endpoint = self.0.get(ENDPOINT).cloned().unwrap_or_else(|| url_of("kms"));
         let endpoint = Url::parse(&endpoint).ok().filter(Url::has_host);
         let body = json!({"CiphertextBlob": STANDARD.encode(ciphertext)}).to_string();
@@ -149,9 +137,5 @@ mod tests {
         assert_eq!(kms.call(b"known").await.unwrap(), [7_u8; 32]);
         let refused = kms.call(b"other").await.unwrap_err().to_string();
         assert!(refused.contains("DisabledException") && refused.contains("key is disabled"));
-        assert_eq!(
-            ["cn-north-1", "us-gov-west-1"].map(domain),
-            ["amazonaws.com.cn", "amazonaws.com"]
-        );
     }
 }

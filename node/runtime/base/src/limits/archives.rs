@@ -16,7 +16,7 @@ pub const ARCHIVES_PAGE_MAX: usize = 500;
 pub const SWEEP_FAILURES_MAX: usize = 8;
 /// Archived ranges in the description of a stream.
 pub const ARCHIVED_RANGES_MAX: usize = 100;
-/// The longest time for one step of a sweep, and for one download of a streamed read.
+/// The longest time for one step of a sweep, and for one download of a streamed read without its transfer.
 pub const ARCHIVE_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 const _: () = assert!(2 * super::EVENT_BYTES_MAX <= ARCHIVE_BATCH_BYTES);

@@ -11,8 +11,16 @@ pub const BACKUP_PARTS_IN_FLIGHT_MAX: usize = 2;
 pub const BACKUP_PARTS_MAX: u64 = 9_000;
 /// Retries of a request to an object store.
 pub const BACKUP_CALL_RETRIES_MAX: usize = 5;
-/// Timeout of such a request, including all retries.
+/// Time after which such a request is no longer retried.
 pub const BACKUP_CALL_TIMEOUT: Duration = Duration::from_mins(1);
+/// Longest wait for the answer of an object store, and for each further piece of it.
+pub const OBJECT_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The slowest transfer of one object or part that timeouts permit.
+pub const OBJECT_BYTES_PER_SECOND_MIN: u64 = 32 * 1024;
+/// Files of a backup whose first byte is read at once.
+pub const BACKUP_PROBES_IN_FLIGHT_MAX: usize = 16;
+/// Deletions of an object that stays. A write that was in flight may create it again.
+pub const OBJECT_DELETIONS_MAX: usize = 3;
 /// Longest URL of a backup repository, in bytes.
 pub const BACKUP_URL_BYTES_MAX: usize = 2_048;
 /// How often the holder of the repository lock renews it.
@@ -27,6 +35,11 @@ pub const BACKUP_LOCK_SETTLE: Duration = Duration::from_secs(5);
 pub const BACKUP_SEAL_TIMEOUT: Duration = Duration::from_mins(1);
 /// Backup jobs that one node runs at once.
 pub const BACKUP_JOBS_MAX: usize = 1;
+
+/// The time that a timeout adds for a transfer to or from an object store.
+pub const fn object_transfer_time(bytes: u64) -> Duration {
+    Duration::from_secs(bytes / OBJECT_BYTES_PER_SECOND_MIN)
+}
 
 const _: () = {
     assert!(BACKUP_PART_BYTES >= 5 * 1024 * 1024);

@@ -40,7 +40,7 @@ pub const RETENTION_MS_MAX: u64 = 100 * 366 * 24 * 3_600_000;
 /// The part of the time that a pass of the retention rules waits: after each page, this many times as long as the page
 /// took. The wait leaves the disk to other work.
 pub const RETENTION_PAUSE_PARTS: u32 = 2;
-/// Longest time for one page of such a pass.
+/// Longest time for one page of such a pass, without the transfer of its archive.
 pub const RETENTION_PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How far the clock of the leader may be ahead of the other voters, or jump forward between two passes, before the
 /// retention rules stop using it. The shortest age in a rule has this length.

@@ -9,15 +9,15 @@ use reckon_api::text;
 /// that ends with a line break, so white space around a value is removed.
 pub(super) fn apply<B, K: FromStr>(
     builder: B,
-    variables: impl Iterator<Item = (OsString, OsString)>,
+    variables: &[(OsString, OsString)],
     prefix: &str,
-    set: impl Fn(B, K, &str) -> B,
+    set: impl Fn(B, K, String) -> B,
 ) -> B {
-    variables.fold(builder, |builder, (name, value)| {
+    variables.iter().fold(builder, |builder, (name, value)| {
         let name = name.to_str().filter(|name| name.starts_with(prefix));
         let key = name.and_then(|name| name.to_ascii_lowercase().parse().ok());
         match (key, value.to_str()) {
-            (Some(key), Some(value)) => set(builder, key, text::trimmed(value)),
+            (Some(key), Some(value)) => set(builder, key, text::trimmed(value).to_owned()),
             _ => builder,
         }
     })
@@ -38,11 +38,11 @@ mod tests {
         ];
         let variables =
             variables.map(|(name, value)| (OsString::from(name), OsString::from(value)));
-        let set = |mut found: Vec<_>, key: AmazonS3ConfigKey, value: &str| {
-            found.push((key, value.to_owned()));
+        let set = |mut found: Vec<_>, key: AmazonS3ConfigKey, value: String| {
+            found.push((key, value));
             found
         };
-        let found = apply(Vec::new(), variables.into_iter(), "AWS_", set);
+        let found = apply(Vec::new(), &variables, "AWS_", set);
         assert_eq!(found, [(AmazonS3ConfigKey::SecretAccessKey, "secret".to_owned())]);
     }
 }

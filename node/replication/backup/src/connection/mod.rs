@@ -1,0 +1,134 @@
+//! Connects to object stores. Variables of the environment take precedence over the defaults here.
+
+pub mod aws;
+mod environment;
+mod external_account;
+mod timeouts;
+
+use std::ffi::OsString;
+use std::sync::Arc;
+
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::{ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig};
+use reckon_base::limits;
+use url::Url;
+
+use crate::error::{BackupError, full_message};
+use external_account::ExternalAccount;
+use timeouts::TimedConnector;
+
+type Variables = [(OsString, OsString)];
+
+pub fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectStore>, BackupError> {
+    // This fails if another part of the process has set the provider before. All parts use ring.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let variables: Vec<_> = std::env::vars_os().collect();
+    let built = match scheme {
+        ObjectStoreScheme::AmazonS3 => {
+            configure_s3(url, &variables).build().map(|store| Arc::new(store) as _)
+        }
+        ObjectStoreScheme::GoogleCloudStorage => configure_google(url, &variables)
+            .and_then(GoogleCloudStorageBuilder::build)
+            .map(|store| Arc::new(store) as _),
+        ObjectStoreScheme::MicrosoftAzure => {
+            configure_azure(url, &variables).build().map(|store| Arc::new(store) as _)
+        }
+        _ => {
+            let known = "it must begin with file://, s3://, gs:// or az://, \
+                 or with https:// and the host of one of these clouds";
+            return Err(BackupError::Url(known.to_owned()));
+        }
+    };
+    built.map_err(|error| BackupError::Url(full_message(&error)))
+}
+
+fn configure_s3(url: &Url, variables: &Variables) -> AmazonS3Builder {
+    // Objects are deleted one at a time, and some servers lack `DeleteObjects`.
+    let builder = AmazonS3Builder::new().with_disable_bulk_delete(true);
+    let builder = environment::apply(builder, variables, "AWS_", AmazonS3Builder::with_config);
+    aws::set_endpoints(builder, url)
+        .with_url(url.as_str())
+        .with_client_options(client_options(variables, "AWS_"))
+        .with_http_connector(TimedConnector)
+        .with_retry(retries())
+}
+
+fn configure_google(
+    url: &Url,
+    variables: &Variables,
+) -> object_store::Result<GoogleCloudStorageBuilder> {
+    let (builder, set) =
+        (GoogleCloudStorageBuilder::from_env(), GoogleCloudStorageBuilder::with_config);
+    let mut builder = environment::apply(builder, variables, "GOOGLE_", set);
+    let options = client_options(variables, "GOOGLE_");
+    if let Some(account) = ExternalAccount::find(&builder, &options)? {
+        builder = builder.with_credentials(Arc::new(account));
+    }
+    Ok(builder
+        .with_url(url.as_str())
+        .with_client_options(options)
+        .with_http_connector(TimedConnector)
+        .with_retry(retries()))
+}
+
+fn configure_azure(url: &Url, variables: &Variables) -> MicrosoftAzureBuilder {
+    let builder = MicrosoftAzureBuilder::from_env();
+    environment::apply(builder, variables, "AZURE_", MicrosoftAzureBuilder::with_config)
+        .with_url(url.as_str())
+        .with_client_options(client_options(variables, "AZURE_"))
+        .with_http_connector(TimedConnector)
+        .with_retry(retries())
+}
+
+fn client_options(variables: &Variables, prefix: &str) -> ClientOptions {
+    let set = |options: ClientOptions, name: String, value| match name[prefix.len()..].parse() {
+        Ok(key) => options.with_config(key, value),
+        Err(_) => options,
+    };
+    environment::apply(ClientOptions::new().with_timeout_disabled(), variables, prefix, set)
+        // The crate's own resolver uses the system's, which a static binary does not have.
+        .with_config(ClientConfigKey::RandomizeAddresses, "false")
+}
+
+fn retries() -> RetryConfig {
+    RetryConfig {
+        max_retries: limits::BACKUP_CALL_RETRIES_MAX,
+        retry_timeout: limits::BACKUP_CALL_TIMEOUT,
+        ..RetryConfig::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(variables: &str, setting: &str, expected: Option<&str>) {
+        let pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        let pairs: Vec<_> = pairs.map(|(name, value)| (name.into(), value.into())).collect();
+        let builder = configure_s3(&"s3://b/p".parse().unwrap(), &pairs);
+        let found = builder.get_config_value(&setting.parse().unwrap());
+        assert_eq!(found.as_deref(), expected, "{setting} with {variables}");
+    }
+
+    #[test]
+    fn region_selects_endpoints_of_its_partition() {
+        let china = "AWS_REGION=cn-north-1";
+        check(china, "endpoint", Some("https://s3.cn-north-1.amazonaws.com.cn"));
+        check(china, "aws_endpoint_url_sts", Some("https://sts.cn-north-1.amazonaws.com.cn"));
+        let hosted = "AWS_DEFAULT_REGION=eusc-de-east-1 AWS_VIRTUAL_HOSTED_STYLE_REQUEST=True";
+        check(hosted, "endpoint", Some("https://b.s3.eusc-de-east-1.amazonaws.eu"));
+        check("AWS_REGION=us-gov-west-1", "endpoint", None);
+    }
+
+    #[test]
+    fn variables_take_precedence_over_defaults() {
+        let own = "AWS_REGION=cn-north-1 AWS_ENDPOINT=https://a AWS_ENDPOINT_URL_STS=https://b";
+        check(own, "endpoint", Some("https://a"));
+        check(own, "aws_endpoint_url_sts", Some("https://b"));
+        check("AWS_DISABLE_BULK_DELETE=false", "aws_disable_bulk_delete", Some("false"));
+        check("AWS_TIMEOUT=5m", "timeout", Some("5m"));
+        check("", "timeout", None);
+    }
+}
