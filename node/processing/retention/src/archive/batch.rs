@@ -35,7 +35,7 @@ pub enum Added {
 
 /// A complete object.
 pub struct Packed {
-    pub(super) bytes: Vec<u8>,
+    pub(crate) bytes: Vec<u8>,
     pub(super) object: ArchiveObject,
     pub(super) archives: Vec<Archive>,
 }

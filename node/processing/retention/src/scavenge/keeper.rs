@@ -349,7 +349,7 @@ impl Keeper {
     }
 
     fn scavenger(&self) -> Scavenger {
-        Scavenger::new(Arc::clone(&self.member), self.archiver.clone(), None)
+        Scavenger::new(Arc::clone(&self.member), self.archiver.clone(), None).extending_uploads()
     }
 
     async fn next_page(
@@ -358,8 +358,11 @@ impl Keeper {
         job: &Arc<Job>,
         after: Option<&str>,
     ) -> Result<Page, PassError> {
-        let longest = limits::RETENTION_PAGE_TIMEOUT;
+        let mut longest = limits::RETENTION_PAGE_TIMEOUT;
         let page = scavenger.next_page(job, after, Instant::now() + longest);
+        if self.archiver.check_configured().is_ok() {
+            longest += limits::object_transfer_time(2 * limits::ARCHIVE_FRAME_BYTES_MAX);
+        }
         let page = timeout(longest, page).await.map_err(|_elapsed| PassError::Timeout)??;
         let mut tally = Tally::default();
         page.add_to(&mut tally);

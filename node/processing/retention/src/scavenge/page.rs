@@ -98,13 +98,21 @@ pub struct Scavenger {
     member: Arc<Member>,
     archiver: Archiver,
     skips_archives: bool,
+    extends_uploads: bool,
     needs: Option<Arc<Needs>>,
 }
 
 impl Scavenger {
     /// `needs`: what subscriptions needed when an earlier page was chosen.
     pub const fn new(member: Arc<Member>, archiver: Archiver, needs: Option<Arc<Needs>>) -> Self {
-        Self { member, archiver, skips_archives: false, needs }
+        Self { member, archiver, skips_archives: false, extends_uploads: false, needs }
+    }
+
+    /// Adds the time for writing an object and reading it back to each deadline. For work without a waiting caller.
+    #[must_use]
+    pub const fn extending_uploads(mut self) -> Self {
+        self.extends_uploads = true;
+        self
     }
 
     /// Leaves out the streams whose events are to be archived, in all further pages.
@@ -217,7 +225,7 @@ impl Scavenger {
         mut chosen: Chosen,
         needs: Option<Arc<Needs>>,
         after: Option<&str>,
-        deadline: Instant,
+        mut deadline: Instant,
     ) -> Result<Option<Page>, ScavengeError> {
         let _lock = self.archiver.lock(deadline).await?;
         let (reader, identity) = (self.member.reader(), self.member.identity().clone());
@@ -230,6 +238,9 @@ impl Scavenger {
         let Some(packed) = packed else {
             return self.remove(chosen, needs, Command::Scavenge).await;
         };
+        if self.extends_uploads {
+            deadline += limits::object_transfer_time(2 * packed.bytes.len() as u64);
+        }
         let (upload, archives) = self.archiver.upload(&self.member, packed, deadline).await?;
         let commit = |scavenge| {
             Command::Archive(ArchiveCommand::Commit {

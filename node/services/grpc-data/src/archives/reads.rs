@@ -138,8 +138,8 @@ impl ArchivesService {
     ) -> Result<Result<(), Unread>, Status> {
         let soon = || Instant::now() + limits::ARCHIVE_CALL_TIMEOUT;
         while let Some(archive) = selection.find(member, from, soon()).await? {
-            let mut rest =
-                self.archiver.download(&archive.entry, from, soon()).await.or_status()?;
+            let end = soon() + limits::object_transfer_time(archive.entry.frame.compressed_bytes);
+            let mut rest = self.archiver.download(&archive.entry, from, end).await.or_status()?;
             while !rest.is_finished() {
                 let stored = rest.take_page();
                 let decrypting = admission::read_state(member, soon(), move |reader| {
