@@ -52,6 +52,7 @@ impl Erase {
                 "changed": answer.changed,
                 "readable_events": answer.readable_events,
                 "backup_locations": answer.backup_locations,
+                "versioned_locations": answer.versioned_locations,
                 "restored": answer.restored,
                 "uncovered": uncovered_json(&uncovered),
             }))?;
@@ -59,10 +60,20 @@ impl Erase {
         }
         let backups = match answer.backup_locations {
             0 => String::new(),
+            1 if !answer.versioned_locations.is_empty() => {
+                ", also at one backup location".to_owned()
+            }
             1 => ", also at the backup location".to_owned(),
             count => format!(", also at {count} backup locations"),
         };
         output.line(&format!("the key {} is erased{backups}", escape_control(&key.name)))?;
+        for url in &answer.versioned_locations {
+            output.line(&format!(
+                "the backups at {} no longer have the key, but the bucket may keep it in old versions: \
+                 let them expire, or replace and destroy the master key",
+                escape_control(url)
+            ))?;
+        }
         print_uncovered(&uncovered, READABLE, output)?;
         if !answer.examined && answer.readable_events == Some(true) {
             output.line(

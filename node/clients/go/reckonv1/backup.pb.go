@@ -28,7 +28,7 @@ const (
 	Verification_VERIFICATION_UNSPECIFIED Verification = 0
 	// Reads every file completely and compares its digest.
 	Verification_VERIFICATION_CONTENTS Verification = 1
-	// Checks only that every file exists and has the right size.
+	// Checks only that every file has the right size, and that its first byte can be read.
 	Verification_VERIFICATION_SIZES Verification = 2
 )
 

@@ -1264,8 +1264,11 @@ func (x *MasterKeyStatus) GetNeededBy() []string {
 type KeyLocation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// Why the copy may still contain erased keys. Empty: it contains none.
-	Problem       string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Why the copy may still contain erased keys. Empty: its current objects contain none.
+	Problem string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	// The objects have version ids, so the bucket may keep erased keys in old versions. True for a bucket with versioning
+	// or an object lock, and for every bucket of Google Cloud Storage.
+	Versioned     bool `protobuf:"varint,3,opt,name=versioned,proto3" json:"versioned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1312,6 +1315,13 @@ func (x *KeyLocation) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *KeyLocation) GetVersioned() bool {
+	if x != nil {
+		return x.Versioned
+	}
+	return false
 }
 
 type ForgetLocationRequest struct {
@@ -1498,16 +1508,19 @@ type EraseResponse struct {
 	// Whether the stream of the request still has readable data, in any place: it is not encrypted, or has another key.
 	// Absent: the request names a key, or the stream could not be examined completely.
 	ReadableEvents *bool `protobuf:"varint,3,opt,name=readable_events,json=readableEvents,proto3,oneof" json:"readable_events,omitempty"`
-	// The number of backup locations that no longer have the key.
+	// The number of backup locations that no longer have the key. It excludes `versioned_locations`.
 	BackupLocations uint32 `protobuf:"varint,4,opt,name=backup_locations,json=backupLocations,proto3" json:"backup_locations,omitempty"`
 	// This store was restored from a backup of another store. That store and its backups keep their keys.
 	Restored bool `protobuf:"varint,5,opt,name=restored,proto3" json:"restored,omitempty"`
 	// The data of the key's streams that stays readable, and where more of it may be.
 	Uncovered []*UncoveredData `protobuf:"bytes,6,rep,name=uncovered,proto3" json:"uncovered,omitempty"`
 	// False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
-	Examined      bool `protobuf:"varint,7,opt,name=examined,proto3" json:"examined,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Examined bool `protobuf:"varint,7,opt,name=examined,proto3" json:"examined,omitempty"`
+	// The URLs of the backup locations that may keep the key in old versions of objects: see `KeyLocation.versioned`.
+	// Their current objects no longer have it.
+	VersionedLocations []string `protobuf:"bytes,8,rep,name=versioned_locations,json=versionedLocations,proto3" json:"versioned_locations,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *EraseResponse) Reset() {
@@ -1589,6 +1602,13 @@ func (x *EraseResponse) GetExamined() bool {
 	return false
 }
 
+func (x *EraseResponse) GetVersionedLocations() []string {
+	if x != nil {
+		return x.VersionedLocations
+	}
+	return nil
+}
+
 var File_reckon_v1_keys_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_keys_proto_rawDesc = "" +
@@ -1668,10 +1688,11 @@ const file_reckon_v1_keys_proto_rawDesc = "" +
 	"\x04keys\x18\x04 \x01(\x04R\x04keys\x12\x1d\n" +
 	"\n" +
 	"missing_on\x18\x05 \x03(\tR\tmissingOn\x12\x1b\n" +
-	"\tneeded_by\x18\x06 \x03(\tR\bneededBy\"9\n" +
+	"\tneeded_by\x18\x06 \x03(\tR\bneededBy\"W\n" +
 	"\vKeyLocation\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\")\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x1c\n" +
+	"\tversioned\x18\x03 \x01(\bR\tversioned\")\n" +
 	"\x15ForgetLocationRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\"2\n" +
 	"\x16ForgetLocationResponse\x12\x18\n" +
@@ -1679,7 +1700,7 @@ const file_reckon_v1_keys_proto_rawDesc = "" +
 	"\fEraseRequest\x12\x12\n" +
 	"\x03key\x18\x01 \x01(\tH\x00R\x03key\x12\x1d\n" +
 	"\tstream_id\x18\x02 \x01(\tH\x00R\bstreamIdB\b\n" +
-	"\x06target\"\xb2\x02\n" +
+	"\x06target\"\xe3\x02\n" +
 	"\rEraseResponse\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.reckon.v1.EncryptionKeyR\x03key\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12,\n" +
@@ -1687,7 +1708,8 @@ const file_reckon_v1_keys_proto_rawDesc = "" +
 	"\x10backup_locations\x18\x04 \x01(\rR\x0fbackupLocations\x12\x1a\n" +
 	"\brestored\x18\x05 \x01(\bR\brestored\x126\n" +
 	"\tuncovered\x18\x06 \x03(\v2\x18.reckon.v1.UncoveredDataR\tuncovered\x12\x1a\n" +
-	"\bexamined\x18\a \x01(\bR\bexaminedB\x12\n" +
+	"\bexamined\x18\a \x01(\bR\bexamined\x12/\n" +
+	"\x13versioned_locations\x18\b \x03(\tR\x12versionedLocationsB\x12\n" +
 	"\x10_readable_events*\xa8\x01\n" +
 	"\tDataPlace\x12\x1a\n" +
 	"\x16DATA_PLACE_UNSPECIFIED\x10\x00\x12\x15\n" +

@@ -69,8 +69,12 @@ pub(super) fn print_status(
         vec![master.id.clone(), master.file.clone(), master.keys.to_string(), missing_on, state]
     });
     output.table(&["MASTER KEY", "FILE", "KEYS", "MISSING ON", "STATE"], &["KEYS"], rows)?;
-    for v1::KeyLocation { url, problem } in &status.locations {
-        let state = if problem.is_empty() { "up to date" } else { problem.as_str() };
+    for v1::KeyLocation { url, problem, versioned } in &status.locations {
+        let state = match problem.as_str() {
+            "" if *versioned => "up to date, but old versions may keep erased keys",
+            "" => "up to date",
+            problem => problem,
+        };
         output.line(&escape_control(&format!("backup location {url}: {state}")))?;
     }
     status.problems.iter().try_for_each(|problem| output.line(&escape_control(problem)))
@@ -87,7 +91,10 @@ fn status_json(status: &v1::KeyStatusResponse) -> serde_json::Value {
             "needed_by": master.needed_by,
         })
     });
-    let locations = status.locations.iter().map(|at| json!({"url": at.url, "problem": at.problem}));
+    let locations = status
+        .locations
+        .iter()
+        .map(|at| json!({"url": at.url, "problem": at.problem, "versioned": at.versioned}));
     json!({
         "keys": status.keys,
         "erased_keys": status.erased_keys,

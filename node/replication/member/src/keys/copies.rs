@@ -85,14 +85,17 @@ async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc
     match write_table(&node, &member, url.clone()).await {
         Ok(written) => {
             result.present = written.is_some();
-            lineage = written.as_ref().map(|(lineage, _)| *lineage).filter(|_| keys.are_sealed());
+            lineage = written.as_ref().map(|written| written.lineage).filter(|_| keys.are_sealed());
             // A backup may write another table at any time, with any master key of the store.
-            let (_, needed) = written.unwrap_or_default();
+            let WrittenTable { needed, is_versioned, .. } = written.unwrap_or_default();
             result.needed_master_keys = needed.union(&masters).map(ToString::to_string).collect();
+            result.versioned = is_versioned;
         }
         Err(error) => result.error = error,
     }
     let mut copies = node.keys().copies.lock();
+    // An update that changes no page reads none.
+    result.versioned |= copies.get(&url).is_some_and(|last| last.result.versioned);
     if !result.error.is_empty() && copies.get(&url).is_none_or(|last| last.result.error.is_empty())
     {
         tracing::warn!(
@@ -109,12 +112,20 @@ async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc
     copies.insert(url, Update { result, masters, lineage, repeat_at });
 }
 
-/// Returns the lineage of the location, and the master keys that it needs. `None`: it has no folder of this store.
+#[derive(Default)]
+struct WrittenTable {
+    lineage: Lineage,
+    /// The master keys that the location needs.
+    needed: BTreeSet<MasterKeyId>,
+    is_versioned: bool,
+}
+
+/// `None`: the location has no folder of this store.
 async fn write_table(
     node: &Node,
     member: &Member,
     url: String,
-) -> Result<Option<(Lineage, BTreeSet<MasterKeyId>)>, String> {
+) -> Result<Option<WrittenTable>, String> {
     let own = incarnation::settle(node, member, Declared::Nothing)
         .await
         .map_err(|error| error.to_string())?;
@@ -129,10 +140,8 @@ async fn write_table(
         let Some(generation) = folder.generation_for(own).await? else { return Ok(None) };
         let lineage = Lineage { generation, epoch: identity.epoch };
         let done = last.filter(|last| last.0 == lineage).map(|last| last.1);
-        Ok(Some((
-            lineage,
-            folder.update_keys(&KeySource { reader, keyring, lineage }, done).await?,
-        )))
+        let needed = folder.update_keys(&KeySource { reader, keyring, lineage }, done).await?;
+        Ok(Some(WrittenTable { lineage, needed, is_versioned: folder.has_versions() }))
     };
     // The thread has the timeout, so that it ends before the next attempt begins.
     let writing = backup::run_on_own_thread(member.offload(), move || async move {

@@ -47,6 +47,11 @@ pub fn check_location(
     if present { Ok(needed) } else { Err(LocationProblem::Absent) }
 }
 
+/// Whether a location may keep erased keys in old versions of its objects.
+pub fn is_versioned(url: &str, reports: &[Report]) -> bool {
+    reports.iter().filter_map(|it| it.answer.as_ref()?.copies.get(url)).any(|copy| copy.versioned)
+}
+
 /// The answer to `Keys.Status`.
 pub fn describe(keys: &Keys, reports: &[Report]) -> v1::KeyStatusResponse {
     let mut ids: BTreeSet<String> = used_masters(keys).iter().map(ToString::to_string).collect();
@@ -63,7 +68,11 @@ pub fn describe(keys: &Keys, reports: &[Report]) -> v1::KeyStatusResponse {
         let checked = check_location(url, reports, keys.erasure_revision());
         let problem = checked.as_ref().err().map(ToString::to_string).unwrap_or_default();
         ids.extend(checked.unwrap_or_default());
-        locations.push(v1::KeyLocation { url: url.clone(), problem });
+        locations.push(v1::KeyLocation {
+            url: url.clone(),
+            problem,
+            versioned: is_versioned(url, reports),
+        });
     }
     v1::KeyStatusResponse {
         keys: keys.live(),

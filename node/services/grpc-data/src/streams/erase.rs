@@ -4,7 +4,7 @@ use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::keys::{KeyLookUp as _, Keys, RuleTarget};
-use reckon_member::keys::status::{LocationProblem, check_location};
+use reckon_member::keys::status::{LocationProblem, check_location, is_versioned};
 use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
 use reckon_raft::Member;
@@ -43,7 +43,8 @@ async fn erase_here(
     let outcome = until(deadline, keys::erase(node, &member, name.clone())).await?;
     // The rest of the time is for the answer, which must say that the key is erased.
     let halfway = || Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
-    let backup_locations = wait_for_locations(node, &member, !outcome.changed, halfway()).await?;
+    let (versioned_locations, other_locations) =
+        wait_for_locations(node, &member, !outcome.changed, halfway()).await?;
     let search = Search::new(&member, &service.archiver, Wanted::Readable, halfway());
     let streams = streams_of(&name, &rules);
     let uncovered = if is_stream || streams.len() > 1 {
@@ -62,19 +63,20 @@ async fn erase_here(
         uncovered,
         examined: true,
         changed: outcome.changed,
-        backup_locations,
+        backup_locations: other_locations.len() as u32,
+        versioned_locations,
         restored: member.reader().restored_us() > 0 || node.store().origin().is_some(),
     })
 }
 
-/// Waits until all backup locations have the erasures so far. Returns the number of locations. With `again`, earlier
-/// updates do not count.
+/// Waits until all backup locations have the erasures so far. Returns the versioned locations, and the others. With
+/// `again`, earlier updates do not count.
 async fn wait_for_locations(
     node: &Node,
     member: &Member,
     mut again: bool,
     give_up: Instant,
-) -> Result<u32, Status> {
+) -> Result<(Vec<String>, Vec<String>), Status> {
     let keys = member.reader().keys();
     loop {
         let reports =
@@ -82,7 +84,13 @@ async fn wait_for_locations(
         let first = keys.locations().iter().find_map(|url| {
             Some((url, check_location(url, &reports, keys.erasure_revision()).err()?))
         });
-        let Some((url, problem)) = first else { return Ok(keys.locations().len() as u32) };
+        let Some((url, problem)) = first else {
+            return Ok(keys
+                .locations()
+                .iter()
+                .cloned()
+                .partition(|url| is_versioned(url, &reports)));
+        };
         if !matches!(problem, LocationProblem::Pending(_)) || Instant::now() >= give_up {
             let message = format!(
                 "the key is erased in the store, but may remain at the backup location {url}: {problem}; \

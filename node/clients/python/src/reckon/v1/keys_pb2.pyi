@@ -194,12 +194,14 @@ class MasterKeyStatus(_message.Message):
     def __init__(self, id: _Optional[str] = ..., file: _Optional[str] = ..., current: _Optional[bool] = ..., keys: _Optional[int] = ..., missing_on: _Optional[_Iterable[str]] = ..., needed_by: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class KeyLocation(_message.Message):
-    __slots__ = ("url", "problem")
+    __slots__ = ("url", "problem", "versioned")
     URL_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    VERSIONED_FIELD_NUMBER: _ClassVar[int]
     url: str
     problem: str
-    def __init__(self, url: _Optional[str] = ..., problem: _Optional[str] = ...) -> None: ...
+    versioned: bool
+    def __init__(self, url: _Optional[str] = ..., problem: _Optional[str] = ..., versioned: _Optional[bool] = ...) -> None: ...
 
 class ForgetLocationRequest(_message.Message):
     __slots__ = ("url",)
@@ -222,7 +224,7 @@ class EraseRequest(_message.Message):
     def __init__(self, key: _Optional[str] = ..., stream_id: _Optional[str] = ...) -> None: ...
 
 class EraseResponse(_message.Message):
-    __slots__ = ("key", "changed", "readable_events", "backup_locations", "restored", "uncovered", "examined")
+    __slots__ = ("key", "changed", "readable_events", "backup_locations", "restored", "uncovered", "examined", "versioned_locations")
     KEY_FIELD_NUMBER: _ClassVar[int]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     READABLE_EVENTS_FIELD_NUMBER: _ClassVar[int]
@@ -230,6 +232,7 @@ class EraseResponse(_message.Message):
     RESTORED_FIELD_NUMBER: _ClassVar[int]
     UNCOVERED_FIELD_NUMBER: _ClassVar[int]
     EXAMINED_FIELD_NUMBER: _ClassVar[int]
+    VERSIONED_LOCATIONS_FIELD_NUMBER: _ClassVar[int]
     key: EncryptionKey
     changed: bool
     readable_events: bool
@@ -237,4 +240,5 @@ class EraseResponse(_message.Message):
     restored: bool
     uncovered: _containers.RepeatedCompositeFieldContainer[UncoveredData]
     examined: bool
-    def __init__(self, key: _Optional[_Union[EncryptionKey, _Mapping]] = ..., changed: _Optional[bool] = ..., readable_events: _Optional[bool] = ..., backup_locations: _Optional[int] = ..., restored: _Optional[bool] = ..., uncovered: _Optional[_Iterable[_Union[UncoveredData, _Mapping]]] = ..., examined: _Optional[bool] = ...) -> None: ...
+    versioned_locations: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, key: _Optional[_Union[EncryptionKey, _Mapping]] = ..., changed: _Optional[bool] = ..., readable_events: _Optional[bool] = ..., backup_locations: _Optional[int] = ..., restored: _Optional[bool] = ..., uncovered: _Optional[_Iterable[_Union[UncoveredData, _Mapping]]] = ..., examined: _Optional[bool] = ..., versioned_locations: _Optional[_Iterable[str]] = ...) -> None: ...

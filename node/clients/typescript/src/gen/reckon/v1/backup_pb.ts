@@ -720,7 +720,7 @@ export enum Verification {
   CONTENTS = 1,
 
   /**
-   * Checks only that every file exists and has the right size.
+   * Checks only that every file has the right size, and that its first byte can be read.
    *
    * @generated from enum value: VERIFICATION_SIZES = 2;
    */
