@@ -51,6 +51,12 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 20
+      # Installs MinIO for the tests of backups.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-version: 2.9.0-0
+          init-shell: none
+          generate-run-shell: false
       # Without `restore-keys`: cargo removes no outdated build, so the folder would grow until the disk is full.
       - uses: actions/cache@v5
         with:
@@ -59,7 +65,7 @@ jobs:
             /usr/local/cargo/registry
           key: >-
             linux-${{ hashFiles('Cargo.*', '.cargo/config.toml', '.ci/run', 'node/clients/*/make',
-            'node/clients/typescript/tools/package-lock.json') }}
+            'node/clients/typescript/tools/package-lock.json', 'node/testkit/install') }}
       - run: .ci/run lint build local simulation
       - name: Keep only dependencies and tools for the cache
         run: |

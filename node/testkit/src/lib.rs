@@ -1,8 +1,9 @@
-//! Code that the tests of several packages share: real node processes, an S3 server, and the model of the engine.
+//! Code that the tests of several packages share: real node processes, object stores, and the model of the engine.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 pub mod engine_model;
+mod fault_proxy;
 mod folders;
 pub mod generated;
 mod lived;
@@ -12,9 +13,11 @@ mod programs;
 mod raw_codec;
 mod requests;
 mod s3_server;
+mod server_process;
 mod skip;
 mod store;
 
+pub use fault_proxy::RequestFault;
 pub use folders::{copy_folder, only_folder, sorted_entries};
 pub use lived::{QUICK_RECLAIM, add_past};
 pub use node_process::{DEADLINE, NodeProcess, eventually};
@@ -25,5 +28,6 @@ pub use requests::{
     append, count_subscriptions, create_subscriptions_beyond_one_message, envelope, read_all,
 };
 pub use s3_server::S3Server;
+pub use server_process::{ServerProcess, install_server};
 pub use skip::report_skip;
 pub use store::{Store, one_node, three_nodes};

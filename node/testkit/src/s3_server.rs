@@ -1,115 +1,89 @@
-//! A real S3 server that stores objects in a folder. Tests can delay its requests.
+//! A `minio` server, behind a proxy for faults. Its user has the policy that the manual gives for EKS.
 
-use std::convert::Infallible;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
+use std::process::Output;
+use std::sync::Arc;
 
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::server::conn::auto::Builder;
-use s3s::auth::SimpleAuth;
-use s3s::service::S3ServiceBuilder;
-use s3s_fs::FileSystem;
-use tempfile::TempDir;
-use tokio::net::TcpListener;
+use http::request::Parts;
+use serde_json::{Value, json};
 use tokio::sync::watch;
-use tokio_util::task::AbortOnDropHandle;
 
-use crate::NodeProcess;
+use crate::fault_proxy::{FaultProxy, RequestFault};
 use crate::folders::{only_folder, sorted_entries};
+use crate::server_process::{ServerProcess, install_server, isolated_command};
+use crate::{NodeProcess, eventually};
 
 const KEY: &str = "AKEXAMPLE";
 const SECRET: &str = "a-secret-of-tests";
-const BUCKET: &str = "bucket";
+const ROOT: &str = "root-of-tests";
+const BUCKET: &str = "example-backups";
+const PREFIX: &str = "orders/nested";
 
 /// A running server with one bucket. Dropping it stops the server and deletes its objects.
 #[derive(Debug)]
 pub struct S3Server {
-    folder: TempDir,
-    address: SocketAddr,
-    /// Requests with this method for sealed files and archives are delayed.
-    delayed_method: watch::Sender<Option<http::Method>>,
-    /// The number of requests that were delayed so far.
-    delayed_count: watch::Receiver<usize>,
-    _serving: AbortOnDropHandle<()>,
+    programs: PathBuf,
+    process: ServerProcess,
+    proxy: FaultProxy,
+    /// Whether a request was delayed since the last [`Self::delay`].
+    has_delayed: watch::Sender<bool>,
 }
 
 impl S3Server {
-    /// Starts a server on loopback.
-    pub async fn start() -> Self {
-        Self::start_at(Ipv4Addr::LOCALHOST).await
+    /// Starts a server on loopback. `None`: the test is skipped.
+    pub async fn start() -> Option<Self> {
+        Self::start_with("minio", Ipv4Addr::LOCALHOST.into()).await
     }
 
-    /// Starts a server on an address of this machine.
+    /// Like [`Self::start`], with a version that ignores the conditions of writes.
+    pub async fn start_old() -> Option<Self> {
+        Self::start_with("old-minio", Ipv4Addr::LOCALHOST.into()).await
+    }
+
+    /// Starts a server whose proxy listens on an address that pods can reach.
     pub async fn start_at(host: impl Into<IpAddr>) -> Self {
-        Self::start_with(host.into(), false).await
+        Self::start_with("minio", host.into()).await.expect("MinIO is installed")
     }
 
-    /// Starts a server that refuses uploads without a SHA-256 checksum.
-    pub async fn start_requiring_checksums() -> Self {
-        Self::start_with(Ipv4Addr::LOCALHOST.into(), true).await
-    }
-
-    async fn start_with(host: IpAddr, requires_checksums: bool) -> Self {
-        let folder = TempDir::new().expect("a temporary folder");
-        std::fs::create_dir(folder.path().join(BUCKET)).expect("a bucket");
-        let mut builder = S3ServiceBuilder::new(FileSystem::new(folder.path()).expect("a folder"));
-        builder.set_auth(SimpleAuth::from_single(KEY, SECRET));
-        let service = builder.build();
-        let listener = TcpListener::bind((host, 0)).await.expect("a port");
-        let address = listener.local_addr().expect("an address");
-        let delayed_method = watch::Sender::new(None);
-        let (delayed_requests, delayed_count) = watch::channel(0);
-        let method_to_delay = delayed_method.subscribe();
-        let serving = async move {
-            while let Ok((socket, _)) = listener.accept().await {
-                let (service, method_to_delay, delayed_requests) =
-                    (service.clone(), method_to_delay.clone(), delayed_requests.clone());
-                let answering = hyper_util::service::TowerToHyperService::new(tower::service_fn(
-                    move |request: http::Request<hyper::body::Incoming>| {
-                        let service = service.clone();
-                        let (mut method_to_delay, delayed_requests) =
-                            (method_to_delay.clone(), delayed_requests.clone());
-                        async move {
-                            if requires_checksums && lacks_checksum(&request) {
-                                let mut refusal = http::Response::new(s3s::Body::empty());
-                                *refusal.status_mut() = http::StatusCode::BAD_REQUEST;
-                                return Ok(refusal);
-                            }
-                            let path = request.uri().path();
-                            let is_file = path.contains("/files/") || path.contains("/archives/");
-                            let method = request.method().clone();
-                            let waits = |delayed_method: &Option<http::Method>| {
-                                is_file && delayed_method.as_ref() == Some(&method)
-                            };
-                            if waits(&method_to_delay.borrow_and_update()) {
-                                delayed_requests.send_modify(|delayed_count| *delayed_count += 1);
-                                let _ = method_to_delay
-                                    .wait_for(|delayed_method| !waits(delayed_method))
-                                    .await;
-                            }
-                            let answer = service.call(request.map(s3s::Body::from)).await;
-                            Ok::<_, Infallible>(answer.expect("an answer"))
-                        }
-                    },
-                ));
-                tokio::spawn(async move {
-                    let connections = Builder::new(TokioExecutor::new());
-                    let _ = connections.serve_connection(TokioIo::new(socket), answering).await;
-                });
-            }
-        };
-        let serving = AbortOnDropHandle::new(tokio::spawn(serving));
-        Self { folder, address, delayed_method, delayed_count, _serving: serving }
+    async fn start_with(package: &str, host: IpAddr) -> Option<Self> {
+        let programs = install_server(package)?;
+        let process = ServerProcess::start(&programs.join("minio"), |command, port| {
+            command.args(["server", "--address", &format!("127.0.0.1:{port}"), "objects"]);
+            command.envs(["MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"].map(|name| (name, ROOT)));
+            command.envs(
+                ["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"]
+                    .map(|name| (name, "off")),
+            );
+        })
+        .await;
+        let proxy = FaultProxy::start(host, process.address()).await;
+        let server = Self { programs, process, proxy, has_delayed: watch::Sender::new(false) };
+        for command in
+            ["mb --ignore-existing BUCKET", &format!("admin user add own {KEY} {SECRET}")]
+        {
+            eventually(command, || async {
+                server.run_client(command).status.success().then_some(())
+            })
+            .await;
+        }
+        server.set_policy(&documented_policy());
+        server.administer(&format!("admin policy attach own nodes --user {KEY}"));
+        Some(server)
     }
 
     pub fn url() -> String {
-        format!("s3://{BUCKET}/some/prefix")
+        format!("s3://{BUCKET}/{PREFIX}")
+    }
+
+    pub fn endpoint(&self) -> String {
+        format!("http://{}", self.proxy.address)
     }
 
     /// The environment variables with the server's address and credentials.
     pub fn environment(&self) -> [(&'static str, String); 5] {
         [
-            ("AWS_ENDPOINT", format!("http://{}", self.address)),
+            ("AWS_ENDPOINT", self.endpoint()),
             ("AWS_ALLOW_HTTP", "true".to_owned()),
             ("AWS_REGION", "us-east-1".to_owned()),
             ("AWS_ACCESS_KEY_ID", KEY.to_owned()),
@@ -126,40 +100,97 @@ impl S3Server {
         node.set_variable("AWS_SECRET_ACCESS_KEY", &format!("{SECRET}\n"));
     }
 
+    /// Runs a command of `mc` as the administrator. `BUCKET` stands for the bucket.
+    pub fn administer(&self, command: &str) {
+        let ran = self.run_client(command);
+        assert!(ran.status.success(), "{command}: {ran:?}");
+    }
+
+    /// Writes an object below [`Self::url`].
+    pub fn write_object(&self, name: &str, contents: &str) {
+        std::fs::write(self.process.folder().join("upload"), contents).expect("a file");
+        self.administer(&format!("cp upload BUCKET/{PREFIX}/{name}"));
+    }
+
+    /// Lets the policy deny actions on the objects that match a pattern.
+    pub fn deny(&self, actions: &[&str], pattern: &str) {
+        let (mut policy, objects) =
+            (documented_policy(), format!("arn:aws:s3:::{BUCKET}/{pattern}"));
+        let denial = json!({"Effect": "Deny", "Action": actions, "Resource": objects});
+        policy["Statement"].as_array_mut().expect("statements").push(denial);
+        self.set_policy(&policy);
+    }
+
+    /// Replaces the rule that chooses the fault of each request.
+    pub fn inject(&self, rule: impl Fn(&Parts) -> Option<RequestFault> + Send + Sync + 'static) {
+        self.proxy.rule.send_replace(Arc::new(rule));
+    }
+
     /// Delays requests with this method for sealed files and archives until [`Self::release`].
     pub fn delay(&self, method: http::Method) {
-        self.delayed_method.send_replace(Some(method));
+        let has_delayed = self.has_delayed.clone();
+        has_delayed.send_replace(false);
+        self.inject(move |request| {
+            let is_file =
+                ["/files/", "/archives/"].iter().any(|it| request.uri.path().contains(it));
+            (is_file && request.method == method).then(|| {
+                has_delayed.send_replace(true);
+                RequestFault::Delay
+            })
+        });
     }
 
-    /// Returns when another request is delayed.
+    /// Returns when a request is delayed.
     pub async fn wait_for_delayed_request(&self) {
-        let mut delayed_count = self.delayed_count.clone();
-        let before = *delayed_count.borrow_and_update();
-        delayed_count.wait_for(|now| *now > before).await.expect("the server runs");
+        self.has_delayed.subscribe().wait_for(|delayed| *delayed).await.expect("the server runs");
     }
 
-    /// Ends the delay of all requests.
+    /// Ends all faults.
     pub fn release(&self) {
-        self.delayed_method.send_replace(None);
+        self.inject(|_| None);
     }
 
     pub fn manifests(&self) -> Vec<PathBuf> {
-        let prefix = self.folder.path().join(BUCKET).join("some/prefix");
-        sorted_entries(&only_folder(&prefix).join("manifests"))
+        self.objects("manifests")
+    }
+
+    pub fn files(&self) -> Vec<PathBuf> {
+        self.objects("files")
     }
 
     pub fn archive_objects(&self, epoch: u64) -> Vec<PathBuf> {
-        let prefix = self.folder.path().join(BUCKET).join("some/prefix");
-        sorted_entries(&only_folder(&prefix).join(format!("archives/{epoch}")))
+        self.objects(&format!("archives/{epoch}"))
     }
 
     /// The secret key, which must not appear in logs.
     pub const fn secret() -> &'static str {
         SECRET
     }
+
+    /// The server has a folder for each object.
+    fn objects(&self, folder: &str) -> Vec<PathBuf> {
+        let prefix = self.process.folder().join("objects").join(BUCKET).join(PREFIX);
+        sorted_entries(&only_folder(&prefix).join(folder))
+    }
+
+    fn set_policy(&self, policy: &Value) {
+        std::fs::write(self.process.folder().join("policy"), policy.to_string()).expect("a file");
+        self.administer("admin policy create own nodes policy");
+    }
+
+    fn run_client(&self, command: &str) -> Output {
+        isolated_command(&self.programs.join("mc"), self.process.folder())
+            .args(command.replace("BUCKET", &format!("own/{BUCKET}")).split(' '))
+            .env("MC_HOST_own", format!("http://{ROOT}:{ROOT}@{}", self.process.address()))
+            .envs([("MC_UPDATE", "off"), ("MINIO_UPDATE", "off")])
+            .output()
+            .expect("the client starts")
+    }
 }
 
-fn lacks_checksum<B>(request: &http::Request<B>) -> bool {
-    request.method() == http::Method::PUT
-        && !request.headers().contains_key("x-amz-checksum-sha256")
+fn documented_policy() -> Value {
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../operator/docs/clouds.md");
+    let page = std::fs::read_to_string(page).expect("the page");
+    let policy = page.split("```").find_map(|block| block.strip_prefix("json"));
+    serde_json::from_str(policy.expect("the page has a policy")).expect("JSON")
 }

@@ -71,7 +71,7 @@ async fn crash_before_commit(server: &S3Server, store: &mut Store, version: u64)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_store_only_reads_archives_of_origin() {
-    let server = S3Server::start().await;
+    let Some(server) = S3Server::start().await else { return };
     let url = S3Server::url();
     let setting = format!("archive.url={url}");
     let (store, origin) = start(&server).await;
@@ -100,7 +100,7 @@ async fn restored_store_only_reads_archives_of_origin() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crash_before_commit_loses_no_event() {
-    let server = S3Server::start().await;
+    let Some(server) = S3Server::start().await else { return };
     let (mut store, client) = start(&server).await;
     archive(&client, 2).await;
     let committed = server.archive_objects(1);
@@ -119,7 +119,7 @@ async fn crash_before_commit_loses_no_event() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_epoch_keeps_all_earlier_objects() {
-    let server = S3Server::start().await;
+    let Some(server) = S3Server::start().await else { return };
     let (mut store, client) = start(&server).await;
     archive(&client, 2).await;
     crash_before_commit(&server, &mut store, 4).await;

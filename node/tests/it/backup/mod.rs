@@ -1,7 +1,10 @@
-//! Tests backups of real nodes to a folder and to an S3 server, and restores from them.
+//! Tests backups of real nodes to a folder and to object stores, and restores from them.
 
+mod abilities;
 mod archives;
+mod cycle;
 mod folder;
+mod neighbours;
 mod refusals;
 mod s3;
 mod scavenge;

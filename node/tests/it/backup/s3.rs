@@ -1,11 +1,11 @@
 //! Backups to an S3 server.
 
 use reckon_api::{Reason, v1};
-use reckon_testkit::{S3Server, Store, eventually};
+use reckon_testkit::{RequestFault, S3Server, Store, eventually};
 
 use super::support::{
-    FREQUENT_SEALS, add_replicas, append, append_request, back_up, empty_nodes,
-    expect_events_on_all_nodes, list, read_everything, restore, send, start_founder, verify,
+    FREQUENT_SEALS, add_replicas, append, append_large_file, back_up, empty_nodes,
+    expect_events_on_all_nodes, list, read_everything, restore, start_founder, verify,
     wait_for_answer,
 };
 
@@ -19,30 +19,14 @@ async fn store_with_event(server: &S3Server, settings: &[&str]) -> Store {
     store
 }
 
-/// Incompressible bytes. The same number gives the same bytes.
-fn noise(number: u64) -> Vec<u8> {
-    let mut state = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let next = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state.to_le_bytes()[0]
-    };
-    std::iter::repeat_with(next).take(300_000).collect()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn store_is_restored_from_multipart_s3_backup() {
-    let server = S3Server::start().await;
+    let Some(server) = S3Server::start().await else { return };
     // Only the test seals, so that one record file is larger than a part of a multipart upload.
     let settings = ["storage.checkpoint_interval_ms=86400000"];
     let store = store_with_event(&server, &settings).await;
     let node = &store.nodes[0];
-    for batch in 0..4 {
-        let request = append_request("large", |number| noise(batch * 100 + number));
-        send(node, request).await.expect("an append");
-    }
-    node.write_checkpoint().await;
+    append_large_file(node).await;
     let backup =
         back_up(node, &S3Server::url()).await.expect("a backup").backup.expect("its description");
     assert!(backup.bytes > 20 << 20, "{backup:?}");
@@ -74,7 +58,13 @@ async fn store_is_restored_from_multipart_s3_backup() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_sends_sha256_checksums_when_configured() {
-    let server = S3Server::start_requiring_checksums().await;
+    let Some(server) = S3Server::start().await else { return };
+    // Amazon S3 does this for a bucket with an object lock.
+    server.inject(|request| {
+        let has_checksum = request.headers.contains_key("x-amz-checksum-sha256");
+        (request.method == http::Method::PUT && !has_checksum)
+            .then_some(RequestFault::Answer(http::StatusCode::BAD_REQUEST))
+    });
     let mut store = store_with_event(&server, &FREQUENT_SEALS).await;
     let url = S3Server::url();
     back_up(&store.nodes[0], &url).await.expect_err("the bucket requires checksums");
@@ -90,7 +80,7 @@ async fn backup_sends_sha256_checksums_when_configured() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interrupted_backup_leaves_no_manifest() {
-    let server = S3Server::start().await;
+    let Some(server) = S3Server::start().await else { return };
     let mut store = store_with_event(&server, &FREQUENT_SEALS).await;
     let url = S3Server::url();
 
@@ -129,7 +119,7 @@ async fn interrupted_backup_leaves_no_manifest() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interrupted_restore_can_be_repeated() {
-    let server = S3Server::start().await;
+    let Some(server) = S3Server::start().await else { return };
     let store = store_with_event(&server, &FREQUENT_SEALS).await;
     let url = S3Server::url();
     back_up(&store.nodes[0], &url).await.expect("a backup");

@@ -76,6 +76,27 @@ pub fn append_request(stream: &str, data: impl Fn(u64) -> Vec<u8>) -> v1::Append
     v1::AppendRequest { appends: vec![append], condition: None }
 }
 
+/// Incompressible bytes. The same number gives the same bytes.
+pub fn noise(number: u64) -> Vec<u8> {
+    let mut state = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
+    let next = || {
+        state ^= state << 13;
+        state ^= state >> 7;
+        state ^= state << 17;
+        state.to_le_bytes()[0]
+    };
+    std::iter::repeat_with(next).take(300_000).collect()
+}
+
+/// Seals a file that is larger than two parts of a multipart upload.
+pub async fn append_large_file(node: &NodeProcess) {
+    for batch in 0..4 {
+        let request = append_request("large", |number| noise(batch * 100 + number));
+        send(node, request).await.expect("an append");
+    }
+    node.write_checkpoint().await;
+}
+
 /// All events in the state of one node, including system events.
 pub async fn read_everything(node: &NodeProcess) -> Result<Vec<v1::Event>, Status> {
     let stale = v1::Consistency { kind: Some(v1::consistency::Kind::Stale(true)) };
