@@ -45,11 +45,11 @@ fn replicas(observed: &Observed) -> i32 {
     needed.fold(observed.desired.replicas, i32::max)
 }
 
-/// Whether the claim of this ordinal was created for an earlier store of this name.
+/// Whether the claim of this ordinal may have the data of an earlier store of this name.
 fn is_from_earlier_store(observed: &Observed, ordinal: i32) -> bool {
-    observed
-        .claim(ordinal)
-        .is_some_and(|claim| claim.made_for.as_deref() != Some(observed.desired.uid.as_str()))
+    observed.claim(ordinal).is_some_and(|claim| {
+        claim.made_for.as_deref() != Some(observed.desired.uid.as_str()) || expects_data(observed)
+    })
 }
 
 /// The next step of the formation, and the state to report.

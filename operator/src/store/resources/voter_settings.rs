@@ -14,7 +14,7 @@ use reckon_crds::EventStore;
 use reckon_crds::pods::NODE_CONTAINER;
 
 use super::configuration::NODE_YAML;
-use super::{data, node_yaml, pod, revision, stateful_set};
+use super::{ANNOTATION_CONFIGURATION, data, digest, node_yaml, pod, revision, stateful_set};
 
 /// The annotation of a pod that has the previous settings instead of the specified ones.
 pub(super) const ANNOTATION_LACKS_SETTINGS: &str = "reckon.dev/lacks-settings";
@@ -35,7 +35,8 @@ enum NodeState {
     Ready,
 }
 
-/// The previous settings, if a node has failed with the specified ones and no node is ready with them.
+/// The previous settings, if a node has failed with the specified ones and no node is ready with them. The rollout
+/// tries them again when all voters are ready.
 pub fn fallback(store: &EventStore, set: Option<&StatefulSet>, pods: &[Pod]) -> Option<String> {
     let specified = node_yaml(store).ok()?;
     let all = pods
@@ -43,15 +44,24 @@ pub fn fallback(store: &EventStore, set: Option<&StatefulSet>, pods: &[Pod]) -> 
         .filter_map(|pod| Some((node_state(pod), pod.annotations().get(ANNOTATION_SETTINGS)?)));
     let (new, old): (Vec<_>, Vec<_>) = all.partition(|(_, settings)| **settings == specified);
     let has_new = |wanted| new.iter().any(|(state, _)| *state == wanted);
-    if !has_new(NodeState::Failed) || has_new(NodeState::Ready) {
-        return None;
-    }
-    let of_pods = old.into_iter().max().filter(|(state, _)| *state != NodeState::Failed);
-    // All other pods may be absent for a moment.
+    // The template remembers the failure, because any of the pods can be deleted.
     let template = set
         .and_then(revision::template_annotations)
         .filter(|it| it.contains_key(ANNOTATION_LACKS_SETTINGS));
+    let failed_before = template.and_then(|it| it.get(ANNOTATION_CONFIGURATION))
+        == Some(&digest(specified.as_bytes()));
+    let has_failed = has_new(NodeState::Failed) || (failed_before && !are_all_ready(set, pods));
+    if !has_failed || has_new(NodeState::Ready) {
+        return None;
+    }
+    let of_pods = old.into_iter().max().filter(|(state, _)| *state != NodeState::Failed);
     of_pods.map(|(_, settings)| settings).or_else(|| template?.get(ANNOTATION_SETTINGS)).cloned()
+}
+
+fn are_all_ready(set: Option<&StatefulSet>, pods: &[Pod]) -> bool {
+    let wanted = set.and_then(|set| usize::try_from(set.spec.as_ref()?.replicas?).ok());
+    let live = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    Some(live.filter(|pod| node_state(pod) == NodeState::Ready).count()) >= wanted
 }
 
 /// Gives each pod of a template its own copy of the settings.

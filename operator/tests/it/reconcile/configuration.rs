@@ -3,6 +3,18 @@
 use super::*;
 
 impl Cluster {
+    /// A store whose pod `orders-2` has failed with a new setting.
+    async fn with_wrong_setting() -> Self {
+        let cluster = Self::with(three_replicas()).await;
+        cluster.reconcile_until("the store is ready", Self::ready).await;
+        let before = cluster.pod_uids();
+        cluster.server.change(STORE, |store| store["spec"]["config"] = json!({ "colour": "red" }));
+        cluster.reconcile_until("a pod is replaced", |it| it.pod_uids() != before).await;
+        cluster.nodes.disconnect(2);
+        cluster.step_with_failed_node().await;
+        cluster
+    }
+
     /// Whether the node of a pod would read the new setting if it started now.
     fn has_new_setting(&self, pod: &str) -> bool {
         let pod = self.pod(pod);
@@ -35,15 +47,9 @@ impl Cluster {
 #[tokio::test]
 async fn wrong_setting_reaches_only_one_voter() {
     for is_reverted in [true, false] {
-        let cluster = Cluster::with(three_replicas()).await;
-        cluster.reconcile_until("the store is ready", Cluster::ready).await;
-        let before = cluster.pod_uids();
-        cluster.server.change(STORE, |store| store["spec"]["config"] = json!({ "colour": "red" }));
-        cluster.reconcile_until("a pod is replaced", |it| it.pod_uids() != before).await;
-        cluster.nodes.disconnect(2);
+        let cluster = Cluster::with_wrong_setting().await;
         let settings =
             || ["orders-0", "orders-1", "orders-2"].map(|it| cluster.has_new_setting(it));
-        cluster.step_with_failed_node().await;
         assert_eq!(settings(), [false, false, true], "containers that restart");
 
         for pod in ["orders-0", "orders-1"] {
@@ -62,5 +68,17 @@ async fn wrong_setting_reaches_only_one_voter() {
         cluster.nodes.restart_on_empty_volume(2);
         cluster.reconcile_until("the rollout has ended", Cluster::ready).await;
         assert_eq!(settings(), [!is_reverted; 3]);
+    }
+}
+
+#[tokio::test]
+async fn previous_settings_outlast_the_failed_pod() {
+    let cluster = Cluster::with_wrong_setting().await;
+    for pod in ["orders-2", "orders-0"] {
+        cluster.server.delete(&format!("{PODS}/{pod}"));
+        for _ in 0..3 {
+            cluster.step().await;
+        }
+        assert!(!cluster.has_new_setting(pod), "{pod}");
     }
 }

@@ -44,6 +44,16 @@ async fn objects_restored_without_data_stall_the_store() {
 }
 
 #[tokio::test]
+async fn volumes_are_not_lost_until_all_have_answered() {
+    let restored = original().await.restore_objects(&[STORE]).await;
+    restored.nodes.disconnect(2);
+    for _ in 0..5 {
+        restored.step().await;
+    }
+    assert_eq!(restored.reason("Ready"), "Adopting");
+}
+
+#[tokio::test]
 async fn velero_label_marks_stores_of_older_operators() {
     let cluster = Cluster::with(three_replicas()).await;
     let labels = json!({ "velero.io/restore-name": "shop" });

@@ -183,6 +183,9 @@ impl ApiServer {
             "phase": "Running",
             "podIP": format!("127.0.0.{}", 10 + ordinal),
             "conditions": [{ "type": "Ready", "status": condition }],
+            "containerStatuses": [
+                { "name": "node", "image": "", "imageID": "", "ready": ready(name), "restartCount": 0 },
+            ],
         });
         if self.get(&path).is_some_and(|pod| pod["status"] != status) {
             self.change(&path, |pod| pod["status"] = status);
