@@ -191,6 +191,17 @@ pub fn watch_config() -> watcher::Config {
     watcher::Config::default().timeout(WATCH_SECONDS).page_size(requests::PAGE_OBJECTS)
 }
 
+/// Triggers at intervals while a resource is new. When a watch lists again, its cache has a new resource only after the
+/// last page, and `kube` drops a reconcile that is due before.
+pub fn while_any_is_new<K>(known: Store<K>, is_new: fn(&K) -> bool) -> impl Stream<Item = ()>
+where
+    K: reflector::Lookup<DynamicType = ()> + Clone + 'static,
+{
+    let interval = Duration::from_secs(WATCH_SECONDS.into());
+    let ticks = futures::stream::repeat(interval).then(tokio::time::sleep);
+    ticks.filter(move |()| std::future::ready(known.find(is_new).is_some()))
+}
+
 /// The objects of one namespace, or of all.
 pub fn api<K>(client: &kube::Client, namespace: Option<&str>) -> Api<K>
 where

@@ -165,7 +165,8 @@ pub async fn run(
         is_new.then(|| ObjectRef::new(&one.spec.store_ref.name).within(&namespace))
     });
     let known = controller.store();
-    let reconciles = controller.run(
+    let missed = reconcile::while_any_is_new(known.clone(), |one| one.status.is_none());
+    let reconciles = controller.reconcile_all_on(missed).run(
         reconcile,
         |store, error, context| context.reconciles.retry(&*store, error),
         Arc::clone(&context),

@@ -83,8 +83,13 @@ impl Context {
 
     /// The interval at which the numbers in the status are refreshed.
     pub(super) fn refresh_interval(&self) -> Duration {
+        self.limit_rate(self.refresh)
+    }
+
+    /// Extends an interval at which all subscriptions may be reconciled.
+    fn limit_rate(&self, interval: Duration) -> Duration {
         let count = self.operator.subscriptions.count() as u64;
-        self.refresh.max(Duration::from_secs(count / REFRESH_RATE_MAX))
+        interval.max(Duration::from_secs(count / REFRESH_RATE_MAX))
     }
 }
 
@@ -101,6 +106,10 @@ async fn run_once(cached: &Subscription, context: &Context) -> Result<Action, Er
         context.sinks.forget(&uid);
         return Ok(Action::await_change());
     };
+    if seen.subscription.metadata.uid != cached.metadata.uid {
+        // The watch lacks this resource, and so perhaps an older one for the same subscription.
+        return Ok(Action::requeue(SETTLED));
+    }
     let mut plan = plan(&seen.observed);
     let acted = act::act(context, &mut seen, &plan).await;
     if acted.as_ref().is_ok_and(|done| done.gone) {
@@ -117,13 +126,19 @@ async fn run_once(cached: &Subscription, context: &Context) -> Result<Action, Er
         plan = super::plan::plan(&seen.observed);
     }
     let failure = acted.as_ref().err().filter(|error| !error.conflict());
-    report::report(context, &mut seen, &plan, failure).await.map_err(Error::Report)?;
+    match report::report(context, &mut seen, &plan, failure).await {
+        // The watch triggers a reconcile when it has the change. Until then, each refresh would conflict again.
+        Err(error) if error.conflict() && plan.actions.is_empty() => {
+            return Ok(Action::requeue(context.refresh_interval()));
+        }
+        reported => reported.map_err(Error::Report)?,
+    }
     let done = acted.map_err(Error::Act)?;
     let summary = plan.verdict.summary();
     Ok(Action::requeue(match summary.outcome {
         _ if done.count > 0 || done.reshaped => AFTER_ACTION,
         // Changes of the `EventStore` trigger a reconcile. This delay is for changes that do not show there.
-        Outcome::Unknown => SETTLED,
+        Outcome::Unknown => context.limit_rate(SETTLED),
         Outcome::Working if summary.reason == reason::DELETING => SETTLED,
         Outcome::Working if summary.reason == reason::SINK_STARTING => WORKING,
         Outcome::Working | Outcome::Settled | Outcome::Stalled => {
@@ -181,7 +196,8 @@ pub async fn run(watching: Client, namespace: Option<&str>, context: Arc<Context
         own.retain(|one| one.metadata.namespace == namespace && one.spec.store_ref.name == name);
         own.iter().map(|one| ObjectRef::from_obj(one.as_ref())).collect()
     });
-    let reconciles = controller.run(
+    let missed = reconcile::while_any_is_new(known.clone(), |one| one.status.is_none());
+    let reconciles = controller.reconcile_all_on(missed).run(
         reconcile,
         |subscription, error, context| context.reconciles.retry(&*subscription, error),
         Arc::clone(&context),
