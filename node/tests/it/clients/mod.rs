@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use reckon_engine::engine::FeatureLevel;
 use reckon_security::files;
-use reckon_testkit::{Store, eventually};
+use reckon_testkit::{Store, copy_folder, eventually};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -63,6 +63,26 @@ async fn application_of_the_readme_runs() {
         printed,
         "0 OrderPlaced {'total': 120}\n1 OrderPaid {'amount': 120}\nbill for orders-1\n"
     );
+}
+
+#[tokio::test]
+#[ignore = "`.ci/run release` runs it"]
+async fn generated_java_survives_a_killed_leader() {
+    let folder = TempDir::with_prefix("reckon-").unwrap();
+    let node = Path::new(env!("CARGO_MANIFEST_DIR"));
+    copy_folder(&node.join("tests/it/clients/java"), folder.path());
+    copy_folder(&node.join("proto"), &folder.path().join("proto"));
+    let (_, retries) =
+        include_str!("../../../docs/clients.md").split_once("```json retries.json").unwrap();
+    fs::write(folder.path().join("retries.json"), retries.split_once("```").unwrap().0).unwrap();
+    program::run(Command::new("sh").args(["-e", "install.sh"]).current_dir(&folder)).await;
+
+    let mut store = Store::lived(3, &[]).await;
+    let leader = store.at_newest_level().await;
+    let follower = store.nodes[(leader + 1) % 3].endpoint();
+    let mut java = Command::new("java");
+    java.args(["-ea", "-cp", ".:lib/*", "Orders", &follower]).current_dir(&folder);
+    program::run_with_killed_leader(&mut java, || store.nodes[leader].kill()).await;
 }
 
 async fn check_package(language: &str) {

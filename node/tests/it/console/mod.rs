@@ -1,4 +1,4 @@
-//! The web console: who serves it, what it refuses, and its pages in Chromium.
+//! The web console: who serves it, what it refuses, and its pages in browsers.
 
 use std::path::Path;
 
@@ -15,15 +15,26 @@ use tokio::process::{Child, Command};
 use crate::clients::program;
 use crate::security::store::SecureStore;
 
-const INSTALL: &str = "chromium --version && npm install --silent --no-audit --no-fund --ignore-scripts --prefix . \
-                       playwright-core@1.64.1 axe-core@4.14.1";
+const INSTALL: &str = "npm install --silent --no-audit --no-fund --ignore-scripts --prefix .";
 const LOCAL: &str = "host: localhost";
 
 #[tokio::test]
 async fn all_pages_work_in_chromium() {
+    check_browser("chromium", "playwright-core@1.64.1 axe-core@4.14.1", "browser.mjs").await;
+}
+
+#[tokio::test]
+#[ignore = "`.ci/run release` runs it"]
+async fn layout_and_script_work_in_firefox() {
+    // Later versions need Node.js 22.
+    check_browser("firefox-esr", "puppeteer-core@24.43.1", "firefox.mjs").await;
+}
+
+async fn check_browser(browser: &str, packages: &str, file: &str) {
+    let install = format!("{browser} --version && {INSTALL} {packages}");
     let folder = TempDir::with_prefix("reckon-").unwrap();
     copy_folder(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/console"), folder.path());
-    if !program::install("Chromium", Command::new("sh").args(["-c", INSTALL]).current_dir(&folder))
+    if !program::install(browser, Command::new("sh").args(["-c", &install]).current_dir(&folder))
         .await
     {
         return;
@@ -32,7 +43,7 @@ async fn all_pages_work_in_chromium() {
     let node = DevNode::start(&["--console-write"]).await;
     let (endpoint, _) = node.at_newest_level().await;
     let mut script = Command::new("node");
-    script.arg("browser.mjs").arg(format!("http://127.0.0.1:{}", node.http()));
+    script.arg(file).arg(format!("http://127.0.0.1:{}", node.http()));
     script.env("PROGRAM", reckon).env("RECKON_ENDPOINTS", endpoint);
     program::run(script.current_dir(&folder)).await;
 }

@@ -1,4 +1,4 @@
-// The contents of the store for `browser.mjs`. PROGRAM is the command line, and RECKON_ENDPOINTS its store.
+// The contents of the store for the browsers. PROGRAM is the command line, and RECKON_ENDPOINTS its store.
 import { execFileSync } from "node:child_process";
 import { env } from "node:process";
 
