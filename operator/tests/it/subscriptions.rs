@@ -816,11 +816,15 @@ async fn only_changed_objects_are_applied_again() {
     cluster.subscribe(json!({ "sink": { "url": "http://a" } }));
     cluster.settle().await;
     let uid = cluster.subscription().unwrap()["metadata"]["uid"].take();
-    for expected in [0, 1] {
+    let count_writes = async || {
         let before = cluster.server.writes();
         cluster.context.sinks.forget(uid.as_str().unwrap());
         cluster.step().await;
-        assert_eq!(cluster.server.writes() - before, expected);
-        cluster.server.change(ACCOUNT, |it| it["automountServiceAccountToken"] = json!(true));
-    }
+        cluster.server.writes() - before
+    };
+    // The status of the deployment has changed its version.
+    count_writes().await;
+    assert_eq!(count_writes().await, 0);
+    cluster.server.change(DEPLOYMENT, |it| it["metadata"]["labels"]["team"] = json!("shop"));
+    assert_eq!(count_writes().await, 1);
 }

@@ -50,7 +50,7 @@ async fn volumes_are_not_lost_until_all_have_answered() {
     for _ in 0..5 {
         restored.step().await;
     }
-    assert_eq!(restored.reason("Ready"), "Adopting");
+    assert_eq!(restored.reason("Ready"), "AdoptingVolumes");
 }
 
 #[tokio::test]
