@@ -77,8 +77,12 @@ pub async fn certificate_of_cert_manager_is_renewed(fixture: Arc<Fixture>) -> Re
     }
     writers.finish().await?;
     check_no_call_failed(&ledger)?;
-    let mut events = read_everything(&client).await?;
-    events.retain(|event| event.stream_id != "orders-1");
+    let events = read_everything(&client).await?;
+    let of_pod: Vec<_> = events.iter().filter(|event| event.stream_id == "orders-1").collect();
+    ensure!(of_pod.len() == 1 + RENEWALS, "the events of the pod: {of_pod:?}");
+    for event in of_pod {
+        ledger.sent(&event.stream_id, event.event_id.parse()?);
+    }
     check(&events, &ledger)?;
     ensure!(pod_uids(&fixture).await? == before, "pods were replaced");
     Ok(())
