@@ -35,7 +35,9 @@ impl Tool for ArgoCd {
         kubernetes.apply(NAMESPACE, &objects(&settings).to_string())?;
         let defaults = format!("--patch-file={}/base/config/argocd-cm.yaml", manifests.display());
         kubernetes.kubectl(&["patch", "configmap/argocd-cm", "-n", NAMESPACE, &defaults]).await?;
-        cluster.start_beside("redis", Command::new("redis-server").args(["--save", ""]))?;
+        // A title would overwrite the environment, by which the cluster finds its processes.
+        let redis = ["--save", "", "--bind", "127.0.0.1", "--set-proc-title", "no"];
+        cluster.start_beside("redis", Command::new("redis-server").args(redis))?;
         let controller = ["--repo-server=127.0.0.1:8081", "--namespace", NAMESPACE];
         for (name, flags) in
             [("argocd-repo-server", &[][..]), ("argocd-application-controller", &controller)]
