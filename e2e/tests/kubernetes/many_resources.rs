@@ -132,8 +132,8 @@ async fn fail_over(fixture: &Fixture, when: &str) -> Result<()> {
 impl Operator<'_> {
     /// Waits until the operator has reconciled all resources without a write.
     async fn wait_for_rest(&self) -> Result<()> {
-        // The first period can have writes that follow from the last change.
-        for _ in 0..3 {
+        // An object whose status has changed is applied once more, up to two periods later.
+        for _ in 0..4 {
             let before = self.count_writes().await?;
             ensure!(before >= SUBSCRIPTIONS, "the API server has counted {before} writes");
             let refreshed = self.read(SUBSCRIPTION_RECONCILES).await? + SUBSCRIPTIONS;
