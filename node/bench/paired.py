@@ -2,7 +2,7 @@
 
 import argparse
 import statistics
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
@@ -30,9 +30,9 @@ def describe(label: str, ours: Sequence[float], theirs: Sequence[float]) -> str:
     )
 
 
-def median_cost(reports: Sequence[Report], rate: str = "events_per_second") -> float:
-    """The processor time of the servers for each event or operation, in microseconds."""
-    return float(statistics.median(1e6 * report["busy_processors"] / report[rate] for report in reports))
+def median_cost(reports: Sequence[Report], rate: str = "events_per_second", of: str = "busy_processors") -> float:
+    """The processor time for each event or operation, in microseconds; by default that of the servers."""
+    return float(statistics.median(1e6 * report[of] / report[rate] for report in reports))
 
 
 def print_medians(row: str, reports: Sequence[Report]) -> None:
@@ -45,10 +45,25 @@ def print_medians(row: str, reports: Sequence[Report]) -> None:
 
 
 def print_rates(row: str, label: str, sides: Sequence[list[Report]], rate: str = "events_per_second") -> None:
-    """Prints the rates of two sides, and the processor time of their servers for each event or operation."""
+    """Prints the rates of two sides, and the processor time of their servers and clients for each event or operation."""
     rates = [[report[rate] for report in side] for side in sides]
-    costs = [median_cost(side, rate) for side in sides]
-    print(f"{row} {describe(label, *rates)} cpu_us={costs[0]:.1f}:{costs[1]:.1f}", flush=True)
+    servers, clients = (
+        ":".join(f"{median_cost(side, rate, of):.1f}" for side in sides)
+        for of in ("busy_processors", "client_processors")
+    )
+    print(f"{row} {describe(label, *rates)} cpu_us={servers} client_cpu_us={clients}", flush=True)
+
+
+def pair_up(
+    row: str, rounds: int, builds: Sequence[Measure], others: Mapping[str, Measure]
+) -> Iterator[tuple[str, str, list[list[Report]]]]:
+    """Alternates one or two builds and other labelled sides. Yields the row, label and reports of each comparison."""
+    reports = alternate(rounds, [*builds, *others.values()])
+    if len(builds) > 1:
+        yield row, "baseline=", reports[:2]
+    for label, theirs in zip(others, reports[len(builds) :], strict=True):
+        for name, ours in zip((row, f"{row} (baseline)"), reports[: len(builds)], strict=False):
+            yield name, label, [ours, theirs]
 
 
 def print_latencies(row: str, label: str, sides: Sequence[list[Report]]) -> None:

@@ -1,85 +1,49 @@
 """The load of an ordinary service on Reckon and on a table in PostgreSQL: read an order, then append to it."""
 
 import argparse
+import json
 import os
-import re
 import shutil
-import subprocess
-import tempfile
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+import sys
+import urllib.parse
+from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 import paired
-from stores import TINY_OPERATIONS, Reckon, Report, report_missing_peer, require_free_ports, scale, with_busy_processors
+import postgres
+import stores
+from stores import Reckon, Report
 
+ORDERS = 100_000
 EVENTS_PER_ORDER = 10
 ORDERS_PER_APPEND = 10
 CONNECTIONS = 4
-POSTGRES_PORT = 15432
-POSTGRES_VERSION = 15
-
-DATA = """json_build_object('customerId', gen_random_uuid(), 'productId', gen_random_uuid(),
-  'quantity', 3, 'unitPrice', 119.99, 'currency', 'EUR', 'warehouse', 'W-001', 'addedAt', clock_timestamp())::text"""
-TABLE = """create table events (position bigserial primary key, id uuid unique, stream text, version int, type text,
-  data text, at timestamptz default now(), unique (stream, version))"""
-INSERT = "insert into events (id, stream, version, type, data) select gen_random_uuid()"
-ORDER = "'bench-' || md5(:order::int::text)"
-
-# Handles commands for a number of clients.
-Handler = Callable[[int], Report]
+FIRST_PORTS = (17430, 17530)
+SYNC_DELAY_US = 1000
 COMMAND_RATE = "operations_per_second"
 
 
-def postgres_programs() -> Path | None:
-    """The folder of Debian's PostgreSQL server: the version of the manual's figures, or else the newest."""
-    folders = {float(it.parts[-3]): it.parent for it in Path("/usr/lib/postgresql").glob("[0-9]*/bin/initdb")}
-    return folders.get(POSTGRES_VERSION, folders[max(folders)]) if folders else None
+class Row(NamedTuple):
+    name: str
+    clients: int
+    in_go: bool = True
+    at_follower: bool = False
+    tls: bool = False
 
 
-@contextmanager
-def postgres(options: argparse.Namespace, programs: Path, orders: int) -> Iterator[Handler]:
-    # The server refuses to run as root.
-    user = "postgres" if os.geteuid() == 0 else None
-    address = ["--host", "127.0.0.1", "--port", POSTGRES_PORT, "--username", "postgres"]
-    require_free_ports(POSTGRES_PORT)
-    with tempfile.TemporaryDirectory(dir=options.data) as folder:
-
-        def run(program: str, *arguments: object) -> str:
-            command = [str(part) for part in (programs / program, *arguments)]
-            return subprocess.check_output(command, cwd=folder, user=user, text=True)
-
-        def handle(clients: int) -> Report:
-            share = orders // clients
-            Path(folder, "command.sql").write_text(
-                f"\\set order :client_id * {share} + random(0, {share - 1})\n"
-                f"select * from events where stream = {ORDER} order by version;\n"
-                f"{INSERT}, {ORDER}, max(version) + 1, 'Benched', {DATA} from events where stream = {ORDER};\n"
-            )
-            limit = ("--transactions", TINY_OPERATIONS // clients) if options.tiny else ("--time", options.seconds)
-            load = ("--client", clients, *limit, "--file", "command.sql")
-            report = run("pgbench", *address, "--no-vacuum", "--protocol", "prepared", *load)
-            return {COMMAND_RATE: float(re.findall(r"tps = ([\d.]+)", report)[0])}
-
-        if user:
-            shutil.chown(folder, user)
-        run("initdb", "--pgdata", "data", "--auth", "trust", "--username", "postgres")
-        settings = f"-h 127.0.0.1 -p {POSTGRES_PORT} -k '' -c max_wal_size=4GB"
-        pid_file = Path(folder, "data/postmaster.pid")
-        try:
-            run("pg_ctl", "--pgdata", "data", "--log", "log", "--wait", "--options", settings, "start")
-            fill = (
-                f"{INSERT}, 'bench-' || md5((n / {EVENTS_PER_ORDER})::text), n % {EVENTS_PER_ORDER}, 'Benched', {DATA}"
-                f" from generate_series(0, {orders * EVENTS_PER_ORDER - 1}) n"
-            )
-            for statement in (TABLE, fill, "vacuum analyze", "checkpoint"):
-                run("psql", *address, "--command", statement)
-            server = int(pid_file.read_text().split()[0])
-            yield lambda clients: with_busy_processors([server], partial(handle, clients))
-        finally:
-            if pid_file.exists():
-                run("pg_ctl", "--pgdata", "data", "--mode", "immediate", "stop")
+ONE_NODE = [Row("commands c64", 64, in_go=False), Row("commands c1", 1, in_go=False), Row("commands go c64", 64)]
+# The rows with TLS are last, because a store stays secured.
+DEPLOYED = [
+    Row("deployed leader c64", 64),
+    Row("deployed follower c64", 64, at_follower=True),
+    Row("deployed leader c1", 1),
+    Row("deployed tls leader c64", 64, tls=True),
+    Row("deployed tls follower c64", 64, at_follower=True, tls=True),
+    Row("deployed tls leader c1", 1, tls=True),
+]
 
 
 def add_orders(reckon: Reckon, existing: int, orders: int) -> Report:
@@ -93,17 +57,83 @@ def handle_commands(reckon: Reckon, orders: int, clients: int) -> Report:
     return report
 
 
+def handle_commands_in_go(
+    reckon: Reckon, orders: int, clients: int, at_follower: bool = False, **flags: object
+) -> Report:
+    """Runs shop.go with further flags. Exits unless the chosen node has served the reads."""
+    options = reckon.options
+    reckon.wait_until_ready()
+    port = next(port for port in reckon.ports if (port != reckon.leader) == at_follower)
+    defaults = {
+        "node": f"127.0.0.1:{port}",
+        "parameters": urllib.parse.urlencode({"timeout": "1m", **reckon.url_parameters}, quote_via=urllib.parse.quote),
+        "orders": orders,
+        "clients": clients,
+        "connections": CONNECTIONS,
+        "duration": f"{stores.scale(options, 1000 * options.seconds)}ms",
+    }
+    command = [stores.build_go_load(options, "shop"), *(f"-{name}={it}" for name, it in (defaults | flags).items())]
+    before = reckon.metrics(port)
+    report: Report = reckon.servers.measure(lambda: json.loads(reckon.servers.run_client(*command)))
+    growth = {name: value - before[name] for name, value in reckon.metrics(port).items()}
+    if growth["reckon_read_events_total"] < EVENTS_PER_ORDER * report["operations"]:
+        sys.exit(f"the node at port {port} has not served the reads of all {report['operations']} commands")
+    if growth["reckon_raft_term"]:
+        print("# an election took place during the load: the node may have changed its role", flush=True)
+    return report
+
+
+def fill(reckon: Reckon, orders: int) -> None:
+    add_orders(reckon, 0, orders)
+    reckon.run(reckon.leader, "checkpoint", "--wait", "--timeout", "5m")
+
+
+def copy_nodes(reckon: Reckon, source: Path, target: Path) -> None:
+    reckon.servers.kill()
+    for number in reckon.nodes:
+        shutil.rmtree(target / f"n{number}", ignore_errors=True)
+        shutil.copytree(source / f"n{number}", target / f"n{number}")
+
+
+def reset(reckon: Reckon, tls: bool) -> None:
+    """Restarts the store with the events that it had at the first call: longer orders would slow down later rows."""
+    live, saved = reckon.servers.folder, reckon.servers.folder / "saved"
+    copy_nodes(reckon, *((saved, live) if saved.exists() else (live, saved)))
+    os.sync()
+    if tls and not reckon.credentials:
+        reckon.secure()
+    reckon.start()
+
+
+def measure_rows(options: argparse.Namespace, rows: list[Row], nodes: int, sync_delay_us: int) -> None:
+    programs, orders = None, stores.scale(options, ORDERS)
+    if "postgres" in options.peers and not (programs := postgres.find_programs()):
+        stores.report_missing_peer("postgres", "no server in /usr/lib/postgresql")
+    if not programs and not options.against:
+        return
+    with ExitStack() as stack:
+        table, builds = None, []
+        if programs:
+            table = stack.enter_context(postgres.Postgres(options, programs, sync_delay_us))
+            table.fill(orders, EVENTS_PER_ORDER, standbys=nodes - 1)
+        for build, port in zip(stores.list_builds(options), FIRST_PORTS, strict=False):
+            builds.append(stack.enter_context(Reckon(build, nodes, port, sync_delay_us)))
+            fill(builds[-1], orders)
+        for row in rows:
+            peers = {}
+            if table:
+                table.reset(row.tls)
+                peers["peer=postgres:"] = partial(table.handle_commands, row.clients)
+            for reckon in builds:
+                reset(reckon, row.tls)
+            handle = partial(handle_commands_in_go, at_follower=row.at_follower) if row.in_go else handle_commands
+            sides = [partial(handle, reckon, orders, row.clients) for reckon in builds]
+            for pair in paired.pair_up(row.name, options.rounds, sides, peers):
+                paired.print_rates(*pair, COMMAND_RATE)
+
+
 def compare(options: argparse.Namespace, wants: Callable[[str], bool]) -> None:
     """Measures the wanted rows on a million events."""
-    rows = {row: clients for clients in (64, 1) if wants(row := f"commands c{clients}")}
-    programs, orders = postgres_programs(), scale(options, 100_000)
-    if not rows:
-        return
-    if programs is None:
-        report_missing_peer("postgres", "no server in /usr/lib/postgresql")
-        return
-    with Reckon(options, 1) as reckon, postgres(options, programs, orders) as table:
-        add_orders(reckon, 0, orders)
-        for row, clients in rows.items():
-            sides = [partial(handle_commands, reckon, orders, clients), partial(table, clients)]
-            paired.print_rates(row, "peer=postgres:", paired.alternate(options.rounds, sides), COMMAND_RATE)
+    for rows, nodes, sync_delay_us in ((DEPLOYED, 3, options.sync_delay_us), (ONE_NODE, 1, 0)):
+        if wanted := [row for row in rows if wants(row.name)]:
+            measure_rows(options, wanted, nodes, sync_delay_us)

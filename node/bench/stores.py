@@ -6,9 +6,11 @@ no benchmark gets the path of the user's folder.
 
 import argparse
 import atexit
+import collections
 import json
 import os
 import pathlib
+import resource
 import shutil
 import signal
 import socket
@@ -22,6 +24,7 @@ import urllib.request
 from collections.abc import Callable, Iterable
 from typing import Any
 
+HERE = pathlib.Path(__file__).resolve().parent
 START_SECONDS_MAX = 60
 CLIENT_CONNECTIONS = 8
 LOG_LINES_SHOWN = 10
@@ -32,7 +35,7 @@ PEERS = pathlib.Path(os.environ.get("PEERS") or pathlib.Path.home() / ".cache/re
 TINY_DIVISOR = 200
 TINY_OPERATIONS = 64
 
-# The result of a load, with the fields of `reckon bench`, and `busy_processors` of the servers.
+# The result of a load, with the fields of `reckon bench`, `busy_processors` of the servers, and `client_processors`.
 Report = dict[str, Any]
 
 
@@ -44,6 +47,39 @@ def scale(options: argparse.Namespace, size: int) -> int:
 def limit_load(options: argparse.Namespace, seconds: int) -> list[object]:
     """The arguments that end a load of `reckon bench` or of a peer's load tool."""
     return ["--operations", TINY_OPERATIONS] if options.tiny else ["--seconds", seconds]
+
+
+def vary(options: argparse.Namespace, name: str, **changes: object) -> argparse.Namespace:
+    """The options for a further store, which has its own folder."""
+    return argparse.Namespace(**{**vars(options), "data": options.data / name, **changes})
+
+
+def list_builds(options: argparse.Namespace) -> list[argparse.Namespace]:
+    """The options of the measured build, and then those of the build of --against, if there is one."""
+    if not options.against:
+        return [options]
+    return [options, vary(options, "baseline", programs=find_programs(options.against), secure=False)]
+
+
+def build_go_load(options: argparse.Namespace, name: str) -> pathlib.Path:
+    """Builds a program of this folder with the Go package, once in a run."""
+    program = options.built / name
+    if not program.exists():
+        require_programs(go="golang")
+        command = ["go", "build", "-trimpath", "-o", program, HERE / f"{name}.go"]
+        subprocess.run(command, check=True, cwd=HERE.parent / "clients/go")
+    return program
+
+
+def delay_syncs(options: argparse.Namespace, delay_us: int) -> list[object]:
+    """The words before a server's command that delay each of its syncs."""
+    if not delay_us:
+        return []
+    program = options.built / "slow_sync"
+    if not program.exists():
+        require_programs(cc="gcc")
+        subprocess.run(["cc", "-O2", "-o", program, HERE / "slow_sync.c"], check=True)
+    return [program, delay_us]
 
 
 def report_missing_peer(peer: str, reason: str) -> None:
@@ -70,19 +106,23 @@ def processor_seconds(pid: int) -> float:
 
 
 def with_busy_processors(pids: Iterable[int], load: Callable[[], Report]) -> Report:
-    """Runs a load, and adds the mean number of processors that the servers have used meanwhile."""
+    """Runs a load, and adds the mean number of processors that the servers and the load tool have used meanwhile."""
     servers = list(pids)
-    began, before = time.monotonic(), sum(map(processor_seconds, servers))
+    sample = lambda: (
+        time.monotonic(), sum(map(processor_seconds, servers)), sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]),
+    )
+    before = sample()
     report = load()
-    used = sum(map(processor_seconds, servers)) - before
-    return {**report, "busy_processors": used / (time.monotonic() - began)}
+    seconds, by_servers, by_client = (end - start for start, end in zip(before, sample()))
+    return {**report, "busy_processors": by_servers / seconds, "client_processors": by_client / seconds}
 
 
 class Servers:
     """Processes on loopback with a new folder. The end of the `with` block kills them and deletes the folder."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, kill_signal=signal.SIGKILL):
         self.folder = folder
+        self.kill_signal = kill_signal
         self.processes = []
 
     def __enter__(self):
@@ -103,10 +143,21 @@ class Servers:
 
     def kill(self):
         for process in self.processes:
-            process.send_signal(signal.SIGKILL)
+            process.send_signal(self.kill_signal)
         for process in self.processes:
             process.wait()
         self.processes = []
+
+    def run_client(self, *command):
+        """Returns the output of a program. A `kill` from another thread also ends it."""
+        client = subprocess.Popen([str(part) for part in command], stdout=subprocess.PIPE)
+        processes = self.processes
+        processes.append(client)
+        output, _ = client.communicate()
+        if client.returncode != 0:
+            sys.exit(f"{command[0]} exited with {client.returncode}")
+        processes.remove(client)
+        return output
 
     def measure(self, load):
         return with_busy_processors((process.pid for process in self.processes), load)
@@ -151,7 +202,8 @@ def answers(url):
 class Reckon:
     """A Reckon store, with `reckon bench` as its load tool."""
 
-    def __init__(self, options, nodes, first_port=17430):
+    def __init__(self, options, nodes, first_port=17430, sync_delay_us=0):
+        self.launcher = delay_syncs(options, sync_delay_us)
         self.options = options
         self.servers = Servers(options.data / "reckon")
         self.ports = [first_port + 10 * node for node in range(nodes)]
@@ -159,6 +211,7 @@ class Reckon:
         self.nodes = {}
         self.settings = list(options.set)
         self.credentials = []
+        self.url_parameters = {}
 
     def __enter__(self):
         self.servers.__enter__()
@@ -180,6 +233,7 @@ class Reckon:
         (folder / "token").write_text(reckon("token", "create", "--signing-key", folder / "root.key", *rights))
         self.settings.append(f"security.dir={folder}/nodes/127.0.0.1")
         self.credentials = ["--ca-file", folder / "ca.crt", "--token-file", folder / "token"]
+        self.url_parameters = {"ca_file": folder / "ca.crt", "token_file": folder / "token"}
 
     def start(self):
         for number in range(len(self.ports)):
@@ -205,7 +259,7 @@ class Reckon:
         }
         settings = [f"{name}={value}" for name, value in settings.items()] + self.settings
         settings = [part for setting in settings for part in ("--set", setting)]
-        process = self.servers.start(f"n{number}", self.options.programs / "reckon-node", "run", *settings)
+        process = self.servers.start(f"n{number}", *self.launcher, self.options.programs / "reckon-node", "run", *settings)
         self.nodes[number] = process
 
     def wait_until_ready(self):
@@ -239,6 +293,7 @@ class Reckon:
         self.servers.__exit__(*exception)
 
     def find_leader(self):
+        self.leader = None
         for port in self.ports:
             status = self.cli(port, "status")["endpoints"][0]
             if status.get("role") == "leader" and status.get("activated"):
@@ -262,17 +317,22 @@ class Reckon:
         limit = [] if is_limited else limit_load(self.options, seconds or self.options.seconds)
         return self.servers.measure(lambda: self.cli(self.leader, "bench", *arguments, *limit))
 
+    def metrics(self, port):
+        """The metrics of a node, each summed over all labels."""
+        sums = collections.defaultdict(float)
+        with urllib.request.urlopen(f"http://127.0.0.1:{port + 2}/metrics") as answer:
+            for line in answer.read().decode().splitlines():
+                if line.startswith("reckon_"):
+                    sums[line.partition("{")[0]] += float(line.split()[-1])
+        return sums
+
     def metric(self, name):
-        """A metric of the leader, summed over all labels."""
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.leader + 2}/metrics") as answer:
-            lines = answer.read().decode().splitlines()
-        return sum(float(line.split()[-1]) for line in lines if line.startswith(name + "{"))
+        """A metric of the leader."""
+        return self.metrics(self.leader)[name]
 
     def refusals(self):
         """The number of requests that the leader has refused, with any reason."""
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.leader + 2}/metrics") as answer:
-            lines = answer.read().decode().splitlines()
-        return sum(int(line.split()[-1]) for line in lines if line.startswith("reckon_refusals_total{"))
+        return int(self.metric("reckon_refusals_total"))
 
     def memory_mib(self):
         """The current and the highest resident memory of the first node, in MiB."""
@@ -385,7 +445,7 @@ def fdatasync(folder):
 
 def add_arguments(parser, profile="release"):
     """Adds the arguments for programs, data and settings."""
-    programs = pathlib.Path(__file__).resolve().parent.parent.parent / "target" / profile
+    programs = HERE.parents[1] / "target" / profile
     parser.add_argument("--programs", type=pathlib.Path, default=programs)
     parser.add_argument("--data", type=pathlib.Path, default=pathlib.Path("/tmp/reckon-bench"), help="all servers store in a temporary folder inside this one")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="configure Reckon's nodes")
@@ -402,6 +462,7 @@ def prepare(options: argparse.Namespace) -> None:
     options.data = create_folder(options.data, "run")
     atexit.register(shutil.rmtree, options.data)
     atexit.register(ignore_stop_signals)
+    options.built = create_folder(options.data, "built")
 
 
 def find_programs(folder: pathlib.Path) -> pathlib.Path:
