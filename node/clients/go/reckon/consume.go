@@ -51,39 +51,35 @@ func (c *Client) Consume(ctx context.Context, subscription string, handler Handl
 	if handler == nil {
 		return invalidField("handler", "is nil")
 	}
+	s := consumer{
+		ConsumeOptions: orDefault(options), client: c, subscription: subscription, handler: handler,
+		keyWindow: prefetchEventsMax, results: make(chan handlerResult),
+	}
 	return c.reopen(ctx, func() (bool, error) {
 		for wasOpen := false; ; wasOpen = true {
-			s := consumption{ConsumeOptions: orDefault(options), client: c, subscription: subscription, handler: handler}
 			// The call outlives ctx for the results of the last handlers.
 			call, err := open(ctx, context.WithoutCancel(ctx), c, s.start)
 			if err != nil {
 				return wasOpen, err
 			}
-			// After a retry, only a new call reports again that it has caught up.
-			if err := cmp.Or(s.run(ctx, call), ctx.Err()); err != nil || !s.hasRetried {
+			if err := cmp.Or(s.run(ctx, call), ctx.Err()); err != nil || !s.window.needsNewCall {
 				return true, c.explain(ctx, err)
 			}
 		}
 	})
 }
 
-// consumption is one call of Consume. It requests an event only for a free handler, so no event waits in the client
-// while its ack timeout runs.
-type consumption struct {
+// consumer runs the handlers for one call of Consume at a time.
+type consumer struct {
 	ConsumeOptions
 	client       *Client
 	subscription string
 	handler      Handler
+	keyWindow    uint32
+	results      chan handlerResult
 
-	stream     reckonv1.Subscriptions_ConsumeClient
-	ackTimeout time.Duration
-	// queues has the deliveries of each key; the first is in a handler. A second one arrives only after an ack timeout.
-	queues  map[string][]*reckonv1.Delivery
-	results chan handlerResult
-	// isEnding is true once no further handler starts.
-	isEnding     bool
-	hasRetried   bool
-	hasAbandoned bool
+	stream reckonv1.Subscriptions_ConsumeClient
+	window *window
 }
 
 type handlerResult struct {
@@ -91,12 +87,12 @@ type handlerResult struct {
 	err      error
 }
 
-func (s *consumption) start(ctx context.Context) (_ func() (*reckonv1.ConsumeResponse, error), err error) {
+func (s *consumer) start(ctx context.Context) (_ func() (*reckonv1.ConsumeResponse, error), err error) {
 	if s.stream, err = s.client.subscriptions.Consume(ctx); err != nil {
 		return nil, err
 	}
 	name := &reckonv1.SubscriptionRef{Kind: &reckonv1.SubscriptionRef_Name{Name: s.subscription}}
-	first := &reckonv1.OpenConsumer{Subscription: name, Consumer: s.Name, Pull: true, Upcast: s.Upcast}
+	first := &reckonv1.OpenConsumer{Subscription: name, Consumer: s.Name, Pull: true, Upcast: s.Upcast, KeyWindow: s.keyWindow}
 	if err := s.stream.Send(&reckonv1.ConsumeRequest{Message: &reckonv1.ConsumeRequest_Open{Open: first}}); err != io.EOF {
 		return s.stream.Recv, err
 	}
@@ -104,10 +100,17 @@ func (s *consumption) start(ctx context.Context) (_ func() (*reckonv1.ConsumeRes
 }
 
 // run returns when the call has ended and no handler runs.
-func (s *consumption) run(ctx context.Context, call openCall[*reckonv1.ConsumeResponse]) error {
+func (s *consumer) run(ctx context.Context, call openCall[*reckonv1.ConsumeResponse]) error {
 	defer call.cancel()
-	s.ackTimeout = time.Duration(call.first.GetOpened().GetSubscription().GetDefinition().GetAckTimeoutMs()) * time.Millisecond
-	s.queues, s.results = map[string][]*reckonv1.Delivery{}, make(chan handlerResult)
+	definition := call.first.GetOpened().GetSubscription().GetDefinition()
+	concurrency := int(min(max(s.Concurrency, 1), concurrencyMax))
+	pause := orDefault(s.window).prefetchPause
+	s.window = newWindow(definition, concurrency, s.send)
+	s.window.prefetchPause = pause
+	if keyWindow := chooseKeyWindow(definition, concurrency); keyWindow != s.keyWindow {
+		s.keyWindow = keyWindow
+		s.window.handBack()
+	}
 	messages := make(chan *reckonv1.ConsumeResponse)
 	var ended error
 	go func() {
@@ -120,13 +123,11 @@ func (s *consumption) run(ctx context.Context, call openCall[*reckonv1.ConsumeRe
 			messages <- message
 		}
 	}()
-	if isOpen := s.dispatch(ctx, messages); !isOpen {
+	if isBroken := s.dispatch(ctx, messages); isBroken {
 		return ended
 	}
 
 	// The store ends the call when it has written the checkpoint.
-	s.settle(&reckonv1.Settle{RestIsUnhandled: !s.hasAbandoned})
-	_ = s.stream.CloseSend()
 	defer time.AfterFunc(s.client.settings.timeout, call.cancel).Stop()
 	for range messages {
 	}
@@ -136,97 +137,80 @@ func (s *consumption) run(ctx context.Context, call openCall[*reckonv1.ConsumeRe
 	return ended
 }
 
-func (s *consumption) dispatch(ctx context.Context, messages <-chan *reckonv1.ConsumeResponse) (isOpen bool) {
-	s.demand(max(s.Concurrency, 1))
-	for stop := ctx.Done(); !s.isEnding || len(s.queues) > 0; {
+// dispatch returns after the last handler. The call is broken if it has ended before its requests.
+func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.ConsumeResponse) (isBroken bool) {
+	ticker := time.NewTicker(s.window.tick)
+	defer ticker.Stop()
+	for stop := ctx.Done(); ; {
+		if ctx.Err() != nil {
+			stop = nil
+			s.window.stop()
+		}
+		for _, delivery := range s.window.advance(time.Now()) {
+			go s.handle(ctx, delivery)
+		}
+		if s.window.isDone() {
+			return isBroken
+		}
 		select {
 		case <-stop:
-			stop, s.isEnding = nil, true
+		case <-ticker.C:
 		case result := <-s.results:
 			s.finish(ctx, result)
 		case message, isOpen := <-messages:
 			if !isOpen {
-				messages = nil
+				messages, isBroken = nil, !s.window.hasLeft
+				s.window.stop()
 			}
-			s.isEnding = s.isEnding || !isOpen || ctx.Err() != nil || s.UntilCaughtUp && message.GetCaughtUp() != nil
-			for _, delivery := range message.GetDeliveries().GetDeliveries() {
-				s.enqueue(ctx, delivery)
+			s.window.receive(message.GetDeliveries().GetDeliveries(), time.Now())
+			if s.UntilCaughtUp && message.GetCaughtUp() != nil {
+				s.window.drain()
 			}
 		}
 	}
-	return messages != nil
 }
 
-func (s *consumption) enqueue(ctx context.Context, delivery *reckonv1.Delivery) {
-	if s.isEnding {
-		s.hasRetried = s.hasRetried || delivery.Attempt > 1
-		return
-	}
-	key := keyOf(delivery)
-	if s.queues[key] = append(s.queues[key], delivery); len(s.queues[key]) == 1 {
-		go s.handle(ctx, delivery)
-	}
-}
-
-func (s *consumption) handle(ctx context.Context, delivery *reckonv1.Delivery) {
+func (s *consumer) handle(ctx context.Context, delivery *reckonv1.Delivery) {
 	err := errors.New("the handler did not return")
 	began := time.Now()
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("the handler panicked: %v\n%s", value, debug.Stack())
 		}
-		if took := time.Since(began); s.ackTimeout > 0 && took > s.ackTimeout {
+		if took := time.Since(began); took > s.window.ackTimeout {
 			slog.WarnContext(ctx, "reckon: a handler exceeded the ack timeout, so the store ignores its result; "+
 				"raise ack_timeout_ms of the subscription, or shorten the handler", "subscription", s.subscription,
-				"stream", delivery.Event.GetStreamId(), "version", delivery.Event.GetVersion(), "took", took, "ack_timeout", s.ackTimeout)
+				"stream", delivery.Event.GetStreamId(), "version", delivery.Event.GetVersion(), "took", took, "ack_timeout", s.window.ackTimeout)
 		}
 		s.results <- handlerResult{delivery, err}
 	}()
 	err = s.handler(ctx, Delivery{Event{delivery.Event}, delivery.Attempt, delivery.Replayed})
 }
 
-// finish reports the result of a handler, and continues with its key.
-func (s *consumption) finish(ctx context.Context, result handlerResult) {
+func (s *consumer) finish(ctx context.Context, result handlerResult) {
 	delivery, err := result.delivery, result.err
 	switch {
 	case err == nil:
-		s.settle(&reckonv1.Settle{Ack: []uint64{delivery.Id}})
+		s.window.finish(delivery, nil, time.Now())
 	case errors.Is(err, ErrPark):
-		s.settle(&reckonv1.Settle{Park: []*reckonv1.Park{{Id: delivery.Id, Reason: reasonOf(err)}}})
+		s.window.finish(delivery, &reckonv1.Settle{Park: []*reckonv1.Park{{Id: delivery.Id, Reason: reasonOf(err)}}}, time.Now())
 	case ctx.Err() != nil:
 		// A shutdown must not use up the retries of an event. The store releases it when the call ends.
-		s.hasAbandoned = true
+		s.window.abandon(delivery)
 	default:
 		slog.WarnContext(ctx, "reckon: a handler failed", "subscription", s.subscription,
 			"position", delivery.Event.GetPosition(), "attempt", delivery.Attempt, "error", err)
-		s.settle(&reckonv1.Settle{Retry: []*reckonv1.Retry{{Id: delivery.Id, Reason: reasonOf(err)}}})
-		s.hasRetried = true
-	}
-	s.isEnding = s.isEnding || ctx.Err() != nil
-	if !s.isEnding {
-		s.demand(1)
-	}
-	key := keyOf(delivery)
-	waiting := s.queues[key][1:]
-	delete(s.queues, key)
-	for _, next := range waiting {
-		s.hasRetried = true
-		s.enqueue(ctx, next)
+		s.window.finish(delivery, &reckonv1.Settle{Retry: []*reckonv1.Retry{{Id: delivery.Id, Reason: reasonOf(err)}}}, time.Now())
 	}
 }
 
-// settle and demand ignore the error of Send, because Recv returns its cause.
-func (s *consumption) settle(settle *reckonv1.Settle) {
-	_ = s.stream.Send(&reckonv1.ConsumeRequest{Message: &reckonv1.ConsumeRequest_Settle{Settle: settle}})
-}
-
-func (s *consumption) demand(events uint) {
-	demand := &reckonv1.Demand{Kind: &reckonv1.Demand_Add{Add: uint64(events)}}
-	_ = s.stream.Send(&reckonv1.ConsumeRequest{Message: &reckonv1.ConsumeRequest_Demand{Demand: demand}})
-}
-
-func keyOf(delivery *reckonv1.Delivery) string {
-	return cmp.Or(delivery.Key, delivery.Event.GetStreamId())
+// send ignores errors, because Recv returns their cause.
+func (s *consumer) send(request *reckonv1.ConsumeRequest) {
+	if request == nil {
+		_ = s.stream.CloseSend()
+	} else {
+		_ = s.stream.Send(request)
+	}
 }
 
 func reasonOf(err error) string {

@@ -16,13 +16,13 @@ var consume = exchange[reckonv1.ConsumeRequest, reckonv1.ConsumeResponse]
 
 // opening lasts until the first delivery.
 var opening = []string{
-	`> open {subscription {name: "s"} pull: true}`, "opened {}", "> demand {add: 1}", "deliveries {deliveries {id: 1 event {}}}",
+	`> open {subscription {name: "s"} pull: true key_window: 256}`, "opened {}", "> demand {add: 1}", "deliveries {deliveries {id: 1 event {}}}",
 }
 
 func TestShutdownReportsAcksButNoFailures(t *testing.T) {
 	for result, requests := range map[error][]string{
-		nil:              {"> settle {ack: 1}", "> settle {rest_is_unhandled: true}"},
-		context.Canceled: {"> settle {}"},
+		nil:              {"> settle {ack: 1 rest_is_unhandled: true}"},
+		context.Canceled: {"> end"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		expired := consume(t, refuse(codes.Unauthenticated, ErrExpired, nil), "opened {}")
@@ -52,10 +52,14 @@ func TestOnlyDifferentKeysRunConcurrently(t *testing.T) {
 		// The second delivery repeats the first after its ack timeout.
 		equal(t, consume(t, nil, opening[0], opening[1], "> demand {add: 3}",
 			`deliveries {deliveries: [{id: 1 key: "a" attempt: 1}, {id: 2 key: "a" attempt: 2}, {id: 3 key: "b"}]}`,
-			"> settle {ack: 3}", "> demand {add: 1}")(call), nil)
+			"> demand {add: 1}", "> settle {ack: 3}", "> demand {add: 1}")(call), nil)
 		close(release)
-		deleted := refuse(codes.NotFound, ErrSubscriptionNotFound, nil)
-		return consume(t, deleted, "> settle {ack: 1}", "> demand {add: 1}", "> settle {ack: 2}")(call)
+		var acks []uint64
+		for request := new(reckonv1.ConsumeRequest); len(acks) < 2 && call.RecvMsg(request) == nil; {
+			acks = append(acks, request.GetSettle().GetAck()...)
+		}
+		equal(t, acks, []uint64{1, 2})
+		return refuse(codes.NotFound, ErrSubscriptionNotFound, nil)
 	})
 	err := client.Consume(t.Context(), "s", func(_ context.Context, delivery Delivery) error {
 		if delivery.Attempt == 1 {

@@ -24,6 +24,24 @@ const (
 	// A ping also follows this many sent bytes: two seconds at 1 Mbit/s.
 	pingDistanceBytes = 256 << 10
 
+	// A consumer prefetches the events that its handlers process in this time, which is many round trips.
+	prefetchWork      = 20 * time.Millisecond
+	prefetchEventsMax = 256
+	// It hands events back that have waited for a free handler for this time, or for this part of their ack timeout.
+	prefetchWaitMax   = time.Second
+	ackTimeoutDivisor = 8
+	consumerTickMax   = 100 * time.Millisecond
+	// After an ack timeout, it handles this many events without prefetching.
+	prefetchPauseEvents = 1000
+	// The mean time of a handler reflects about this many events.
+	handlerSamples = 16
+	// The acks of faster handlers share a message.
+	ackDelay = 5 * time.Millisecond
+	// A consumer remembers this many keys with a failed event. Then it opens a new call.
+	revokedKeysMax = 10_000
+	// The highest max_in_flight of a subscription.
+	concurrencyMax = 100_000
+
 	// Twice the size of the largest append or snapshot.
 	messageBytesMax = 16 << 20
 	// The text of a handler's error is stored with a parked event.

@@ -3,6 +3,7 @@ package reckon
 import (
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"log"
 	"net"
@@ -53,7 +54,9 @@ func scripted(t *testing.T, steps ...step) *Client { return connect(t, serve(t, 
 func exchange[Request, Response any](t *testing.T, end error, lines ...string) step {
 	return func(call grpc.ServerStream) error {
 		for _, line := range lines {
-			if text, isRequest := strings.CutPrefix(line, ">"); isRequest {
+			if line == "> end" {
+				equal(t, call.RecvMsg(parse[Request]("")), io.EOF)
+			} else if text, isRequest := strings.CutPrefix(line, ">"); isRequest {
 				got := parse[Request]("")
 				if err := call.RecvMsg(got); err != nil || !proto.Equal(got, parse[Request](text)) {
 					t.Errorf("got the request {%v} and the error %v, want {%s}", got, err, text)

@@ -56,6 +56,7 @@ class Node(streams_pb2_grpc.StreamsServicer, subscriptions_pb2_grpc.Subscription
         ended.wait()
 
     def Consume(self, requests, context):
+        self.key_window = next(requests).open.key_window
         yield ConsumeResponse(opened={})
         yield from self.answers
         for request in requests:
@@ -210,3 +211,21 @@ def test_only_different_keys_run_concurrently(connect, start_node):
 
     store.consume("s", handle, concurrency=3, until_caught_up=True)
     assert node.acks == [3, 1, 2]
+
+
+def test_sole_handler_does_not_delay_earlier_acks(connect, start_node):
+    node = start_node()
+    deliveries = [{"id": number, "attempt": number} for number in (1, 2)]
+    node.answers = [ConsumeResponse(deliveries={"deliveries": deliveries}), ConsumeResponse(caught_up={})]
+    store = connect(f"reckon://{node.address}?timeout=2m")
+
+    def wait_for_ack():
+        assert node.acked.wait(120)
+
+    def handle(event):
+        if event.attempt == 1:
+            return None
+        return asyncio.to_thread(wait_for_ack) if isinstance(store, Awaiting) else wait_for_ack()
+
+    store.consume("s", handle, until_caught_up=True)
+    assert (node.key_window, node.acks) == (256, [1, 2])

@@ -35,6 +35,9 @@ class Script:
     is_closed = False
     resolve = _Transport.resolve
     open_workers = _Transport.open_workers
+    start_background = _Transport.start_background
+    open_mailbox = _Transport.open_mailbox
+    let_send = _Transport.let_send
 
     def __init__(self, *answers):
         self.answers, self.requests, self.sent, self.time_s, self.open_calls = list(answers), [], [], 0, 0
@@ -260,7 +263,7 @@ def test_async_handler_ends_a_blocking_consumer(concurrency):
     async def handle(event):
         pass
 
-    script = Script(OPENED, DELIVERED, TimeoutError())
+    script = Script(OPENED, DELIVERED, None)
     with pytest.raises(TypeError, match=r"reckon\.aio"):
         script.store.consume("s", handle, concurrency=concurrency)
     assert not any(message and message.HasField("settle") for message in script.sent)

@@ -1,12 +1,14 @@
 import { hostname } from "node:os";
-import type { MessageInitShape } from "@bufbuild/protobuf";
+import { setImmediate } from "node:timers/promises";
+import { create } from "@bufbuild/protobuf";
 import { checkKeys, checkType, integer } from "./check.js";
 import type { Abortable, Call, Connection } from "./connection.js";
 import { describe, Park, UnavailableError, warn } from "./errors.js";
 import { decodeEvent, type EventBody, type RecordedEvent } from "./event.js";
 import * as v1 from "./gen/v1.js";
-import { CONCURRENCY_MAX, REASON_BYTES_MAX } from "./limits.js";
+import { CONCURRENCY_MAX, PREFETCH_EVENTS_MAX, REASON_BYTES_MAX, SEND_LOOP_ITERATIONS } from "./limits.js";
 import { nextOrBroken, reopen } from "./retry.js";
+import { chooseKeyWindow, Window, type Failure } from "./window.js";
 
 export interface Delivery {
   /** How many times the event has been delivered, including this time. */
@@ -35,7 +37,7 @@ export interface ConsumeOptions extends Abortable {
 }
 
 type ConsumeCall = Call<typeof v1.ConsumeRequestSchema, typeof v1.ConsumeResponseSchema>;
-type Settle = MessageInitShape<typeof v1.SettleSchema>;
+type Handle = (delivery: v1.Delivery) => Promise<Failure | undefined>;
 
 export async function consume<E extends EventBody>(
   connection: Connection,
@@ -47,7 +49,7 @@ export async function consume<E extends EventBody>(
   const { signal, upcast, untilCaughtUp = false, consumer = hostname() } = options;
   checkType("handler", handler, "function");
   checkType("untilCaughtUp", untilCaughtUp, "boolean");
-  const concurrency = integer("concurrency", options.concurrency ?? 1, 1, CONCURRENCY_MAX);
+  const concurrency = Number(integer("concurrency", options.concurrency ?? 1, 1, CONCURRENCY_MAX));
   const onError =
     options.onError ??
     ((error: unknown, event?: RecordedEvent) => {
@@ -55,12 +57,13 @@ export async function consume<E extends EventBody>(
       warn(`the consumer of ${name} ${problem}: ${describe(error)}`);
     });
   let ackTimeoutMs = 0n;
-  const handle = async ({ id, attempt, replayed }: v1.Delivery, raw: v1.Event): Promise<Settle> => {
+  const handle: Handle = async ({ id, attempt, replayed, event: raw }) => {
+    if (!raw) return { retry: [{ id, reason: "the delivery has no event" }] };
     const event = decodeEvent<E>(raw);
     const began = performance.now();
     try {
       await handler(event, { attempt, replayed });
-      return { ack: [id] };
+      return undefined;
     } catch (error) {
       const reason = Buffer.from(describe(error)).toString("utf8", 0, REASON_BYTES_MAX);
       if (error instanceof Park) return { park: [{ id, reason }] };
@@ -77,7 +80,10 @@ export async function consume<E extends EventBody>(
     }
   };
   const subscription = { kind: { case: "name", value: name } } as const;
-  const request = { message: { case: "open", value: { subscription, consumer, upcast, pull: true } } } as const;
+  const open = { subscription, consumer, upcast, pull: true, keyWindow: PREFETCH_EVENTS_MAX };
+  const request = { message: { case: "open", value: open } } as const;
+  let hasLeft = false;
+  let prefetchPause = 0;
   for (let resumed = false; !connection.isStopped(signal); resumed = true) {
     // The signal must not cancel an open call, because the results of running handlers would be lost.
     const opening = new AbortController();
@@ -89,15 +95,22 @@ export async function consume<E extends EventBody>(
         connection,
         v1.Subscriptions.method.consume,
         request,
-        { signal: opening.signal, resumed },
+        { signal: opening.signal, resumed, immediately: hasLeft },
         onError,
       );
-      if (first.message.case === "opened")
-        ackTimeoutMs = first.message.value.subscription?.definition?.ackTimeoutMs ?? 0n;
-      const consumption = new Consumption(call, handle, untilCaughtUp, connection.url.timeoutMs);
+      const opened = first.message.case === "opened" ? first.message.value : undefined;
+      const definition = opened?.subscription?.definition ?? create(v1.SubscriptionDefinitionSchema);
+      ackTimeoutMs = definition.ackTimeoutMs;
+      const window = new Window(definition, concurrency, call);
+      window.prefetchPause = prefetchPause;
+      const keyWindow = chooseKeyWindow(definition, concurrency);
+      if (keyWindow !== open.keyWindow) window.handBack();
+      open.keyWindow = keyWindow;
+      const consumption: Consumption = new Consumption(call, window, handle, connection.url.timeoutMs);
       stop = () => consumption.stop();
-      // After a retry, only a new call reports again that it has caught up.
-      if ((await consumption.run(concurrency)) && !consumption.hasRetried) return;
+      hasLeft = await consumption.run(untilCaughtUp);
+      prefetchPause = window.prefetchPause;
+      if (hasLeft && !window.needsNewCall) return;
     } catch (error) {
       if (!connection.isStopped(opening.signal)) throw error;
     } finally {
@@ -106,88 +119,73 @@ export async function consume<E extends EventBody>(
   }
 }
 
-/** One call of `Consume`. It requests one event for each free handler, so no event waits here for its ack timeout. */
+/** Runs the handlers for one call of `Consume`. */
 class Consumption {
-  hasRetried = false;
-  /** The last handler of each key. The store redelivers an event whose handler exceeds the ack timeout. */
-  readonly #running = new Map<string, Promise<void>>();
-  #caughtUp = false;
-  #stopping = false;
+  readonly #running = new Set<Promise<void>>();
   #over = false;
   /** Set when the last request is sent. It limits the wait for the node's confirmation. */
   #leaving: NodeJS.Timeout | undefined;
-  #failure: { error: unknown } | undefined;
+  #fatal: { error: unknown } | undefined;
 
   constructor(
     private readonly call: ConsumeCall,
-    private readonly handle: (delivery: v1.Delivery, event: v1.Event) => Promise<Settle>,
-    private readonly untilCaughtUp: boolean,
+    private readonly window: Window,
+    private readonly handle: Handle,
     private readonly timeoutMs: number,
   ) {}
 
   /** Returns after all handlers: true if the consumer has left and the store has its results, false if the call broke. */
-  async run(concurrency: bigint): Promise<boolean> {
+  async run(untilCaughtUp: boolean): Promise<boolean> {
+    const ticker = setInterval(() => this.#advance(), this.window.tickMs);
     let answer;
     try {
-      this.#demand("add", concurrency);
+      this.#advance();
       while ((answer = await nextOrBroken(this.call)) && answer !== "broken") {
         const { message } = answer;
-        if (message.case === "deliveries") for (const delivery of message.value.deliveries) this.#start(delivery);
-        this.#caughtUp ||= message.case === "caughtUp";
-        this.#leaveIfDone();
+        if (message.case === "deliveries") this.window.receive(message.value.deliveries, performance.now());
+        if (message.case === "caughtUp" && untilCaughtUp) this.window.drain();
+        this.#advance();
       }
     } finally {
-      this.#over = this.#stopping = true;
+      this.#over = true;
+      clearInterval(ticker);
       clearTimeout(this.#leaving);
       this.call.cancel();
-      await Promise.all(this.#running.values());
+      await Promise.all(this.#running);
     }
-    if (this.#failure) throw this.#failure.error;
+    if (this.#fatal) throw this.#fatal.error;
     return answer !== "broken" && this.#leaving !== undefined;
   }
 
   stop(): void {
-    this.#stopping = true;
-    this.#demand("set", 0n);
-    this.#leaveIfDone();
+    this.window.stop();
+    this.#advance();
   }
 
-  #start(delivery: v1.Delivery): void {
-    const { event } = delivery;
-    if (!event) return;
-    const key = delivery.key || event.streamId;
-    const handled: Promise<void> = Promise.resolve(this.#running.get(key))
-      .then(async () => {
-        if (!this.#stopping) this.#settle(await this.handle(delivery, event));
-      })
-      .catch((error: unknown) => {
-        this.#failure ??= { error };
-        this.stop();
-      })
-      .finally(() => {
-        if (this.#running.get(key) === handled) this.#running.delete(key);
-        this.#leaveIfDone();
-        if (!this.#stopping) this.#demand("add", 1n);
+  #advance(followsHandler = false): void {
+    if (this.#over) return;
+    for (const delivery of this.window.advance(performance.now())) {
+      const followsSettle = followsHandler && !this.window.hasUnsentAcks;
+      const handled: Promise<void> = this.#runHandler(delivery, followsSettle).then(() => {
+        this.#running.delete(handled);
       });
-    this.#running.set(key, handled);
-  }
-
-  #leaveIfDone(): void {
-    const isDone = this.#stopping || (this.untilCaughtUp && this.#caughtUp);
-    if (!isDone || this.#running.size > 0 || this.#leaving || this.#over) return;
-    this.#stopping = true;
-    this.#settle({ restIsUnhandled: !this.#failure });
-    this.call.end();
+      this.#running.add(handled);
+    }
+    if (!this.window.hasLeft || this.#leaving) return;
     const error = new UnavailableError("the node did not end the call", { retryable: true });
     this.#leaving = setTimeout(() => this.call.cancel(error), this.timeoutMs);
   }
 
-  #demand(kind: "add" | "set", value: bigint): void {
-    this.call.send({ message: { case: "demand", value: { kind: { case: kind, value } } } });
-  }
-
-  #settle(value: Settle): void {
-    this.hasRetried ||= value.retry !== undefined;
-    this.call.send({ message: { case: "settle", value } });
+  async #runHandler(delivery: v1.Delivery, followsSettle: boolean): Promise<void> {
+    // Handlers that never wait would keep gRPC from sending the results.
+    if (followsSettle) for (let turn = 0; turn < SEND_LOOP_ITERATIONS; turn++) await setImmediate();
+    try {
+      const failure = await this.handle(delivery);
+      this.window.finish(delivery, failure, performance.now());
+    } catch (error) {
+      this.#fatal ??= { error };
+      this.window.abandon(delivery);
+    }
+    this.#advance(true);
   }
 }

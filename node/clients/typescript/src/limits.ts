@@ -24,6 +24,23 @@ export const DECIDE_ATTEMPTS_DEFAULT = 10;
 export const DECIDE_ATTEMPTS_MAX = 1_000;
 /** The highest `maxInFlight` of a subscription. */
 export const CONCURRENCY_MAX = 100_000;
+/** A consumer prefetches the events that its handlers process in this time, which is many round trips. */
+export const PREFETCH_WORK_MS = 20;
+export const PREFETCH_EVENTS_MAX = 256;
+/** It hands events back that have waited for a free handler for this time, or for this part of their ack timeout. */
+export const PREFETCH_WAIT_MS_MAX = 1_000;
+export const ACK_TIMEOUT_DIVISOR = 8;
+export const CONSUMER_TICK_MS_MAX = 100;
+/** After an ack timeout, it handles this many events without prefetching. */
+export const PREFETCH_PAUSE_EVENTS = 1_000;
+/** The mean time of a handler reflects about this many events. */
+export const HANDLER_SAMPLES = 16;
+/** The acks of faster handlers share a message. */
+export const ACK_DELAY_MS = 5;
+/** A consumer remembers this many keys with a failed event. Then it opens a new call. */
+export const REVOKED_KEYS_MAX = 10_000;
+/** gRPC needs several iterations of the event loop to send a message. */
+export const SEND_LOOP_ITERATIONS = 3;
 /** The store keeps 1,024 bytes of the reason for a retry or a parked event. */
 export const REASON_BYTES_MAX = 1_000;
 /** How much of an invalid value an error shows. */

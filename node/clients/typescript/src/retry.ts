@@ -115,12 +115,12 @@ export async function reopen<I extends DescMessage, O extends DescMessage>(
   connection: Connection,
   method: Method<I, O>,
   request: MessageInitShape<I>,
-  options: AttemptOptions,
+  options: AttemptOptions & { immediately?: boolean },
   onError: (error: ReckonError) => void,
 ): Promise<{ call: Call<I, O>; first: MessageShape<O> }> {
   let reportedAt = -Infinity;
   for (let round = 1; ; round++) {
-    if (options.resumed) await backOff(round, options.signal);
+    if (options.resumed && (round > 1 || !options.immediately)) await backOff(round, options.signal);
     try {
       return await open(connection, method, request, options);
     } catch (error) {

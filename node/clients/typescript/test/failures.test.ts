@@ -253,7 +253,7 @@ test("handler beyond the ack timeout causes a warning", async (t) => {
   const { store } = await scripted(t, consume, [
     (stream) => {
       stream.write(message("opened", { subscription: { definition: { ackTimeoutMs: 500n } } }));
-      stream.write(message("deliveries", { deliveries: [{ event: { streamId: "s" } }] }));
+      if (now === 0) stream.write(message("deliveries", { deliveries: [{ event: { streamId: "s" } }] }));
       stream.write(message("caughtUp", {}));
       stream.on("end", () => stream.end());
     },

@@ -20,7 +20,7 @@ from ._core.consumer import NotAwaitedError
 from ._core.errors import UnavailableError
 from ._core.events import Event
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, Spawn, T, find_method
+from ._core.transport import Call, Headers, Mailbox, Spawn, T, find_method
 from ._core.url import parse_url
 
 P = ParamSpec("P")
@@ -155,6 +155,17 @@ class _Transport(Channels[grpc.Channel]):
         with ThreadPoolExecutor(count, "reckon-handler") as threads:
             yield lambda coroutine: threads.submit(_run, coroutine)
 
+    def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object:
+        thread = threading.Thread(target=_run, args=[coroutine], name="reckon-consumer", daemon=True)
+        thread.start()
+        return thread
+
+    def open_mailbox(self) -> Mailbox[Any]:
+        return _Mailbox()
+
+    async def let_send(self) -> None:
+        """A thread of gRPC sends them."""
+
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251 - there is no event loop
 
@@ -166,6 +177,20 @@ class _Transport(Channels[grpc.Channel]):
             channel.close()
 
 
+class _Mailbox:
+    def __init__(self) -> None:
+        self._items: SimpleQueue[object] = SimpleQueue()
+
+    def put(self, item: object) -> None:
+        self._items.put(item)
+
+    async def take(self, timeout_s: float | None) -> object:
+        try:
+            return self._items.get(timeout=timeout_s)
+        except Empty:
+            raise TimeoutError from None
+
+
 class _Call:
     """gRPC has no timeout for a single message, so a thread receives them, one on each request."""
 
@@ -173,7 +198,7 @@ class _Call:
         self._lease = lease
         self._requests: SimpleQueue[Message | None] = SimpleQueue()
         self._wanted: SimpleQueue[bool] = SimpleQueue()
-        self._received: SimpleQueue[object] = SimpleQueue()
+        self._received = _Mailbox()
         self._is_receiving = False
         self.send(request)
         requests = iter(self._requests.get, None) if find_method(request).streams_requests else request
@@ -184,10 +209,7 @@ class _Call:
         if not self._is_receiving:
             self._is_receiving = True
             self._wanted.put(True)
-        try:
-            result = self._received.get(timeout=timeout_s)
-        except Empty:
-            raise TimeoutError from None
+        result = await self._received.take(timeout_s)
         self._is_receiving = False
         if isinstance(result, grpc.RpcError):
             raise self._lease.record_failure(result)

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator, Awaitable, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any, Self
 
@@ -11,10 +11,11 @@ import grpc.aio
 from google.protobuf.message import Message
 
 from ._channels import Channels, Lease
+from ._core import limits
 from ._core.cursors import Events
 from ._core.errors import UnavailableError
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, Spawn, T, find_method
+from ._core.transport import Call, Headers, Mailbox, Spawn, T, find_method
 from ._core.url import parse_url
 
 __all__ = ["Client", "Events", "connect"]
@@ -78,6 +79,16 @@ class _Transport(Channels[grpc.aio.Channel]):
         async with asyncio.TaskGroup() as tasks:
             yield tasks.create_task
 
+    def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object:
+        return asyncio.create_task(coroutine)
+
+    def open_mailbox(self) -> Mailbox[Any]:
+        return _Mailbox()
+
+    async def let_send(self) -> None:
+        for _ in range(limits.SEND_LOOP_ITERATIONS):
+            await asyncio.sleep(0)
+
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
@@ -87,6 +98,18 @@ class _Transport(Channels[grpc.aio.Channel]):
     async def close_obsolete(self) -> None:
         for channel in self.take_obsolete():
             await channel.close()
+
+
+class _Mailbox:
+    def __init__(self) -> None:
+        self._items: asyncio.Queue[object] = asyncio.Queue()
+
+    def put(self, item: object) -> None:
+        self._items.put_nowait(item)
+
+    async def take(self, timeout_s: float | None) -> object:
+        async with asyncio.timeout(timeout_s):
+            return await self._items.get()
 
 
 class _Call:

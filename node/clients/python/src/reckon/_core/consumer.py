@@ -6,13 +6,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from reckon.v1 import subscriptions_pb2
-from reckon.v1.subscriptions_pb2 import ConsumeRequest, Demand, OpenConsumer, Settle
+from reckon.v1.subscriptions_pb2 import ConsumeRequest, ConsumeResponse, OpenConsumer, Retry
 
 from . import limits
-from .calls import Caller, is_set, log, receive_until, receive_within
-from .errors import Park, ReckonError
+from .calls import Caller, is_set, log, require_message
+from .errors import Park, ReckonError, UnavailableError, timed_out
 from .events import Delivery
-from .transport import Call, Spawn, Stop
+from .transport import Call, Mailbox, Stop
+from .window import Window, choose_key_window
 
 
 class NotAwaitedError(TypeError):
@@ -21,7 +22,7 @@ class NotAwaitedError(TypeError):
 
 @dataclass
 class Consumer:
-    """Requests one event for each free handler, so no event waits in the client while its ack timeout runs."""
+    """Opens calls of Consume until it is stopped or has caught up."""
 
     caller: Caller
     request: OpenConsumer
@@ -30,11 +31,13 @@ class Consumer:
     until_caught_up: bool
     stop: Stop | None
     failures: int = 0
+    prefetch_pause: int = 0
     ack_timeout_ms: int = 0
 
     async def run(self) -> None:
         # The first call gives up after the timeout, so that a wrong address does not look like an idle store.
         has_begun = False
+        self.request.key_window = limits.PREFETCH_EVENTS_MAX
         while not is_set(self.stop):
             try:
                 open_call = self.caller.reopen if has_begun else self.caller.open
@@ -44,32 +47,40 @@ class Consumer:
                     return
                 raise
             has_begun = True
-            self.ack_timeout_ms = first.opened.subscription.definition.ack_timeout_ms
+            definition = first.opened.subscription.definition
+            self.ack_timeout_ms = definition.ack_timeout_ms
+            window = Window(definition, self.concurrency, call.send)
+            window.prefetch_pause = self.prefetch_pause
+            if (key_window := choose_key_window(definition, self.concurrency)) != self.request.key_window:
+                self.request.key_window = key_window
+                window.hand_back()
             try:
-                # After a retry, only a new call reports again that it has caught up.
-                if not await _Consumption(self, call).run():
+                await _Consumption(self, call, window).run()
+                if not window.needs_new_call:
                     return
             except ReckonError as error:
                 self.failures += 1
                 await self.caller.pause(error, self.failures)
             finally:
+                self.prefetch_pause = window.prefetch_pause
                 call.close()
 
-    async def handle(self, delivery: subscriptions_pb2.Delivery) -> Settle:
-        event, result = Delivery(delivery.event, delivery.attempt, delivery.replayed), Settle()
+    async def handle(self, delivery: subscriptions_pb2.Delivery) -> Retry | subscriptions_pb2.Park | None:
+        event = Delivery(delivery.event, delivery.attempt, delivery.replayed)
+        failure: Retry | subscriptions_pb2.Park | None = None
         began_s = self.caller.transport.now_s()
         try:
-            await self.caller.transport.resolve(self.handler(event))
-            result.ack.append(delivery.id)
+            if (result := self.handler(event)) is not None:
+                await self.caller.transport.resolve(result)
         except NotAwaitedError:
             raise
         except Park as error:
-            result.park.add(id=delivery.id, reason=_shorten(str(error)))
+            failure = subscriptions_pb2.Park(id=delivery.id, reason=_shorten(str(error)))
         except Exception as error:  # noqa: BLE001 - every failure of a handler is a retry
             log.exception(
                 "the handler of %r failed for %r, attempt %d", self.request.subscription.name, event, event.attempt
             )
-            result.retry.add(id=delivery.id, reason=_shorten(f"{type(error).__name__}: {error}"))
+            failure = Retry(id=delivery.id, reason=_shorten(f"{type(error).__name__}: {error}"))
         took_ms = (self.caller.transport.now_s() - began_s) * 1000
         if 0 < self.ack_timeout_ms < took_ms:
             log.warning(
@@ -81,89 +92,127 @@ class Consumer:
                 event.version,
                 self.ack_timeout_ms,
             )
-        return result
+        return failure
 
 
 class _Consumption:
-    """One call of Consume."""
+    """One call of Consume. It receives in the background, so that the window also advances during a slow handler."""
 
-    def __init__(self, consumer: Consumer, call: Call) -> None:
-        self._consumer, self._call = consumer, call
-        # The first delivery of each key is in a handler. A second one arrives only after an ack timeout.
-        self._queues: dict[str, list[subscriptions_pb2.Delivery]] = {}
+    def __init__(self, consumer: Consumer, call: Call, window: Window) -> None:
+        self._consumer, self._call, self._window = consumer, call, window
+        self._transport = consumer.caller.transport
+        # Protects the window.
         self._lock = threading.Lock()
-        self._broken: ReckonError | None = None
+        # None follows the last handler.
+        self._starts: Mailbox[subscriptions_pb2.Delivery | None] = self._transport.open_mailbox()
+        # The end of the call, with its error.
+        self._end: Mailbox[Exception | None] = self._transport.open_mailbox()
         self._fatal: BaseException | None = None
-        self._has_retried = False
+        self._is_over = False
 
-    async def run(self) -> bool:
-        """Returns after all handlers, and says whether one has caused a retry."""
-        caller = self._consumer.caller
+    async def run(self) -> None:
+        """Returns after all handlers, when the store has their results."""
+        self._receiver = self._transport.start_background(self._receive())
         try:
-            async with caller.transport.open_workers(self._consumer.concurrency) as spawn:
-                try:
-                    await self._dispatch(spawn)
-                except ReckonError as error:
-                    # A broken call must not cancel running handlers.
-                    self._broken = error
-            if failure := self._fatal or self._broken:
-                raise failure
-        except (ReckonError, GeneratorExit):
+            await self._run_handlers()
+        except GeneratorExit:
             raise
         except BaseException:
             # Results that are still queued must survive Ctrl-C and the cancellation of a task.
             with suppress(ReckonError):
-                await _leave(self._call, limits.ATTEMPT_TIMEOUT_FIRST_S)
+                await self._leave(limits.ATTEMPT_TIMEOUT_FIRST_S)
             raise
-        self._call.send(ConsumeRequest(settle=Settle(rest_is_unhandled=True)))
-        await _leave(self._call, caller.timeout_s)
-        return self._has_retried
+        else:
+            await self._leave(self._consumer.caller.timeout_s)
+        finally:
+            self._is_over = True
 
-    def is_set(self) -> bool:
-        """As a `Stop`: no further handler starts."""
-        return bool(self._fatal or self._broken) or is_set(self._consumer.stop)
-
-    async def _dispatch(self, spawn: Spawn) -> None:
-        consumer = self._consumer
-        self._call.send(ConsumeRequest(demand=Demand(add=consumer.concurrency)))
-        while (message := await receive_until(self._call, self)) is not None:
-            consumer.failures = 0
-            if consumer.until_caught_up and message.HasField("caught_up"):
-                return
-            for delivery in message.deliveries.deliveries:
-                key = delivery.key or delivery.event.stream_id
-                with self._lock:
-                    self._queues.setdefault(key, []).append(delivery)
-                    if len(self._queues[key]) > 1:
-                        continue
-                # A sole handler stays in the caller's thread, which objects such as an SQLite connection need.
-                if consumer.concurrency == 1:
-                    await self._handle_key(key)
-                else:
-                    spawn(self._handle_key(key))
-
-    async def _handle_key(self, key: str) -> None:
-        queue = self._queues[key]
-        while queue and not self.is_set():
+    async def _run_handlers(self) -> None:
+        async with self._transport.open_workers(self._consumer.concurrency) as spawn:
             try:
-                result = await self._consumer.handle(queue[0])
+                while (delivery := await self._starts.take(None)) is not None:
+                    # A sole handler stays in the caller's thread, which objects such as an SQLite connection need.
+                    if self._consumer.concurrency == 1:
+                        await self._handle_from(delivery)
+                    else:
+                        spawn(self._handle_from(delivery))
+            finally:
+                self._window.stop()
+        if self._fatal:
+            raise self._fatal
+
+    async def _handle_from(self, delivery: subscriptions_pb2.Delivery) -> None:
+        """Continues with further deliveries, which saves a change of thread or task for each."""
+        while True:
+            try:
+                failure = await self._consumer.handle(delivery)
             except BaseException as error:  # noqa: BLE001 - `run` raises it in the caller's thread or task
                 self._fatal = self._fatal or error
+                with self._lock:
+                    self._window.abandon(delivery)
+                    self._advance()
                 return
             with self._lock:
-                self._has_retried |= bool(result.retry)
-                del queue[0]
-                if not queue:
-                    del self._queues[key]
-            self._call.send(ConsumeRequest(settle=result))
-            self._call.send(ConsumeRequest(demand=Demand(add=1)))
+                self._window.finish(delivery, failure, self._transport.now_s())
+                if not (kept := self._advance(keep=1)):
+                    return
+            [delivery] = kept
+            if not self._window.has_unsent_acks:
+                await self._transport.let_send()
 
+    async def _receive(self) -> None:
+        end: Exception | None = UnavailableError("the call was cancelled")
+        message = nothing = ConsumeResponse()
+        try:
+            while not self._is_over and not (message is None and self._window.has_left):
+                self._accept(require_message(message))
+                try:
+                    if (message := await self._call.receive(self._window.tick_s)) is not None:
+                        self._consumer.failures = 0
+                except TimeoutError:
+                    message = nothing
+            end = None
+        except Exception as error:  # noqa: BLE001 - `run` raises it after the running handlers
+            end = error
+        finally:
+            self._end.put(end)
+            with self._lock:
+                self._window.stop()
+                self._window.advance(self._transport.now_s())
+                if self._window.is_done:
+                    self._starts.put(None)
 
-async def _leave(call: Call, timeout_s: float) -> None:
-    """The store ends the call when it has processed all results."""
-    call.send(None)
-    while await receive_within(call, timeout_s) is not None:
-        pass
+    def _accept(self, message: ConsumeResponse) -> None:
+        with self._lock:
+            now_s = self._transport.now_s()
+            for delivery in message.deliveries.deliveries:
+                self._window.receive(delivery, now_s)
+            if self._consumer.until_caught_up and message.HasField("caught_up"):
+                self._window.drain()
+            self._advance()
+
+    def _advance(self, keep: int = 0) -> list[subscriptions_pb2.Delivery]:
+        """Starts handlers, and returns up to `keep` deliveries for the caller to handle. Needs the lock."""
+        if is_set(self._consumer.stop):
+            self._window.stop()
+        starts = self._window.advance(self._transport.now_s())
+        while len(starts) > keep:
+            self._starts.put(starts.pop(keep))
+        if self._window.is_done:
+            self._starts.put(None)
+        return starts
+
+    async def _leave(self, timeout_s: float) -> None:
+        """The store ends the call when it has processed all results."""
+        with self._lock:
+            self._window.leave()
+        try:
+            error = await self._end.take(timeout_s)
+        except TimeoutError:
+            self._call.close(is_silent=True)
+            raise timed_out() from None
+        if error:
+            raise error
 
 
 def _shorten(reason: str) -> str:

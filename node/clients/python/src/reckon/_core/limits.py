@@ -17,6 +17,23 @@ KEEP_ALIVE_TIMEOUT_MS = 3000
 # A thread cannot wait for a message and for a `threading.Event` at once.
 STOP_POLL_S = 0.1
 
+# A consumer prefetches the events that its handlers process in this time, which is many round trips.
+PREFETCH_WORK_S = 0.02
+PREFETCH_EVENTS_MAX = 256
+# It hands events back that have waited for a free handler for this time, or for this part of their ack timeout.
+PREFETCH_WAIT_MAX_S = 1.0
+ACK_TIMEOUT_DIVISOR = 8
+# After an ack timeout, it handles this many events without prefetching.
+PREFETCH_PAUSE_EVENTS = 1000
+# The mean time of a handler reflects about this many events.
+HANDLER_SAMPLES = 16
+# The acks of faster handlers share a message.
+ACK_DELAY_S = 0.005
+# A consumer remembers this many keys with a failed event. Then it opens a new call.
+REVOKED_KEYS_MAX = 10_000
+# gRPC needs several iterations of an event loop to send a message.
+SEND_LOOP_ITERATIONS = 8
+
 # The bytes of one call that a node may send ahead.
 WINDOW_BYTES = 4 << 20
 # Twice the size of the largest append or snapshot.

@@ -37,6 +37,15 @@ class Call(Protocol):
         """Cancels the call. If the node `is_silent`, later calls use another one."""
 
 
+class Mailbox(Protocol[T]):
+    """A queue between threads or tasks."""
+
+    def put(self, item: T) -> None: ...
+
+    async def take(self, timeout_s: float | None) -> T:
+        """Raises `TimeoutError` if no item arrives in time."""
+
+
 class Transport(Protocol):
     @property
     def is_closed(self) -> bool: ...
@@ -50,6 +59,14 @@ class Transport(Protocol):
 
     def open_workers(self, count: int) -> AbstractAsyncContextManager[Spawn]:
         """Runs coroutines in threads or tasks, and waits for them at the end. An exception cancels tasks."""
+
+    def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object:
+        """Returns a thread or task, which the caller must keep. It does not delay the end of the program."""
+
+    def open_mailbox(self) -> Mailbox[Any]: ...
+
+    async def let_send(self) -> None:
+        """Lets gRPC send the queued requests, even if no handler suspends."""
 
     async def sleep(self, seconds: float) -> None: ...
 

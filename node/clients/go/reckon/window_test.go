@@ -1,0 +1,101 @@
+package reckon
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"reckon.dev/reckon.git/node/clients/go/reckonv1"
+)
+
+func TestWindowPassesTheSharedCases(t *testing.T) {
+	var shared struct {
+		Defaults map[string]int
+		Cases    []struct {
+			Name         string
+			Definition   map[string]int
+			Concurrency  int
+			KeyWindow    uint32
+			NeedsNewCall bool
+			Steps        []string
+		}
+	}
+	equal(t, json.Unmarshal(must(os.ReadFile("../../consume-cases.json")), &shared), nil)
+	for _, c := range shared.Cases {
+		t.Run(c.Name, func(t *testing.T) {
+			fields, definition := maps.Clone(shared.Defaults), &reckonv1.SubscriptionDefinition{}
+			maps.Copy(fields, c.Definition)
+			equal(t, protojson.Unmarshal(must(json.Marshal(fields)), definition), nil)
+			var run windowRun
+			run.window = newWindow(definition, c.Concurrency, run.record)
+			for _, step := range c.Steps {
+				given, _, _ := strings.Cut(step, ">")
+				run.words = nil
+				run.apply(strings.Fields(given))
+				for _, delivery := range run.advance(run.now) {
+					run.words = append(run.words, fmt.Sprint("start ", delivery.Id))
+				}
+				equal(t, strings.TrimSpace(given+"> "+strings.Join(run.words, ", ")), step)
+			}
+			equal(t, run.needsNewCall, c.NeedsNewCall)
+			equal(t, chooseKeyWindow(definition, c.Concurrency), c.KeyWindow)
+		})
+	}
+}
+
+type windowRun struct {
+	*window
+	now        time.Time
+	deliveries []*reckonv1.Delivery
+	words      []string
+}
+
+func (r *windowRun) apply(input []string) {
+	number, _ := strconv.ParseUint(input[len(input)-1], 10, 64)
+	switch input[0] {
+	case "wait":
+		r.now = r.now.Add(time.Duration(number) * time.Millisecond)
+	case "receive":
+		for _, key := range input[1:] {
+			index := len(r.deliveries)
+			r.deliveries = append(r.deliveries, &reckonv1.Delivery{Id: uint64(index + 1), Key: key[:1], Epoch: uint64(len(key) - 1)})
+			r.receive(r.deliveries[index:], r.now)
+		}
+	case "drain":
+		r.drain()
+	case "stop":
+		r.stop()
+	case "abandon":
+		r.abandon(r.deliveries[number-1])
+	default:
+		failures := map[string]*reckonv1.Settle{"retry": {Retry: []*reckonv1.Retry{{Id: number}}}, "park": {Park: []*reckonv1.Park{{Id: number}}}}
+		r.finish(r.deliveries[number-1], failures[input[0]], r.now)
+	}
+}
+
+func (r *windowRun) record(request *reckonv1.ConsumeRequest) {
+	note := func(applies bool, parts ...any) {
+		if applies {
+			r.words = append(r.words, fmt.Sprint(parts...))
+		}
+	}
+	demand, settle := request.GetDemand(), request.GetSettle()
+	note(request == nil, "end")
+	note(demand.GetAdd() > 0, "add ", demand.GetAdd())
+	note(demand != nil && demand.GetAdd() == 0, "set ", demand.GetSet())
+	note(len(settle.GetAck()) > 0, "ack ", strings.Trim(fmt.Sprint(settle.GetAck()), "[]"))
+	for _, retry := range settle.GetRetry() {
+		note(true, "retry ", retry.Id)
+	}
+	for _, park := range settle.GetPark() {
+		note(true, "park ", park.Id)
+	}
+	note(settle.GetRestIsUnhandled(), "unhandled")
+}
