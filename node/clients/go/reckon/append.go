@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/google/uuid"
 	"google.golang.org/grpc"
@@ -75,7 +76,9 @@ func (c *Client) AppendMany(ctx context.Context, appends []StreamAppend, conditi
 	}
 	var appended *Appended
 	isUnknown := false
-	err = c.retry(ctx, func(attempt context.Context) (err error) {
+	err = c.retry(ctx, func(timeout time.Duration) (err error) {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
 		// gRPC sets the peer only if the attempt has got a connection.
 		var node peer.Peer
 		appended, err = c.streams.Append(attempt, request, grpc.Peer(&node))

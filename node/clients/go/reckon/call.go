@@ -24,7 +24,9 @@ func Call[Request, Response any](
 	ctx context.Context, c *Client,
 	method func(context.Context, Request, ...grpc.CallOption) (Response, error), request Request,
 ) (response Response, err error) {
-	err = c.retry(ctx, func(attempt context.Context) (err error) {
+	err = c.retry(ctx, func(timeout time.Duration) (err error) {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
 		response, err = method(attempt, request)
 		return err
 	})
@@ -32,15 +34,12 @@ func Call[Request, Response any](
 }
 
 // retry repeats an attempt until it succeeds, its error is permanent, or the client's timeout has passed.
-func (c *Client) retry(ctx context.Context, attempt func(context.Context) error) error {
-	whole, cancel := context.WithTimeout(ctx, c.settings.timeout)
-	defer cancel()
+func (c *Client) retry(ctx context.Context, attempt func(timeout time.Duration) error) error {
+	deadline := time.Now().Add(c.settings.timeout)
 	var reported error
 	for attempts, timeout := 1, c.attemptTimeout; ; attempts++ {
 		turn := c.turn.Load()
-		limited, cancel := context.WithTimeout(whole, timeout)
-		err := c.explain(ctx, attempt(limited))
-		cancel()
+		err := c.explain(ctx, attempt(min(timeout, time.Until(deadline))))
 		if !isTransient(err) {
 			return err
 		}
@@ -56,10 +55,10 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 		if failure.Code != codes.ResourceExhausted || failure.Values["limit"] == "client_connections" {
 			c.leaveNode(turn, failure.Code == codes.DeadlineExceeded)
 		}
-		if sleep(whole, max(randomBackoff(attempts), failure.retryAfter)) != nil {
-			if ctx.Err() != nil {
-				return fmt.Errorf("%w, after: %v", ctx.Err(), reported)
-			}
+		if err := sleep(ctx, min(max(randomBackoff(attempts), failure.retryAfter), time.Until(deadline))); err != nil {
+			return fmt.Errorf("%w, after: %v", err, reported)
+		}
+		if time.Until(deadline) <= 0 {
 			return fmt.Errorf("gave up after %v and %d attempts: %w", c.settings.timeout, attempts, reported)
 		}
 	}
@@ -82,6 +81,9 @@ func (c *Client) explain(ctx context.Context, err error) error {
 
 // isTransient includes a store that is still forming, and credentials whose file is about to be renewed.
 func isTransient(err error) bool {
+	if err == nil {
+		return false
+	}
 	failure := asError(err)
 	return failure != nil && (failure.Retryable() || failure.Reason == "NOT_INITIALISED" || failure.Reason == ErrExpired)
 }
@@ -98,14 +100,17 @@ type openCall[Message any] struct {
 func open[Message any](
 	ctx, lifetime context.Context, c *Client, start func(context.Context) (func() (Message, error), error),
 ) (call openCall[Message], err error) {
-	err = c.retry(ctx, func(attempt context.Context) (err error) {
+	err = c.retry(ctx, func(timeout time.Duration) (err error) {
 		var calling context.Context
 		calling, call.cancel = context.WithCancel(lifetime)
-		keep := context.AfterFunc(attempt, call.cancel)
+		timer := time.AfterFunc(timeout, call.cancel)
+		if lifetime.Done() != ctx.Done() {
+			defer context.AfterFunc(ctx, call.cancel)()
+		}
 		if call.receive, err = start(calling); err == nil {
 			call.first, err = call.receive()
 		}
-		if !keep() {
+		if !timer.Stop() {
 			err = status.Error(codes.DeadlineExceeded, "the node did not answer in time")
 		}
 		if err != nil {

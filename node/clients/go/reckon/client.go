@@ -62,6 +62,9 @@ func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: delays, MinConnectTimeout: connectTimeout}),
 		// For a caller that replaces the transport credentials, and with them the faster check of keptAlive.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: grpcKeepAlive, Timeout: grpcKeepAlive}),
+		// gRPC would size its windows with a ping and a window update for each answer.
+		grpc.WithStaticStreamWindowSize(callWindowBytes),
+		grpc.WithStaticConnWindowSize(connectionWindowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)),
 	)
 	if c.conn, err = grpc.NewClient("reckon:///"+settings.addresses[0], append(defaults, options...)...); err != nil {

@@ -10,6 +10,8 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -18,10 +20,19 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// fileCredentials reads the certificates for each connection and the token for each call, because both are rotated.
+// fileCredentials reads the certificates for each connection and checks the token file for each call, because both are
+// rotated.
 type fileCredentials struct {
 	credentials.TransportCredentials
 	settings
+	cached atomic.Pointer[cachedHeaders]
+}
+
+// cachedHeaders has the token of one version of its file.
+type cachedHeaders struct {
+	headers map[string]string
+	file    os.FileInfo
+	readAt  time.Time
 }
 
 // credentialOptions reads all files once, so that Connect reports a wrong path.
@@ -29,7 +40,7 @@ func credentialOptions(s settings) ([]grpc.DialOption, error) {
 	if !s.tls {
 		return []grpc.DialOption{grpc.WithTransportCredentials(keepingAlive{insecure.NewCredentials()})}, nil
 	}
-	files := &fileCredentials{credentials.NewTLS(nil), s}
+	files := &fileCredentials{TransportCredentials: credentials.NewTLS(nil), settings: s}
 	_, tlsErr := files.readTLS()
 	_, tokenErr := files.readHeaders()
 	options := []grpc.DialOption{grpc.WithTransportCredentials(keepingAlive{files}), grpc.WithPerRPCCredentials(files)}
@@ -47,7 +58,7 @@ func (f *fileCredentials) ClientHandshake(
 }
 
 func (f *fileCredentials) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	headers, err := f.readHeaders()
+	headers, err := f.loadHeaders(time.Now())
 	if err != nil {
 		// A retry helps if the file is being replaced.
 		return nil, status.Error(codes.Unavailable, err.Error())
@@ -79,6 +90,27 @@ func (f *fileCredentials) readTLS() (*tls.Config, error) {
 		config.Certificates = []tls.Certificate{certificate}
 	}
 	return config, nil
+}
+
+// loadHeaders needs one system call while the token file is unchanged.
+func (f *fileCredentials) loadHeaders(now time.Time) (map[string]string, error) {
+	if f.tokenFile == "" {
+		return f.readHeaders()
+	}
+	file, err := os.Stat(f.tokenFile)
+	// A new file can change again and keep its time.
+	if err != nil || now.Sub(file.ModTime()) < tokenAgeMax {
+		return f.readHeaders()
+	}
+	if last := f.cached.Load(); last != nil && now.Sub(last.readAt) < tokenAgeMax &&
+		os.SameFile(file, last.file) && file.ModTime().Equal(last.file.ModTime()) {
+		return last.headers, nil
+	}
+	headers, err := f.readHeaders()
+	if err == nil {
+		f.cached.Store(&cachedHeaders{headers, file, now})
+	}
+	return headers, err
 }
 
 func (f *fileCredentials) readHeaders() (map[string]string, error) {

@@ -42,6 +42,12 @@ const (
 	// The highest max_in_flight of a subscription.
 	concurrencyMax = 100_000
 
+	// The bytes that a node may send ahead, for one call and for all calls of a connection.
+	callWindowBytes       = 4 << 20
+	connectionWindowBytes = 16 << 20
+	// A token file that seems unchanged is read again after this time. It is also the coarsest step of a file's time.
+	tokenAgeMax = time.Second
+
 	// Twice the size of the largest append or snapshot.
 	messageBytesMax = 16 << 20
 	// The text of a handler's error is stored with a parked event.

@@ -39,7 +39,8 @@ func (c *Client) ReadAll(ctx context.Context, filter Filter, options *ReadOption
 type loopBody func(Event, error) bool
 
 func (yield loopBody) report(lack IncompleteError) bool {
-	return lack == IncompleteError{} || yield(Event{}, &lack)
+	// The address of lack would allocate it for each event.
+	return lack == IncompleteError{} || yield(Event{}, new(lack))
 }
 
 func (yield loopBody) reportBatch(batch *reckonv1.EventBatch, onDoubt func()) bool {
@@ -70,6 +71,8 @@ type reading struct {
 	header    *readMessage
 	beganAt   *uint64
 	delivered uint64
+	// next is the number in From once the current call has advanced. It changes in place, which saves allocations.
+	next *reckonv1.ReadFrom_At
 }
 
 // readMessage is a message of Read or ReadAll: a batch, or the other fields of a header.
@@ -155,6 +158,7 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 // receive delivers the events of one call. It returns nil if the read or the caller's loop has ended.
 func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error {
 	defer call.cancel()
+	r.next = nil
 	if r.header == nil {
 		r.header, r.beganAt = &call.first, &call.first.nextPosition
 		// A later call must not continue on a node that is behind this one.
@@ -187,7 +191,7 @@ func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error
 			}
 		}
 		if batch != nil && batch.ContinueAt != nil {
-			r.From = At(*batch.ContinueAt)
+			r.continueAt(*batch.ContinueAt)
 		}
 	}
 }
@@ -208,11 +212,19 @@ func (r *reading) deliver(event *reckonv1.Event) bool {
 	}
 	r.delivered++
 	if r.Backward {
-		r.From = At(number - 1)
+		r.continueAt(number - 1)
 		return r.delivered != r.Limit && number > 0
 	}
-	r.From = At(number + 1)
+	r.continueAt(number + 1)
 	return r.delivered != r.Limit
+}
+
+func (r *reading) continueAt(number uint64) {
+	if r.next == nil {
+		r.next = &reckonv1.ReadFrom_At{}
+		r.From = Start{&reckonv1.ReadFrom{Kind: r.next}}
+	}
+	r.next.At = number
 }
 
 // dueVersion returns the version that a read of one stream must deliver next, if there is one and it is known. In such
