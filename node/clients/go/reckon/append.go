@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
@@ -81,7 +82,13 @@ func (c *Client) AppendMany(ctx context.Context, appends []StreamAppend, conditi
 		defer cancel()
 		// gRPC sets the peer only if the attempt has got a connection.
 		var node peer.Peer
-		appended, err = c.streams.Append(attempt, request, grpc.Peer(&node))
+		var header metadata.MD
+		options := []grpc.CallOption{grpc.Peer(&node)}
+		if len(c.settings.addresses) > 1 {
+			options = append(options, grpc.Header(&header))
+		}
+		appended, err = c.streams.Append(attempt, request, options...)
+		c.followLeader(header)
 		isUnknown = isUnknown || err != nil && node.Addr != nil && mayHaveAppended(convertStatus(err))
 		return err
 	})

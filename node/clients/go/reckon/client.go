@@ -28,15 +28,17 @@ const Version = "0.2.4"
 type Client struct {
 	settings       settings
 	attemptTimeout time.Duration
+	dialOptions    []grpc.DialOption
 	conn           *grpc.ClientConn
 	streams        reckonv1.StreamsClient
 	snapshots      reckonv1.SnapshotsClient
 	subscriptions  reckonv1.SubscriptionsClient
 
 	resolver *manual.Resolver
-	// turn counts how often the client has left a node. It changes under turnLock.
-	turn     atomic.Int64
-	turnLock sync.Mutex
+	// turn rises when the client leaves a node, and selects the next one. turnLock protects it and leaderProbedAt.
+	turn           atomic.Int64
+	turnLock       sync.Mutex
+	leaderProbedAt time.Time
 }
 
 // Connect returns a client for reckon://host[:7430][,host...], or for reckons://... with TLS. The URL can have the
@@ -67,7 +69,8 @@ func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 		grpc.WithStaticConnWindowSize(connectionWindowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)),
 	)
-	if c.conn, err = grpc.NewClient("reckon:///"+settings.addresses[0], append(defaults, options...)...); err != nil {
+	c.dialOptions = append(defaults, options...)
+	if c.conn, err = grpc.NewClient("reckon:///"+settings.addresses[0], c.dialOptions...); err != nil {
 		return nil, err
 	}
 	c.streams = reckonv1.NewStreamsClient(c.conn)

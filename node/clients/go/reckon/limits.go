@@ -15,6 +15,9 @@ const (
 	backoffMax    = 800 * time.Millisecond
 	backoffJitter = 0.2
 
+	// The shortest time between two attempts to move to the leader.
+	leaderProbeInterval = 10 * time.Second
+
 	connectTimeout = 3 * time.Second
 	// A connection is pinged after the interval without a received byte, and closed after the timeout without one.
 	keepAliveInterval = 2 * time.Second

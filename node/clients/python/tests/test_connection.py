@@ -16,7 +16,7 @@ from scenario import Awaiting, spawn
 import reckon
 from reckon._core.url import Url, parse_url
 from reckon.v1 import streams_pb2_grpc, subscriptions_pb2_grpc
-from reckon.v1.streams_pb2 import CountRequest, CountResponse
+from reckon.v1.streams_pb2 import CheckExpressionResponse, CountRequest, CountResponse
 from reckon.v1.subscriptions_pb2 import ConsumeResponse, FollowResponse
 
 
@@ -24,6 +24,7 @@ class Node(streams_pb2_grpc.StreamsServicer, subscriptions_pb2_grpc.Subscription
     def __init__(self, host, authority):
         self.headers, self.opened = [], threading.Event()
         self.answers, self.acks, self.acked = [], [], threading.Event()
+        self.leader, self.probes, self.answers_probes = "", 0, True
         self.server = grpc.server(ThreadPoolExecutor(), options=[("grpc.so_reuseport", 0)])
         streams_pb2_grpc.add_StreamsServicer_to_server(self, self.server)
         subscriptions_pb2_grpc.add_SubscriptionsServicer_to_server(self, self.server)
@@ -46,7 +47,15 @@ class Node(streams_pb2_grpc.StreamsServicer, subscriptions_pb2_grpc.Subscription
 
     def Count(self, request, context):
         self.headers.append(dict(context.invocation_metadata()))
+        context.send_initial_metadata([("reckon-leader", self.leader)])
         return CountResponse(events=7)
+
+    def CheckExpression(self, request, context):
+        self.probes += 1
+        ended = threading.Event()
+        if not self.answers_probes and context.add_callback(ended.set):
+            ended.wait()
+        return CheckExpressionResponse()
 
     def Follow(self, request, context):
         ended = threading.Event()
@@ -195,6 +204,29 @@ def test_refused_connection_leaves_the_outcome_certain(connect, start_node, monk
         store = connect(f"reckon://127.0.0.1:{closed.getsockname()[1]},{start_node().address}?timeout=2m")
         with pytest.raises(reckon.AccessDeniedError):
             store.append("s", [reckon.NewEvent("T")], expect=0)
+
+
+def call_until(store, condition):
+    assert any(store.call(CountRequest(), CountResponse) and condition() for _ in range(50_000))
+
+
+def test_client_moves_to_leader_until_it_fails(connect, start_node):
+    follower, other, leader = start_node(), start_node(), start_node()
+    follower.leader = leader.address
+    store = connect(f"reckon://{follower.address},{other.address},{leader.address}?timeout=2m")
+    call_until(store, lambda: leader.headers)
+    leader.server.stop(None).wait()
+    assert store.call(CountRequest(), CountResponse).events == 7
+
+
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_unlisted_or_silent_leader_gets_no_call(connect, start_node, monkeypatch, is_listed):
+    monkeypatch.setattr("reckon._core.limits.ATTEMPT_TIMEOUT_FIRST_S", 120)
+    follower, leader = start_node(), start_node()
+    follower.leader, leader.answers_probes = leader.address, False
+    store = connect(f"reckon://{follower.address},{(leader if is_listed else follower).address}?timeout=2m")
+    call_until(store, lambda: len(follower.headers) > 20 and leader.probes >= is_listed)
+    assert (leader.headers, leader.probes > 0) == ([], is_listed)
 
 
 def test_only_different_keys_run_concurrently(connect, start_node):

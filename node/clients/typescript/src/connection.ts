@@ -11,7 +11,15 @@ import * as grpc from "@grpc/grpc-js";
 import { encode } from "./check.js";
 import { Credentials } from "./credentials.js";
 import { describe, InvalidArgumentError, ReckonError, UnavailableError } from "./errors.js";
-import { KEEPALIVE_INTERVAL_MS, KEEPALIVE_TIMEOUT_MS, MESSAGE_BYTES_MAX, PINGED_REQUEST_BYTES_MAX } from "./limits.js";
+import { Streams } from "./gen/v1.js";
+import {
+  ATTEMPT_MS_FIRST,
+  KEEPALIVE_INTERVAL_MS,
+  KEEPALIVE_TIMEOUT_MS,
+  LEADER_PROBE_INTERVAL_MS,
+  MESSAGE_BYTES_MAX,
+  PINGED_REQUEST_BYTES_MAX,
+} from "./limits.js";
 import { Slots } from "./slots.js";
 import { errorOfStatus, needsOtherConnection, NotSentError } from "./status.js";
 import type { StoreUrl } from "./url.js";
@@ -54,13 +62,17 @@ interface Channel {
   calls: number;
 }
 
-/** Sends all calls to one node, and changes to the next node of the URL after a failure. */
+/** The client address of the leader, in the answer to a forwarded append. */
+const LEADER_HEADER = "reckon-leader";
+
+/** Sends all calls to one node of the URL. It changes to the leader, and to the next node after a failure. */
 export class Connection {
   readonly slots = new Slots();
   readonly #credentials: Credentials;
   readonly #cancels = new Set<(error: unknown) => void>();
   #channel: Channel | undefined;
   #dials = 0;
+  #leaderProbedAt = -Infinity;
   #closed = false;
 
   constructor(readonly url: StoreUrl) {
@@ -86,11 +98,12 @@ export class Connection {
     method: Method<I, O>,
     request: Uint8Array | undefined,
     { signal, timeoutMs, resumed, beganAt = 0n }: AttemptOptions,
+    via?: Channel,
   ): Call<I, O> {
     signal?.throwIfAborted();
     // grpc-js ends a connection whose ping waits behind data. So a long upload gets its own, with only its deadline.
     const isLongUpload = (request?.length ?? 0) > PINGED_REQUEST_BYTES_MAX && (timeoutMs ?? 0) > KEEPALIVE_TIMEOUT_MS;
-    const { shared, channel, headers } = this.#prepare(isLongUpload);
+    const { shared, channel, headers } = this.#prepare(isLongUpload, via);
     if (resumed) headers.set("reckon-resumed", String(beganAt));
     const stream = channel.client.makeBidiStreamRequest(
       `/${method.parent.typeName}/${method.name}`,
@@ -120,6 +133,7 @@ export class Connection {
     // grpc-js ends the answers before it emits the error, so that earlier answers stay readable.
     let status: grpc.ServiceError | undefined;
     stream.on("error", (error: grpc.ServiceError) => (status ??= error));
+    stream.on("metadata", (answered: grpc.Metadata) => this.#followLeader(shared, answered));
     if (request) stream.write(request);
     if (method.methodKind === "unary" || method.methodKind === "server_streaming") stream.end();
     const answers: AsyncIterator<Buffer> = stream[Symbol.asyncIterator]();
@@ -161,10 +175,37 @@ export class Connection {
     }
   }
 
-  #prepare(isLongUpload: boolean): { shared: Channel; channel: Channel; headers: grpc.Metadata } {
+  /** Moves later calls to the leader if the URL has its address. No call waits for the move. */
+  #followLeader(from: Channel, headers: grpc.Metadata): void {
+    const [leader] = headers.get(LEADER_HEADER);
+    if (typeof leader !== "string" || leader === from.endpoint || !this.url.endpoints.includes(leader)) return;
+    if (from !== this.#channel || performance.now() - this.#leaderProbedAt < LEADER_PROBE_INTERVAL_MS) return;
+    this.#leaderProbedAt = performance.now();
+    // After a failed probe, the current node continues to forward.
+    this.#probeAndMove(from, leader).catch(() => undefined);
+  }
+
+  /** The probe has no effect, and needs no right. */
+  async #probeAndMove(from: Channel, leader: string): Promise<void> {
+    const channel = this.#open(leader, true);
+    const method = Streams.method.checkExpression;
+    let call;
+    try {
+      call = this.start(method, encode(method.input, { expression: "true" }), { timeoutMs: ATTEMPT_MS_FIRST }, channel);
+      if (!(await call.next()) || from !== this.#channel) return;
+      this.#retire(from);
+      this.#channel = channel;
+      this.#dials = this.url.endpoints.indexOf(leader) + 1;
+    } finally {
+      if (call) call.cancel();
+      else channel.client.close();
+    }
+  }
+
+  #prepare(isLongUpload: boolean, via?: Channel): { shared: Channel; channel: Channel; headers: grpc.Metadata } {
     if (this.#closed) throw new InvalidArgumentError("the client is closed");
     try {
-      const shared = (this.#channel ??= this.#dial());
+      const shared = via ?? (this.#channel ??= this.#dial());
       const headers = this.#credentials.forCall();
       return { shared, channel: isLongUpload ? this.#open(shared.endpoint, false) : shared, headers };
     } catch (cause) {

@@ -12,6 +12,8 @@ export const CALLS_IN_FLIGHT_MAX = 128;
 export const BACKOFF_MS_FIRST = 50;
 /** The client finds a restarted node within a second. */
 export const BACKOFF_MS_MAX = 800;
+/** The shortest time between two attempts to move to the leader. */
+export const LEADER_PROBE_INTERVAL_MS = 10_000;
 export const KEEPALIVE_INTERVAL_MS = 1_000;
 /** The answer to a ping also waits while the event loop is busy. */
 export const KEEPALIVE_TIMEOUT_MS = 4_000;

@@ -59,7 +59,7 @@ export async function scripted<I extends DescMessage, O extends DescMessage>(
     store.close();
     server.forceShutdown();
   });
-  return { store, url, requests, resumed };
+  return { store, server, url, requests, resumed };
 }
 
 export function refusal(code: status, reason: string, values: Record<string, string> = {}): StatusObject {

@@ -131,13 +131,13 @@ class Client:
 
 
 class _Transport(Channels[grpc.Channel]):
-    async def call(self, request: Message, timeout_s: float) -> Any:
+    async def call_on(self, lease: Lease[grpc.Channel], request: Message, timeout_s: float) -> tuple[Any, Any]:
         self.close_obsolete()
-        with self.lease() as lease:
-            try:
-                return lease.bind(request)(request, timeout=timeout_s)
-            except grpc.RpcError as status:
-                raise lease.record_failure(status) from None
+        try:
+            answer, call = lease.bind(request).with_call(request, timeout=timeout_s)
+        except grpc.RpcError as status:
+            raise lease.record_failure(status) from None
+        return answer, call.initial_metadata() or ()
 
     async def open(self, request: Message, headers: Headers) -> Call:
         self.close_obsolete()
@@ -156,7 +156,7 @@ class _Transport(Channels[grpc.Channel]):
             yield lambda coroutine: threads.submit(_run, coroutine)
 
     def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object:
-        thread = threading.Thread(target=_run, args=[coroutine], name="reckon-consumer", daemon=True)
+        thread = threading.Thread(target=_run, args=[coroutine], name="reckon-background", daemon=True)
         thread.start()
         return thread
 

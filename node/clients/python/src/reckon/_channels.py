@@ -1,12 +1,15 @@
-"""The connection of a client: one channel at a time, and after a failure a new one to the next address."""
+"""The connection of a client: one channel at a time. It changes to the leader, or after a failure to the next node."""
 
 import threading
-from collections.abc import Callable
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Coroutine, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import cycle
 from typing import Any, Generic, Self, TypeVar
 
 import grpc
+import grpc.aio
 from google.protobuf.message import Message
 
 from ._core import limits
@@ -15,9 +18,12 @@ from ._core.errors import NotSentError, ReckonError, convert_status
 from ._core.transport import find_method
 from ._core.url import Url
 from ._credentials import load_credentials
+from .v1.streams_pb2 import CheckExpressionRequest
 
 C = TypeVar("C")
 
+# The client address of the leader, in the answer to a forwarded append.
+_LEADER_HEADER = "reckon-leader"
 _OPTIONS: dict[str, int | str] = {
     "grpc.max_receive_message_length": limits.MESSAGE_BYTES_MAX,
     "grpc.keepalive_time_ms": limits.KEEP_ALIVE_INTERVAL_MS,
@@ -40,7 +46,7 @@ _OPTIONS: dict[str, int | str] = {
 class _Connection(Generic[C]):
     channel: C
     leases: set[object] = field(default_factory=set)
-    has_failed: bool = False
+    is_retired: bool = False
 
 
 class Lease(Generic[C]):
@@ -60,12 +66,12 @@ class Lease(Generic[C]):
     def record_failure(self, status: grpc.RpcError) -> ReckonError:
         error = convert_status(status)
         if self in self._connection.leases and needs_new_connection(error):
-            self._connection.has_failed = True
+            self._connection.is_retired = True
         return error
 
     def release(self, *, has_failed: bool = False) -> None:
         if has_failed:
-            self._connection.has_failed = True
+            self._connection.is_retired = True
         self._connection.leases.discard(self)
 
     def __enter__(self) -> Self:
@@ -77,14 +83,17 @@ class Lease(Generic[C]):
         self.release()
 
 
-class Channels(Generic[C]):
-    """A failed channel stays open until its other calls have ended."""
+class Channels(ABC, Generic[C]):
+    """A retired channel stays open until its other calls have ended."""
 
     def __init__(self, url: Url, open_plain: Callable[..., C], open_secure: Callable[..., C]) -> None:
         load_credentials(url)
         self.is_closed = False
         self._url, self._open_plain, self._open_secure = url, open_plain, open_secure
-        self._addresses = cycle(url.addresses)
+        self._current: _Connection[C] | None = None
+        self._address_index = -1
+        self._probe: object = None
+        self._probe_due_s = 0.0
         self._connections: list[_Connection[C]] = []
         self._lock = threading.Lock()
 
@@ -92,24 +101,63 @@ class Channels(Generic[C]):
         with self._lock:
             if self.is_closed:
                 raise ReckonError("the client is closed")
-            if not self._connections or self._connections[-1].has_failed:
-                self._connections.append(_Connection(self._open()))
-            return Lease(self._connections[-1])
+            if self._current is None or self._current.is_retired:
+                self._address_index = (self._address_index + 1) % len(self._url.addresses)
+                self._current = _Connection(self._open(self._address_index))
+                self._connections.append(self._current)
+            return Lease(self._current)
+
+    async def call(self, request: Message, timeout_s: float) -> Any:
+        with self.lease() as lease:
+            answer, headers = await self.call_on(lease, request, timeout_s)
+        for name, value in headers:
+            if name == _LEADER_HEADER and value in self._url.addresses:
+                self._follow_leader(self._url.addresses.index(value))
+        return answer
+
+    @abstractmethod
+    async def call_on(self, lease: Lease[C], request: Message, timeout_s: float) -> tuple[Any, Iterable[Any]]:
+        """Makes a unary call, and returns its answer and headers."""
+
+    @abstractmethod
+    def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object: ...
 
     def take_obsolete(self) -> list[C]:
         """Returns the channels that the caller has to close."""
         with self._lock:
-            obsolete = [it for it in self._connections if self.is_closed or (it.has_failed and not it.leases)]
+            obsolete = [it for it in self._connections if self.is_closed or (it.is_retired and not it.leases)]
             self._connections = [it for it in self._connections if it not in obsolete]
             return [it.channel for it in obsolete]
 
-    def _open(self) -> C:
+    def _follow_leader(self, index: int) -> None:
+        with self._lock:
+            if self._current and index != self._address_index and time.monotonic() >= self._probe_due_s:
+                self._probe_due_s = time.monotonic() + limits.LEADER_PROBE_INTERVAL_S
+                self._probe = self.start_background(self._move_if_reachable(self._current, index))
+
+    async def _move_if_reachable(self, origin: _Connection[C], index: int) -> None:
+        """The probe has no effect, and needs no right. A closed channel raises `ValueError` or `UsageError`."""
+        with suppress(ReckonError, ValueError, grpc.aio.UsageError):
+            with self._lock:
+                if self.is_closed:
+                    return
+                leader = _Connection(self._open(index), is_retired=True)
+                self._connections.append(leader)
+                lease = Lease(leader)
+            with lease:
+                await self.call_on(lease, CheckExpressionRequest(expression="true"), limits.ATTEMPT_TIMEOUT_FIRST_S)
+                with self._lock:
+                    if self._current is origin:
+                        origin.is_retired, leader.is_retired = True, False
+                        self._current, self._address_index = leader, index
+
+    def _open(self, index: int) -> C:
         try:
             credentials = load_credentials(self._url)
         except ReckonError as error:
             # The files were valid before, so a rotation may be in progress.
             raise NotSentError(str(error)) from None
-        target, options = f"dns:///{next(self._addresses)}", list(_OPTIONS.items())
+        target, options = f"dns:///{self._url.addresses[index]}", list(_OPTIONS.items())
         if self._url.server_name:
             options.append(("grpc.ssl_target_name_override", self._url.server_name))
         return self._open_secure(target, credentials, options) if credentials else self._open_plain(target, options)

@@ -54,18 +54,18 @@ class Client(Operations):
 
 
 class _Transport(Channels[grpc.aio.Channel]):
-    async def call(self, request: Message, timeout_s: float) -> Any:
+    async def call_on(self, lease: Lease[grpc.aio.Channel], request: Message, timeout_s: float) -> tuple[Any, Any]:
         await self.close_obsolete()
-        with self.lease() as lease:
-            try:
-                return await lease.bind(request)(request, timeout=timeout_s)
-            except grpc.RpcError as status:
-                raise lease.record_failure(status) from None
-            except asyncio.CancelledError:
-                # gRPC also raises this in a task that is not cancelled, when the channel is closed.
-                if (task := asyncio.current_task()) and task.cancelling():
-                    raise
-                raise UnavailableError("the call was cancelled") from None
+        try:
+            call = lease.bind(request)(request, timeout=timeout_s)
+            return await call, await call.initial_metadata()
+        except grpc.RpcError as status:
+            raise lease.record_failure(status) from None
+        except asyncio.CancelledError:
+            # gRPC also raises this in a task that is not cancelled, when the channel is closed.
+            if (task := asyncio.current_task()) and task.cancelling():
+                raise
+            raise UnavailableError("the call was cancelled") from None
 
     async def open(self, request: Message, headers: Headers) -> Call:
         await self.close_obsolete()

@@ -14,6 +14,8 @@ BACKOFF_MAX_S = 0.8
 # A connection is pinged after the interval without a received byte, and closed after the timeout without an answer.
 KEEP_ALIVE_INTERVAL_MS = 2000
 KEEP_ALIVE_TIMEOUT_MS = 3000
+# The shortest time between two attempts to move to the leader.
+LEADER_PROBE_INTERVAL_S = 10.0
 # A thread cannot wait for a message and for a `threading.Event` at once.
 STOP_POLL_S = 0.1
 
