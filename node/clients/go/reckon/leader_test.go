@@ -25,7 +25,9 @@ func findServingNode(t *testing.T, client *Client) uint64 {
 
 func TestClientMovesToLeaderUntilItFails(t *testing.T) {
 	probed := exchange[any, reckonv1.CheckExpressionResponse](t, nil, "")
-	leader := serve(t, []step{probed, exchange[any, reckonv1.AppendResponse](t, nil, "first_position: 3"), fail(errBroken)})
+	steps := []step{probed, exchange[any, reckonv1.AppendResponse](t, nil, "first_position: 3")}
+	// An attempt that began during the move does not leave the node, so the leader can get another one.
+	leader := serve(t, append(steps, slices.Repeat([]step{fail(errBroken)}, 10)...))
 	client := connect(t, serveAppends(t, 1, leader)+","+serveAppends(t, 2, leader)+","+leader+"?timeout=5m")
 	for findServingNode(t, client) != 3 {
 	}
