@@ -1,5 +1,6 @@
 //! Connects to object stores. Variables of the environment take precedence over the defaults here.
 
+mod addresses;
 pub mod aws;
 mod environment;
 mod external_account;
@@ -25,14 +26,23 @@ pub fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectSt
     // This fails if another part of the process has set the provider before. All parts use ring.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let variables: Vec<_> = std::env::vars_os().collect();
+    let check = |prefix| {
+        let what = "the environment of the node is invalid".to_owned();
+        addresses::check(&variables, prefix).map_err(|why| BackupError::Repository { what, why })
+    };
     let built = match scheme {
         ObjectStoreScheme::AmazonS3 => {
+            check("AWS_")?;
             configure_s3(url, &variables).build().map(|store| Arc::new(store) as _)
         }
-        ObjectStoreScheme::GoogleCloudStorage => configure_google(url, &variables)
-            .and_then(GoogleCloudStorageBuilder::build)
-            .map(|store| Arc::new(store) as _),
+        ObjectStoreScheme::GoogleCloudStorage => {
+            check("GOOGLE_")?;
+            configure_google(url, &variables)
+                .and_then(GoogleCloudStorageBuilder::build)
+                .map(|store| Arc::new(store) as _)
+        }
         ObjectStoreScheme::MicrosoftAzure => {
+            check("AZURE_")?;
             configure_azure(url, &variables).build().map(|store| Arc::new(store) as _)
         }
         _ => {
@@ -41,7 +51,8 @@ pub fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectSt
             return Err(BackupError::Url(known.to_owned()));
         }
     };
-    built.map_err(|error| BackupError::Url(full_message(&error)))
+    let unusable = "it cannot be used with the variables in the environment of the node";
+    built.map_err(|error| BackupError::Url(format!("{unusable}: {}", full_message(&error))))
 }
 
 fn configure_s3(url: &Url, variables: &Variables) -> AmazonS3Builder {
