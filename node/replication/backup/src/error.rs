@@ -63,6 +63,17 @@ pub enum BackupError {
         /// What is wrong with it.
         what: String,
     },
+    /// A take-over would make erased data readable again, also in new backups.
+    #[error(
+        "this store can still read keys that are erased at the location ({count} in all): {names:?}; \
+         erase each with `reckon erase --key`, then repeat the take-over, which completes these erasures"
+    )]
+    LostErasures {
+        /// The number of the keys.
+        count: usize,
+        /// The first of their names.
+        names: Vec<String>,
+    },
     /// The keys of this node's store cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -150,6 +161,7 @@ impl BackupError {
             | Self::Damaged { .. }
             | Self::Foreign { .. }
             | Self::OtherHistory { .. }
+            | Self::LostErasures { .. }
             | Self::Level { .. }
             | Self::Version { .. } => false,
         }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reckon_base::limits;
 use reckon_engine::encryption::{KeyId, MasterKeyId};
 use reckon_engine::engine::keys::{Key, KeyLookUp as _, Keys};
 use reckon_engine::engine::{ReadError, StateReader};
@@ -58,6 +59,23 @@ impl Folder {
         Ok(needed.into_iter().flatten().collect())
     }
 
+    /// Refuses a store that can read a key which a table has as erased: it was copied before that erasure.
+    pub async fn check_erasures(&self, store: &StateReader) -> Result<(), BackupError> {
+        let mut tables = vec![self.single_table()];
+        for lineage in self.list_lineages().await? {
+            let pages = self.list_pages(lineage).await?.into_keys();
+            tables.extend(pages.map(|page| self.page(lineage, page)));
+        }
+        let found = update_all(tables.into_iter().map(|table| lost_erasures(table, store))).await?;
+        let lost: BTreeSet<String> = found.into_iter().flatten().collect();
+        if lost.is_empty() {
+            return Ok(());
+        }
+        let count = lost.len();
+        let names = lost.into_iter().take(limits::LOST_ERASURES_SHOWN_MAX).collect();
+        Err(BackupError::LostErasures { count, names })
+    }
+
     /// Removes the older tables that none of these backups uses.
     pub(crate) async fn delete_unused_keys(
         &self,
@@ -79,6 +97,22 @@ impl Folder {
         }
         Ok(())
     }
+}
+
+async fn lost_erasures(
+    versions: Versions<'_>,
+    store: &StateReader,
+) -> Result<Vec<String>, BackupError> {
+    let mut names = Vec::new();
+    // The update after the take-over reports a damaged table.
+    if let Some((_, Ok(table))) = versions.newest().await? {
+        for key in table.keys {
+            if key.is_erased() && store.is_live_key(key.id)? {
+                names.push(key.name);
+            }
+        }
+    }
+    Ok(names)
 }
 
 /// Returns the master keys that the table needs afterwards. Only one writer can create the successor of a version, so

@@ -26,6 +26,8 @@ pub const KEY_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 pub const KEY_COMMAND_KEYS_MAX: usize = 1_000;
 /// Keys or rules on one page of a list: about 1 MiB at most.
 pub const KEYS_PAGE_MAX: usize = 1_000;
+/// Names of keys in the refusal of a take-over. A status must fit into the headers of an answer.
+pub const LOST_ERASURES_SHOWN_MAX: usize = 10;
 /// Pages of a key table that are read or written at the same time.
 pub const KEY_PAGES_IN_FLIGHT_MAX: usize = 8;
 /// Pages of a key table that a restore keeps in memory, and writes as one key run.

@@ -108,12 +108,15 @@ impl BackupsService {
         let own = own.expect("the feature level never falls");
         self.archiver.check_take_over(&member).await.or_status()?;
         if !url.is_empty() {
-            let cluster_id = member.identity().cluster_id.clone();
+            consistency::ensure(&member, None, Instant::now() + limits::KEY_CALL_TIMEOUT).await?;
+            let (cluster_id, store) = (member.identity().cluster_id.clone(), member.reader());
             let taking = self.run_job(
                 url.clone(),
                 watch::Sender::default(),
                 move |repository, _job| async move {
-                    repository.folder(&cluster_id).take_over(own).await
+                    let folder = repository.folder(&cluster_id);
+                    folder.check_erasures(&store).await?;
+                    folder.take_over(own).await
                 },
             );
             taking.await?;

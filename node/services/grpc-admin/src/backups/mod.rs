@@ -577,7 +577,9 @@ fn job_error_status(error: &BackupError) -> Status {
         BackupError::Foreign { owner, own, .. } => {
             Reason::BackupForeign.status(message, [("value", owner), ("own", own)])
         }
-        BackupError::OtherHistory { .. } => Reason::BackupForeign.plain(message),
+        BackupError::OtherHistory { .. } | BackupError::LostErasures { .. } => {
+            Reason::BackupForeign.plain(message)
+        }
         BackupError::Read(error) => reckon_requests::wire::read_failed(error),
         BackupError::MasterKey(_) => Reason::KeyUnavailable.plain(message),
         BackupError::Busy(_) => Reason::BackupBusy.plain(message),

@@ -75,6 +75,34 @@ async fn copy_changes_nothing_until_it_takes_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn take_over_needs_the_later_erasures() {
+    let (mut store, _client) = start_with_users(1, &[]).await;
+    let (_folder, url) = back_up(&store.nodes[0]);
+    let (data, copy) = (store.nodes[0].data.clone(), store.nodes[0].data.with_extension("copy"));
+    store.nodes[0].kill();
+    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
+    store.nodes[0].start();
+    store.ready().await;
+    let erase = ["erase", "--key", "user-1", "--yes"];
+    reckon(&store.nodes[0], &erase);
+    store.nodes[0].kill();
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&copy, &data).unwrap();
+    store.nodes[0].start();
+    store.ready().await;
+
+    let (node, take_over) = (&store.nodes[0], ["backup", "take-over", "--to", &url]);
+    let refused = reckon_fails(node, &take_over);
+    assert!(refused.contains(r#"(1 in all): ["user-1"]"#), "{refused}");
+    let target = Some(v1::erase_request::Target::Key("user-1".to_owned()));
+    let erased = node.streams().erase(v1::EraseRequest { target }).await;
+    assert_eq!(refusal(erased), Some(Reason::ErasureIncomplete));
+    reckon(node, &take_over);
+    reckon(node, &["backup", "create", "--to", &url]);
+    assert_only_first_user_erased(&restore_new(&url).await.connect()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn moved_follower_stays_part_of_the_original() {
     let (mut store, _client) = start_with_users(3, &[]).await;
     let follower = (store.ready().await + 1) % 3;
