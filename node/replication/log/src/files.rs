@@ -20,8 +20,14 @@ use crate::spare::Spare;
 /// The number of a log file. The first is 1, and numbers are never reused.
 pub type FileNumber = u32;
 
-/// The most bytes that are written at once when a file is filled with zeroes.
-const ZEROES_BYTES: usize = 1 << 20;
+/// The most bytes that are written at once when a file is filled with zeroes. Linux may keep each write as one
+/// large page, and then visits all its blocks at each later write and sync.
+const ZEROES_BYTES: usize = 64 << 10;
+/// The zeroes between two syncs. A network disk writes them in about ten milliseconds.
+const ZEROES_SYNC_BYTES: u64 = 2 << 20;
+
+/// The first spare file after a restart takes at most this part of the free space: a full disk needs it for a seal.
+const SPARE_SPACE_PART: u64 = 8;
 
 /// The name of the file that becomes the next log file. It is not a number, so it is never taken for a log file.
 const SPARE_NAME: &str = "spare";
@@ -37,12 +43,16 @@ pub struct Space {
 pub trait Disk: fmt::Debug + Send + Sync + 'static {
     /// Creates a file of `bytes` zeroes with allocated space. A crash may remove it until [`Disk::sync`] has returned.
     fn create(&self, number: FileNumber, bytes: u64) -> io::Result<Arc<dyn LogFile>>;
+    /// Announces a call of [`Disk::create`] with this size.
+    fn prepare(&self, _bytes: u64) {}
     /// Opens a file for reading and writing.
     fn open(&self, number: FileNumber) -> io::Result<Arc<dyn LogFile>>;
     /// The numbers of all files, ascending.
     fn list(&self) -> io::Result<Vec<FileNumber>>;
     /// Removes a file. A crash may restore it until [`Disk::sync`] has returned. Open handles stay readable.
     fn remove(&self, number: FileNumber) -> io::Result<()>;
+    /// Closes removed files.
+    fn close(&self, _files: Vec<Arc<dyn LogFile>>) {}
     /// Makes all creations and removals durable.
     fn sync(&self) -> io::Result<()>;
     /// Returns a number that no earlier file had, so that stale bytes are never taken for frames of a new file.
@@ -112,10 +122,18 @@ impl Disk for Directory {
                 rustix::fs::renameat_with(CWD, spare.path(), CWD, &path, RenameFlags::NOREPLACE)?;
                 file
             }
-            None => make(&path, bytes)?,
+            None => make(&path, bytes, || false)?,
         };
         spare.make(bytes);
         Ok(Arc::new(RealFile(file)))
+    }
+
+    fn prepare(&self, bytes: u64) {
+        let mut spare = self.spare.lock();
+        let is_ample = |space: Space| space.available_bytes / SPARE_SPACE_PART > bytes;
+        if !spare.has_begun() && self.space().is_ok_and(is_ample) {
+            spare.make(bytes);
+        }
     }
 
     fn open(&self, number: FileNumber) -> io::Result<Arc<dyn LogFile>> {
@@ -142,6 +160,12 @@ impl Disk for Directory {
         fs::remove_file(self.path_of(number))
     }
 
+    fn close(&self, files: Vec<Arc<dyn LogFile>>) {
+        // The system frees their pages and blocks now, which takes as long as many syncs. If no thread can start, they
+        // are closed here.
+        let _ = std::thread::Builder::new().name("log-close".to_owned()).spawn(|| drop(files));
+    }
+
     fn sync(&self) -> io::Result<()> {
         self.handle.sync_all()
     }
@@ -166,7 +190,9 @@ impl Disk for Directory {
 /// Creates a file of zeroes. Allocates its space at once, so that a full disk causes an error when a file is created,
 /// and never between two frames. The zeroes are written: with space that is only reserved, the file system would have
 /// to record with every sync which part is in use, in an additional write.
-pub(super) fn make(path: &Path, bytes: u64) -> io::Result<File> {
+///
+/// While `has_time`, it syncs in parts, so that no sync of the log waits behind the whole file.
+pub(super) fn make(path: &Path, bytes: u64, has_time: impl Fn() -> bool) -> io::Result<File> {
     // The log cannot continue without its next file, so this waits for a free file descriptor.
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true);
@@ -182,6 +208,9 @@ pub(super) fn make(path: &Path, bytes: u64) -> io::Result<File> {
         let length = zeroes.len().min(usize::try_from(bytes - offset).unwrap_or(usize::MAX));
         file.write_all_at(&zeroes[..length], offset)?;
         offset += length as u64;
+        if offset.is_multiple_of(ZEROES_SYNC_BYTES) && has_time() {
+            file.sync_data()?;
+        }
     }
     Ok(file)
 }

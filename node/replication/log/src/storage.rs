@@ -85,6 +85,16 @@ impl LogStore {
         self.shared.lock().vote.map_or(0, |vote| vote.leader_id.term)
     }
 
+    /// The vote on stable storage. No answer of this member rests on a newer one.
+    pub fn vote(&self) -> Option<Vote> {
+        self.shared.lock().vote
+    }
+
+    /// The last entry that Raft has passed on to apply.
+    pub fn committed(&self) -> Option<LogId> {
+        self.shared.lock().committed
+    }
+
     /// The log id of the entry at an index, while the log has it.
     pub fn log_id_at(&self, index: u64) -> Option<LogId> {
         self.shared.lock().index.log_id(index)

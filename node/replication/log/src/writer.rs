@@ -79,6 +79,7 @@ pub struct Writer {
     /// The locations of this group's entries.
     located: Vec<(LogId, Location)>,
     last_sync: Duration,
+    has_prepared: bool,
 }
 
 impl Writer {
@@ -101,6 +102,7 @@ impl Writer {
             committed: None,
             located: Vec::new(),
             last_sync: Duration::MAX,
+            has_prepared: false,
         }
     }
 
@@ -175,6 +177,10 @@ impl Writer {
         let offset = self.put(Kind::Entry, Some(entry.log_id), encoded_bytes(entry), |bytes| {
             encode_into(entry, bytes);
         })?;
+        if offset > self.tail.file.bytes / 2 && !std::mem::replace(&mut self.has_prepared, true) {
+            // After a restart, no earlier creation has prepared the next file.
+            self.disk.prepare(self.file_bytes);
+        }
         self.located.push((entry.log_id, Location { file: self.tail.file.number, offset }));
         self.tail.last = Some(entry.log_id);
         Ok(())
@@ -300,11 +306,13 @@ impl Writer {
         let purged: Vec<FileNumber> =
             state.files.range(..keep_from).map(|(number, _)| *number).collect();
         drop(state);
+        let mut removed = Vec::new();
         for number in purged {
             self.disk.remove(number)?;
             self.disk.sync()?;
-            self.shared.lock().files.remove(&number);
+            removed.extend(self.shared.lock().files.remove(&number).map(|open| open.file));
         }
+        self.disk.close(removed);
         Ok(())
     }
 }

@@ -57,6 +57,24 @@ async fn log_of_many_files_can_be_reopened() {
     assert_eq!(store.bytes_on_disk(), bytes);
 }
 
+#[tokio::test]
+async fn reopened_log_prepares_its_next_file() {
+    let dir = tempfile::tempdir().unwrap();
+    open_folder(dir.path(), options()).unwrap().shutdown();
+    let mut store = open_folder(dir.path(), options()).unwrap();
+    store
+        .blocking_append([group(1, 1, FILE_BYTES_MIN as usize / 2), group(1, 2, 1)])
+        .await
+        .unwrap();
+    let prepared = async {
+        while !dir.path().join("spare").exists() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_mins(1), prepared).await.unwrap();
+    assert_eq!(store.bytes_on_disk(), FILE_BYTES_MIN);
+}
+
 #[test]
 fn new_files_have_requested_size_and_zeroes() {
     let dir = tempfile::tempdir().unwrap();
