@@ -9,6 +9,7 @@ mod console;
 pub mod logging;
 pub mod monitoring;
 pub mod repair;
+mod runtimes;
 pub mod serve;
 pub mod server;
 

@@ -6,7 +6,6 @@
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::net::SocketAddr;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,13 +35,14 @@ use reckon_net::security::{Security, acceptor};
 use reckon_raft::{checkpointer, feature_level, intake, member, proposer};
 use reckon_requests::{pipeline, routes};
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 use crate::config::{Config, FormationConfig, FormationMode, HealthConfig, ProbeType};
+use crate::runtimes::Runtimes;
 use crate::{config, console, server};
 
 /// Runs a node in this process until SIGTERM or SIGINT. Returns an error if Raft fails. `release_memory` returns memory
@@ -58,33 +58,13 @@ pub fn with_console(
     release_memory: fn(),
 ) -> anyhow::Result<()> {
     let open_files = open_files::raise_limit();
-    let consensus = runtime("consensus", limits::CONSENSUS_THREADS)?;
-    let clients = runtime("clients", client_threads())?;
+    let runtimes = Runtimes::start()?;
     let memory = SystemMemory::new(config.node.cgroup_dir.clone(), release_memory);
-    let serving = serve(config, console, open_files, memory, consensus.handle().clone());
-    let outcome = clients.block_on(serving);
-    // All tasks have ended or timed out; a remaining one must not keep the process alive.
-    clients.shutdown_timeout(RUNTIME_STOP);
-    consensus.shutdown_timeout(RUNTIME_STOP);
+    let (raft, upkeep) = (runtimes.raft.handle(), runtimes.upkeep.handle().clone());
+    let outcome =
+        runtimes.clients.block_on(serve(config, console, open_files, memory, raft, upkeep));
+    runtimes.stop();
     outcome
-}
-
-/// Half of the processors: Raft, apply and the writer of the log occupy the others. More threads would notify each
-/// other without finding work, which costs a fifth of the appends on two processors.
-fn client_threads() -> usize {
-    let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    (processors / 2).clamp(1, limits::CLIENT_THREADS_MAX)
-}
-
-const RUNTIME_STOP: Duration = Duration::from_secs(1);
-
-fn runtime(name: &'static str, threads: usize) -> anyhow::Result<Runtime> {
-    Builder::new_multi_thread()
-        .worker_threads(threads)
-        .thread_name(name)
-        .enable_all()
-        .build()
-        .with_context(|| format!("the {name} runtime cannot start"))
 }
 
 async fn serve(
@@ -92,7 +72,8 @@ async fn serve(
     console: Option<reckon_console::Options>,
     open_files: u64,
     memory: SystemMemory,
-    consensus: Handle,
+    raft: &Handle,
+    upkeep: Handle,
 ) -> anyhow::Result<()> {
     let mut signals = shutdown::Signals::install()?;
     // Ports are opened first: a port that is in use is the most common error, and nothing is changed yet.
@@ -119,6 +100,7 @@ async fn serve(
     let environment = Environment {
         dial: Arc::new(security.clone()),
         memory: Arc::new(memory),
+        raft_runtime: Some(raft.clone()),
         ..Environment::system()
     };
     let secret = std::env::var_os(discovery::SECRET_VARIABLE).map(OsString::into_encoded_bytes);
@@ -128,7 +110,7 @@ async fn serve(
     let new_place = detect_copy(&config, &store);
     let options =
         node_options(&config, &metrics, environment, security, found.discovery, disk, memory_limit);
-    let opening = Node::open(options, store, consensus.clone());
+    let opening = Node::open(options, store, upkeep.clone());
     let node = tokio::select! {
         opened = opening => opened.context("the node cannot start")?,
         // No request was served yet; the next start replays the log again.
@@ -150,7 +132,7 @@ async fn serve(
         Arc::new(probes.clone()),
         closed.clone(),
     ));
-    let peers = consensus.spawn(server::peers(peer_port, node.clone(), closed.clone()));
+    let peers = raft.spawn(server::peers(peer_port, node.clone(), closed.clone()));
     reckon_member::keys::folder::watch(&config.encryption.master_keys_dir, &node, &metrics).await;
     let (health, health_service) = tonic_health::server::health_reporter();
     let clients = tokio::spawn(server::clients(
@@ -162,12 +144,12 @@ async fn serve(
         stop.clone(),
     ));
     tokio::spawn(report_health(node.clone(), health));
-    consensus.spawn(health::raft::observe(node.clone(), probes, metrics.clone()));
+    upkeep.spawn(health::raft::observe(node.clone(), probes, metrics.clone()));
     if let Some(task) = found.task {
         let running = supervise("discovery", metrics.clone(), move || task.clone().run());
-        consensus.spawn(running);
+        upkeep.spawn(running);
     }
-    start_formation(&config.formation, &node, &consensus);
+    start_formation(&config.formation, &node, &upkeep);
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         volume_id = node.volume_id(),
@@ -209,19 +191,19 @@ fn check_role(node: &Node) -> anyhow::Result<()> {
 }
 
 /// Starts the tasks that change the membership without an operator.
-fn start_formation(formation: &FormationConfig, node: &Node, consensus: &Handle) {
+fn start_formation(formation: &FormationConfig, node: &Node, upkeep: &Handle) {
     let (discovery, cluster_id) =
         (Arc::clone(&node.options().discovery), formation.cluster_id.clone());
     match formation.mode {
         FormationMode::Operator => {}
         FormationMode::Expect => {
-            consensus.spawn(formation::form(node.clone(), discovery, formation.expect, cluster_id));
+            upkeep.spawn(formation::form(node.clone(), discovery, formation.expect, cluster_id));
         }
         FormationMode::Replica => {
-            consensus.spawn(read_replica::follow(node.clone(), cluster_id));
+            upkeep.spawn(read_replica::follow(node.clone(), cluster_id));
         }
     }
-    consensus.spawn(read_replica::remove_silent(node.clone()));
+    upkeep.spawn(read_replica::remove_silent(node.clone()));
 }
 
 fn log_server_end<E: Display>(server: &str, ended: Result<Result<(), E>, tokio::task::JoinError>) {

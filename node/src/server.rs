@@ -140,7 +140,7 @@ fn routes(node: &Node, metrics: &Metrics, options: Options) -> Routes {
     let callers = Callers::start(node, &revocations, metrics);
     let guard = Guard::new(node.options().name.clone(), callers.clone(), metrics.clone());
     let pipeline = &Pipeline::new(node, metrics, &options.requests);
-    let mut routes = ClientRoutes::new(guard, metrics.clone());
+    let mut routes = ClientRoutes::new(guard, node.clone(), metrics.clone());
     let data = reckon_grpc_data::add_services(&mut routes, pipeline, options.data);
     reckon_kurrentdb::add_services(&mut routes, pipeline, &data, options.kurrentdb);
     reckon_grpc_admin::add_services(

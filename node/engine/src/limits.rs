@@ -200,6 +200,9 @@ pub const READ_IN_PLACE_BYTES_MAX: usize = 256 << 10;
 /// How long such a read waits for apply before it is passed to another thread. Most groups are applied in less time.
 pub const READ_IN_PLACE_LOCK_WAIT: Duration = Duration::from_micros(300);
 
+/// How long a thread waits for the engine before it passes on its other duties. Most reads hold the lock for less time.
+pub const HAND_OVER_LOCK_WAIT: Duration = Duration::from_millis(5);
+
 /// Bytes of a block of a run before compression. A look-up reads, decompresses and caches one block.
 pub const RUN_BLOCK_BYTES: usize = 4 << 10;
 

@@ -147,6 +147,15 @@ impl Peer for OldNode {
         unanswered()
     }
 
+    type ConfirmStream = futures::stream::Empty<Result<v1::ConfirmResponse, Status>>;
+
+    async fn confirm(
+        &self,
+        _request: Request<Streaming<v1::ConfirmRequest>>,
+    ) -> Result<Response<Self::ConfirmStream>, Status> {
+        unanswered()
+    }
+
     async fn read_index(
         &self,
         _request: Request<v1::ReadIndexRequest>,

@@ -135,6 +135,53 @@ async fn follower_names_the_leader_in_batch_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn forwarded_appends_get_their_own_answers() {
+    let store = Store::start(3);
+    let leader = store.at_newest_level().await;
+    let (follower, address) =
+        (store.nodes[(leader + 1) % 3].streams(), store.nodes[leader].endpoint());
+    let check = async |number: usize| {
+        let stream = format!("order-{number}");
+        let (conflicts, is_proxied) = (number.is_multiple_of(3), number.is_multiple_of(2));
+        let mut request = tonic::Request::new(append(&stream, &Uuid::new_v4().to_string(), "{}"));
+        let kind = Some(v1::expectation::Kind::Version(if conflicts { 7 } else { -1 }));
+        request.get_mut().appends[0].expectation = Some(v1::Expectation { kind });
+        if is_proxied {
+            request.metadata_mut().insert(reckon_api::proxy::PROXY_HEADER, 1.into());
+        }
+        let answer = follower.clone().append(request).await;
+        if conflicts {
+            let refused = answer.unwrap_err();
+            assert_eq!(Reason::of(&refused), Some(Reason::WrongExpectedVersion));
+            return assert!(refused.message().contains(&stream), "{refused:?}");
+        }
+        let (headers, appended, _) = answer.unwrap().into_parts();
+        assert_eq!(appended.streams[0].stream_id, stream);
+        let named = headers.get("reckon-leader").map(|it| it.to_str().unwrap());
+        assert_eq!(named, (!is_proxied).then_some(address.as_str()));
+    };
+    futures::future::join_all((100..400).map(check)).await;
+    assert_eq!(read_all(&store.nodes[leader]).await.unwrap().len(), 200);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn linearizable_reads_need_exactly_a_quorum() {
+    for size in [3, 5] {
+        let store = Store::start(size);
+        let leader = store.ready().await;
+        let (quorum, node) = (size / 2 + 1, |number: usize| &store.nodes[(leader + number) % size]);
+        for running in (quorum..=size).rev() {
+            for reader in (0..running).map(node) {
+                eventually("a quorum serves reads", || async { read_all(reader).await.ok() }).await;
+            }
+            node(running - 1).pause();
+        }
+        let reads = futures::future::join_all((0..quorum - 1).map(node).map(read_all)).await;
+        assert!(reads.iter().all(Result::is_err), "{size} voters");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn terminated_leader_transfers_leadership_and_exits_cleanly() {
     let mut store = Store::start(3);
     let leader = store.ready().await;

@@ -538,6 +538,7 @@ impl Machine {
         let ids = Mutex::new(StdRng::seed_from_u64(seed ^ 0x1d5));
         let secrets = Mutex::new(StdRng::seed_from_u64(seed ^ 0x5ec));
         Environment {
+            raft_runtime: None,
             clock: Arc::new(clock),
             new_id: Arc::new(move || {
                 let millis = clock() / 1000;

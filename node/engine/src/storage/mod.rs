@@ -8,6 +8,7 @@ mod activity;
 mod aside;
 mod backend;
 mod block;
+pub mod blocking;
 mod cache;
 mod catalogue;
 mod checkpoint;

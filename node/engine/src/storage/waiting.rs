@@ -31,7 +31,7 @@ pub fn without_waiting<T>(read: impl FnOnce() -> T) -> Option<T> {
 /// Takes a lock for reading. `None`: this thread may not wait for it any longer.
 pub(crate) fn read_lock<T>(lock: &RwLock<T>) -> Option<RwLockReadGuard<'_, T>> {
     if ALLOWANCE.get() == Allowance::Everything {
-        return Some(lock.read());
+        return Some(super::blocking::read(lock));
     }
     let guard = lock.try_read_for(READ_IN_PLACE_LOCK_WAIT);
     if guard.is_none() {

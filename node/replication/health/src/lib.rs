@@ -55,14 +55,14 @@ impl Health {
         let memory = MemoryMonitor::new(node.clone(), metrics.memory().clone(), settings.clone());
         let checker = Checker::new(node.clone(), connections, health_metrics.clone(), settings);
         let probing = prober.clone();
-        node.raft_runtime()
+        node.upkeep_runtime()
             .spawn(supervise("prober", metrics.clone(), move || probing.clone().run()));
         let checking = checker.clone();
         let check = supervise("checker", metrics.clone(), move || checking.clone().run());
-        node.raft_runtime().spawn(check);
+        node.upkeep_runtime().spawn(check);
         let monitor = memory.clone();
         let monitoring = supervise("memory", metrics.clone(), move || monitor.clone().run());
-        node.raft_runtime().spawn(monitoring);
+        node.upkeep_runtime().spawn(monitoring);
         Self { prober, checker, memory, settings: Arc::new(sender) }
     }
 

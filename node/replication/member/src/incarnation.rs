@@ -5,6 +5,7 @@ use reckon_api::v1;
 use reckon_backup::NewPlace;
 use reckon_base::limits;
 use reckon_engine::engine::{Command, FeatureLevel, Incarnation, IncarnationCommand, Outcome};
+use reckon_engine::storage::blocking;
 use tokio::time::timeout;
 
 use crate::keys::{KeyError, random};
@@ -33,7 +34,7 @@ pub async fn settle(
     if member.levels().current() < FeatureLevel::SEALED_KEYS {
         return Ok(copied.map(|id| Incarnation { id, is_copy: true }));
     }
-    let mut settled = member.engine().read().incarnation();
+    let mut settled = blocking::read(member.engine()).incarnation();
     if settled.is_some() && copied.is_none() && declared == Declared::Nothing {
         return Ok(settled);
     }
@@ -56,7 +57,8 @@ pub async fn settle(
     } else {
         settled = Some(ask_leader(member, declared).await.ok_or(ProposeError::Unknown)?);
     }
-    if let Some(place) = place.filter(|_| member.engine().read().incarnation() == settled) {
+    if let Some(place) = place.filter(|_| blocking::read(member.engine()).incarnation() == settled)
+    {
         match member.offload().run(move || place.record()).await {
             Ok(()) => *node.keys().new_place.lock() = None,
             Err(error) => tracing::warn!(%error, "the new place of the volume cannot be recorded"),

@@ -31,9 +31,8 @@ use crate::keys::LocalKeys;
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::holdings::{Holdings, HoldingsError};
 use reckon_raft::member::StartError;
-use reckon_raft::network::Connections;
 use reckon_raft::new_epoch;
-use reckon_raft::{Member, PeerNode, advance, member, read_index, restored};
+use reckon_raft::{Member, PeerNode, advance, member, reads, restored};
 
 /// The settings of a node.
 #[derive(Debug, Clone)]
@@ -68,7 +67,7 @@ pub(crate) struct Shared {
     pub(crate) options: Options,
     pub(crate) store: Store,
     /// Raft and the peer service run on this runtime, apart from the load of clients.
-    pub(crate) consensus: Handle,
+    pub(crate) upkeep: Handle,
     pub(crate) member: watch::Sender<Option<Arc<Member>>>,
     /// The fenced member of this volume. `member` is `None` then.
     pub(crate) fenced_member: parking_lot::RwLock<Option<Arc<FencedMember>>>,
@@ -130,17 +129,13 @@ pub fn check_continuity(store: &Store, log: &LogStore) -> Result<(), OpenError> 
 
 impl Node {
     /// Opens the volume, and starts its member if it has one that is not fenced.
-    pub async fn open(
-        options: Options,
-        store: Store,
-        consensus: Handle,
-    ) -> Result<Self, OpenError> {
+    pub async fn open(options: Options, store: Store, upkeep: Handle) -> Result<Self, OpenError> {
         let known = store.identity();
         let node = Self {
             shared: Opaque::new(Shared {
                 options,
                 store,
-                consensus,
+                upkeep,
                 member: watch::Sender::new(None),
                 fenced_member: parking_lot::RwLock::default(),
                 fenced: AtomicBool::new(false),
@@ -433,12 +428,12 @@ impl Node {
         let own = self.peer_node();
         let started = self
             .shared
-            .consensus
+            .upkeep
             .spawn(async move { Member::start(identity, own, log, store, &options).await });
         let member = Arc::new(started.await.expect("starting a member does not panic")?);
         let node = self.clone();
         let recovering = Arc::clone(&member);
-        self.shared.consensus.spawn(async move {
+        self.shared.upkeep.spawn(async move {
             // Until then reads could return an older state than before the restart.
             match recovering.recovered().await {
                 Ok(()) => node.shared.recovered.store(true, Ordering::SeqCst),
@@ -446,17 +441,15 @@ impl Node {
             }
         });
         let (node, lagging) = (self.clone(), Arc::clone(&member));
-        self.shared.consensus.spawn(async move {
-            // Reads have connections of their own, on another runtime.
-            let connections = Connections::new(Arc::clone(&node.environment().dial));
-            read_index::wait_until_caught_up(&lagging, &connections).await;
+        self.shared.upkeep.spawn(async move {
+            reads::wait_until_caught_up(&lagging).await;
             node.shared.caught_up.store(true, Ordering::SeqCst);
         });
-        self.shared.consensus.spawn(advance::monitor(Arc::clone(&member)));
-        self.shared.consensus.spawn(self.clone().fence_on_newer_epoch(Arc::clone(&member)));
+        self.shared.upkeep.spawn(advance::monitor(Arc::clone(&member)));
+        self.shared.upkeep.spawn(self.clone().fence_on_newer_epoch(Arc::clone(&member)));
         if member.is_sole_voter() {
             self.shared
-                .consensus
+                .upkeep
                 .spawn(self.clone().allow_elections_unless_stale(Arc::clone(&member)));
         } else {
             member.allow_elections();
@@ -474,9 +467,9 @@ impl Node {
         Err(NodeError::WrongVolume { asked: asked.to_owned(), own })
     }
 
-    /// The runtime of Raft and its upkeep, apart from the load of clients.
-    pub fn raft_runtime(&self) -> &Handle {
-        &self.shared.consensus
+    /// The runtime of background tasks, apart from Raft and from the load of clients.
+    pub fn upkeep_runtime(&self) -> &Handle {
+        &self.shared.upkeep
     }
 }
 

@@ -11,7 +11,7 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::EntryResponder;
 use reckon_engine::engine::{ApplyError, StateReader, has_scavenge, prefetch};
-use reckon_engine::storage::Store;
+use reckon_engine::storage::{Store, blocking};
 use reckon_log::types::{Group, GroupOutcome, LogId, StoredMembership, TypeConfig};
 use tokio::sync::{mpsc, watch};
 
@@ -67,7 +67,7 @@ impl Applier {
             // It looks up as many as a thousand streams. Reads would wait for the lock as long as for the disk.
             prefetch(&group.0, &StateReader::new(Arc::clone(&self.engine)));
         }
-        let mut engine = self.engine.write();
+        let mut engine = blocking::write(&self.engine);
         let outcomes = engine.apply_group(&group.0, log_position(&log_id)).map_err(|error| {
             self.set_aside(&error);
             let what = format!("the group at log index {} cannot be applied", log_id.index());

@@ -17,7 +17,14 @@ type Entries = Mutex<HashMap<String, Entry>>;
 #[derive(Debug)]
 struct Entry {
     channel: Channel,
+    retirement: Option<CancellationToken>,
     _removal: Option<AbortOnDropHandle<()>>,
+}
+
+impl Entry {
+    fn is_retired(&self) -> bool {
+        self.retirement.as_ref().is_some_and(CancellationToken::is_cancelled)
+    }
 }
 
 impl Channels {
@@ -28,15 +35,18 @@ impl Channels {
         open: impl FnOnce() -> Result<(Option<CancellationToken>, Channel), E>,
     ) -> Result<Channel, E> {
         let mut entries = self.0.lock();
-        if let Some(entry) = entries.get(address) {
+        if let Some(entry) = entries.get(address).filter(|entry| !entry.is_retired()) {
             return Ok(entry.channel.clone());
         }
         let (retirement, channel) = open()?;
-        let removal = retirement.map(|retirement| {
+        let removal = retirement.clone().map(|retirement| {
             let removing = remove_after(retirement, Arc::downgrade(&self.0), address.to_owned());
             AbortOnDropHandle::new(tokio::spawn(removing))
         });
-        entries.insert(address.to_owned(), Entry { channel: channel.clone(), _removal: removal });
+        entries.insert(
+            address.to_owned(),
+            Entry { channel: channel.clone(), retirement, _removal: removal },
+        );
         Ok(channel)
     }
 

@@ -17,7 +17,7 @@ use reckon_base::limits;
 use reckon_base::metrics::StorageMetrics;
 use reckon_base::offload::Offload;
 use reckon_engine::compaction::{Allowed, Compaction, Step, TIMES_UNTIL_ANY, Task};
-use reckon_engine::storage::{FileMeta, MergePlan, Share, Store, StoreError};
+use reckon_engine::storage::{FileMeta, MergePlan, Share, Store, StoreError, blocking};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -185,7 +185,7 @@ impl Compactor {
                     }
                 }
                 Some(Step::Reclaimed(remaining)) => {
-                    self.engine.write().replace_removals(remaining);
+                    blocking::write(&self.engine).replace_removals(remaining);
                 }
             }
         }
@@ -350,7 +350,7 @@ impl Compactor {
     }
 
     fn use_new_files(&self) {
-        self.engine.write().replace_files(self.store.sealed());
+        blocking::write(&self.engine).replace_files(self.store.sealed());
         // The engine has released the replaced files, so they can be removed.
         self.store.remove_obsolete();
     }

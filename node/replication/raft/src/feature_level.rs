@@ -13,6 +13,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::{Command, Engine, FeatureLevel, Outcome};
+use reckon_engine::storage::blocking;
 use reckon_log::types::PeerNode;
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
@@ -81,7 +82,7 @@ pub struct Levels {
 impl Levels {
     /// The current level, as far as this member has applied.
     pub fn current(&self) -> FeatureLevel {
-        self.engine.read().level()
+        blocking::read(&self.engine).level()
     }
 
     /// Raises the level whenever this member is the leader and every member supports the next one. Ends at the newest
@@ -163,7 +164,8 @@ impl Levels {
 
     /// Returns the level after everything is applied that was committed before this call.
     async fn latest_level(&self) -> Result<FeatureLevel, LevelError> {
-        let index = self.reads.next().await.map_err(|_not_confirmed| LevelError::NotLeader)?;
+        let index =
+            self.reads.next_as_leader().await.map_err(|_not_confirmed| LevelError::NotLeader)?;
         let mut applied = self.applied.clone();
         let reached = applied.wait_for(|applied| applied.next_index > index).await;
         reached.map_err(|_stopping| LevelError::NotLeader)?;

@@ -18,7 +18,7 @@ pub use full::Full;
 pub use memory::MemoryGate;
 use parking_lot::Mutex;
 use reckon_engine::engine::FeatureLevel;
-use reckon_engine::storage::Checkpoint;
+use reckon_engine::storage::{Checkpoint, blocking};
 use reckon_log::files::Space;
 use tokio::sync::{Notify, watch};
 
@@ -156,7 +156,7 @@ impl Intake {
 
     /// The feature level of the store.
     pub fn level(&self) -> FeatureLevel {
-        self.engine.read().level()
+        blocking::read(&self.engine).level()
     }
 
     pub const fn options(&self) -> &Options {

@@ -19,7 +19,6 @@ pub mod new_epoch;
 pub mod offers;
 pub mod prefetcher;
 pub mod proposer;
-pub mod read_index;
 pub mod reads;
 mod recent_misses;
 pub mod repairer;

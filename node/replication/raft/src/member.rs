@@ -19,7 +19,7 @@ use reckon_base::limits;
 use reckon_base::offload::Offload;
 use reckon_base::opaque::Opaque;
 use reckon_engine::engine::StateReader;
-use reckon_engine::storage::{Identity, Recovery, Store};
+use reckon_engine::storage::{Identity, Recovery, Store, blocking};
 use reckon_log::LogStore;
 use reckon_log::types::{LogId, PeerNode, TypeConfig};
 use tokio::sync::watch;
@@ -57,6 +57,7 @@ pub struct Parts {
     prefetcher: Prefetcher,
     proposer: Proposer,
     reads: ReadIndexes,
+    raft_reads: ReadIndexes,
     levels: Levels,
     installer: Arc<Installer>,
     offers: Offers,
@@ -202,8 +203,14 @@ impl Member {
         &self.proposer
     }
 
+    /// The read indexes for the requests of clients.
     pub fn reads(&self) -> &ReadIndexes {
         &self.reads
+    }
+
+    /// The read indexes for other members and for background tasks.
+    pub fn raft_reads(&self) -> &ReadIndexes {
+        &self.raft_reads
     }
 
     /// The feature level of the store.
@@ -215,7 +222,7 @@ impl Member {
         &self.connections
     }
 
-    /// The connections of votes and heartbeats. Only for tasks on the runtime of Raft.
+    /// The connections of votes and heartbeats. Not for tasks on the runtime of clients.
     pub(crate) fn raft_connections(&self) -> &Connections {
         &self.raft_connections
     }
@@ -241,7 +248,7 @@ impl Member {
         if self.activated.load(Ordering::Relaxed) {
             return true;
         }
-        let activated = self.engine.read().activated();
+        let activated = blocking::read(&self.engine).activated();
         self.activated.store(activated, Ordering::Relaxed);
         activated
     }

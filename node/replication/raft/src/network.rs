@@ -7,6 +7,7 @@
 //! An epoch is a generation of the store's history. A new one begins when a store continues after a lost quorum, or
 //! is restored.
 
+mod commits;
 mod connections;
 mod replication;
 
@@ -35,6 +36,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
+pub use self::commits::Commits;
 pub use self::connections::{Connections, InvalidAddress, client};
 use super::advance::Advance;
 use super::intake::Intake;
@@ -49,6 +51,7 @@ pub struct PeerNetwork {
     identity: Identity,
     connections: Connections,
     advance: Arc<Advance>,
+    commits: Arc<Commits>,
     intake: Arc<Intake>,
     source: Arc<CheckpointSource>,
     election_timeout: Duration,
@@ -75,7 +78,21 @@ impl PeerNetwork {
         election_timeout: Duration,
         superseded: watch::Sender<u64>,
     ) -> Self {
-        Self { identity, connections, advance, intake, source, election_timeout, superseded }
+        let commits = Arc::default();
+        Self {
+            identity,
+            connections,
+            advance,
+            commits,
+            intake,
+            source,
+            election_timeout,
+            superseded,
+        }
+    }
+
+    pub fn commits(&self) -> Arc<Commits> {
+        Arc::clone(&self.commits)
     }
 
     fn peer(&self, target: u64, node: &PeerNode, lane: Lane) -> PeerLink {
@@ -84,6 +101,7 @@ impl PeerNetwork {
             address: node.peer_address.clone(),
             connections: self.connections.clone(),
             advance: Arc::clone(&self.advance),
+            commits: self.commits(),
             intake: Arc::clone(&self.intake),
             source: Arc::clone(&self.source),
             lane,
@@ -119,6 +137,7 @@ pub struct PeerLink {
     address: String,
     connections: Connections,
     advance: Arc<Advance>,
+    commits: Arc<Commits>,
     /// Receives the peer's reports about its free space.
     intake: Arc<Intake>,
     source: Arc<CheckpointSource>,
@@ -189,6 +208,7 @@ impl PeerLink {
                 if link.advance.is_muted(request.vote.leader_id.term) {
                     return Some((Err(muted()), None));
                 }
+                link.commits.announce(&request);
                 let message = wire::append_to_wire(link.envelope(), &request);
                 let answer =
                     link.call_unary(&option, |mut client| async move {

@@ -14,6 +14,7 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use reckon_base::environment::Clock;
+use reckon_base::gathering::Gathering;
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, Outcome, encode_group, level_needed};
 use reckon_log::types::{self, TypeConfig};
@@ -84,6 +85,7 @@ pub struct Proposer {
     intake: Arc<Intake>,
     /// The bytes that may still be queued.
     queue_space: Arc<Semaphore>,
+    gathering: Arc<Gathering>,
 }
 
 impl Proposer {
@@ -97,10 +99,12 @@ impl Proposer {
     ) -> Self {
         let (queue, queued) = mpsc::channel(limits::PROPOSALS_QUEUED_MAX);
         let (urgent, first) = mpsc::channel(limits::PROPOSALS_QUEUED_MAX);
-        let proposals = Proposals { first, queued, left_over: None };
+        let gathering = Arc::default();
+        let proposals =
+            Proposals { first, queued, left_over: None, gathering: Arc::clone(&gathering) };
         tokio::spawn(run(raft.clone(), prefetcher, options, clock, proposals));
         let queue_space = Arc::new(Semaphore::new(limits::PROPOSALS_BYTES_MAX));
-        Self { queue, urgent, raft, intake, queue_space }
+        Self { queue, urgent, raft, intake, queue_space, gathering }
     }
 
     /// Proposes one encoded append and waits for its outcome.
@@ -166,9 +170,16 @@ impl Proposer {
         let queued = Arc::clone(&self.queue_space)
             .try_acquire_many_owned(share)
             .map_err(|_full| ProposeError::TooManyRequests)?;
+        let may_wait =
+            admitted.is_some() && commands.len() == 1 && bytes <= limits::SMALL_APPEND_BYTES_MAX;
         let reservation = Reservation { _queued: queued, _admitted: admitted };
         let (answer, decided) = oneshot::channel();
         let proposal = Proposal { commands, bytes, reservation, answer };
+        if may_wait {
+            self.gathering.add();
+        } else {
+            self.gathering.complete();
+        }
         queue.try_send(proposal).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => ProposeError::TooManyRequests,
             mpsc::error::TrySendError::Closed(_) => ProposeError::NotLeader,
@@ -214,6 +225,7 @@ async fn run(
         }
         // The answers of the last group leave first, and more commands can join this one.
         tokio::task::yield_now().await;
+        proposals.gathering.wait().await;
         let mut group = Group::starting_with(first);
         while group.commands.len() < options.group_commands_max {
             let Some(next) = proposals.next_ready() else { break };
@@ -247,6 +259,7 @@ struct Proposals {
     queued: mpsc::Receiver<Proposal>,
     /// A proposal that did not fit into the last group. It comes before all queued ones.
     left_over: Option<Proposal>,
+    gathering: Arc<Gathering>,
 }
 
 impl Proposals {

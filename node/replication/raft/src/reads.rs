@@ -1,51 +1,110 @@
-//! Linearizable reads by read index (Raft dissertation, §6.4). One heartbeat round proves that this node is still the
-//! leader, and serves all reads that waited for it. Leases are not used: a restarted voter forgets its lease.
+//! Linearizable reads by read index (Raft dissertation, §6.4). The leader names its last commit, and a quorum of the
+//! voters shows afterwards that it has no newer vote. One such round serves all reads that waited for it on a member.
+//!
+//! Leases are not used: a restarted voter forgets its lease. Heartbeats are not used: a follower answers them only after
+//! its pending sync.
 
-use openraft::ReadPolicy;
-use openraft::errors::{LinearizableReadError, RaftError};
+mod lines;
+mod rounds;
+mod source;
+
+use std::sync::{Arc, OnceLock};
+
 use reckon_base::limits;
+use reckon_log::types::Vote;
 use tokio::sync::{mpsc, oneshot};
+use tonic::Status;
 
-use super::RaftCore;
+use self::rounds::Rounds;
+pub(crate) use self::source::IndexSource;
+use crate::Member;
+use crate::network::Connections;
 
 /// Why there is no read index.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum ReadIndexError {
-    /// Another node is the leader, or there is none.
     #[error("this node is not the leader")]
     NotLeader,
-    /// Too few voters answered the heartbeat.
-    #[error("too few voters answered")]
+    #[error("no leader is known")]
+    NoLeader,
+    #[error(
+        "too few voters answer to confirm that this node is the leader; stale reads still work"
+    )]
     NoQuorum,
-    /// The queue of waiting reads is full.
-    #[error("too many reads are waiting")]
+    #[error("the leader cannot be reached from this node")]
+    Unreachable,
+    /// The refusal of the leader, with its reason.
+    #[error(transparent)]
+    Refused(Status),
+    #[error("too many linearizable reads are waiting on this node")]
     TooManyRequests,
-    /// Raft has stopped.
-    #[error("raft has stopped")]
+    #[error("the node is stopping")]
     Stopped,
 }
 
-type Waiting = oneshot::Sender<Result<u64, ReadIndexError>>;
-
-/// A handle to the task that confirms the leadership for all waiting reads at once. Cheap to clone.
+/// Provides read indexes. Its task and connections use the runtime of the first caller, so a read changes no thread.
+/// Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct ReadIndexes {
-    queue: mpsc::Sender<Waiting>,
+    source: Arc<IndexSource>,
+    connections: Connections,
+    queue: Arc<OnceLock<mpsc::Sender<Waiting>>>,
 }
 
+/// The result of a round.
+#[derive(Debug, Clone, Copy)]
+struct ReadIndex {
+    index: u64,
+    /// This member was the leader.
+    is_own: bool,
+}
+
+type Waiting = oneshot::Sender<Result<ReadIndex, ReadIndexError>>;
+
 impl ReadIndexes {
-    /// Starts the task on the current runtime; it ends when the last handle is dropped.
-    pub fn start(raft: RaftCore) -> Self {
-        let (queue, waiting) = mpsc::channel(limits::READ_INDEXES_QUEUED_MAX);
-        tokio::spawn(run(raft, waiting));
-        Self { queue }
+    pub(crate) fn new(source: &Arc<IndexSource>, connections: Connections) -> Self {
+        Self { source: Arc::clone(source), connections, queue: Arc::default() }
     }
 
-    /// Returns the log index that must be applied before a read, so that the read reflects everything acknowledged
-    /// before this call.
+    /// Returns the log index that must be applied before a read, so that the read reflects everything acknowledged or
+    /// read before this call. A follower requests it from the leader.
     pub async fn next(&self) -> Result<u64, ReadIndexError> {
+        match self.source.index_without_round(None) {
+            Some(index) => Ok(index),
+            None => Ok(self.join_round().await?.index),
+        }
+    }
+
+    /// Like [`Self::next`], but fails unless this member is the leader.
+    pub async fn next_as_leader(&self) -> Result<u64, ReadIndexError> {
+        self.source.leadership().ok_or(ReadIndexError::NotLeader)?;
+        match self.join_round().await {
+            Ok(ReadIndex { index, is_own: true }) => Ok(index),
+            Err(error) if self.source.leadership().is_some() => Err(error),
+            _ => Err(ReadIndexError::NotLeader),
+        }
+    }
+
+    /// Answers another member, which had `vote` after its reads had arrived. In a store of three voters, this vote and
+    /// that of the leader are a quorum.
+    pub async fn next_for(&self, member: u64, vote: Option<Vote>) -> Result<u64, ReadIndexError> {
+        let index = match self.source.index_without_round(vote.map(|vote| (member, vote))) {
+            Some(index) => index,
+            None => self.next_as_leader().await?,
+        };
+        self.source.commits.record_reader(member, index);
+        Ok(index)
+    }
+
+    async fn join_round(&self) -> Result<ReadIndex, ReadIndexError> {
+        let queue = self.queue.get_or_init(|| {
+            let (queue, waiting) = mpsc::channel(limits::READ_INDEXES_QUEUED_MAX);
+            let rounds = Rounds::new(Arc::clone(&self.source), self.connections.clone());
+            tokio::spawn(rounds.run(waiting));
+            queue
+        });
         let (answer, index) = oneshot::channel();
-        self.queue.try_send(answer).map_err(|error| match error {
+        queue.try_send(answer).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => ReadIndexError::TooManyRequests,
             mpsc::error::TrySendError::Closed(_) => ReadIndexError::Stopped,
         })?;
@@ -53,33 +112,15 @@ impl ReadIndexes {
     }
 }
 
-async fn run(raft: RaftCore, mut waiting: mpsc::Receiver<Waiting>) {
-    let mut round = Vec::new();
-    // A read that arrives during a round waits for the next one: only heartbeats that are sent after its arrival count.
-    while waiting.recv_many(&mut round, limits::READ_INDEXES_QUEUED_MAX).await > 0 {
-        let answer = confirm(&raft).await;
-        for reader in round.drain(..) {
-            // The reader may have given up.
-            let _ = reader.send(answer);
+/// Waits until this member has caught up with the store after its start. It requests the read index once, and retries
+/// until a leader answers. Then it waits until it has applied this index. Later commands do not prolong the wait.
+pub async fn wait_until_caught_up(member: &Member) {
+    let index = loop {
+        match member.raft_reads().next().await {
+            Ok(index) => break index,
+            Err(_none_yet) => tokio::time::sleep(limits::PEER_RETRY_DELAY).await,
         }
-    }
-}
-
-async fn confirm(raft: &RaftCore) -> Result<u64, ReadIndexError> {
-    #[cfg(feature = "planted-bugs")]
-    if reckon_base::planted::has(reckon_base::planted::Planted::ReadWithoutReadIndex) {
-        use openraft::async_runtime::watch::WatchReceiver as _;
-        let applied = raft.metrics().borrow_watched().last_applied;
-        return applied.map(|applied| applied.index()).ok_or(ReadIndexError::NotLeader);
-    }
-    match raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
-        Ok(linearizer) => Ok(linearizer.read_log_id().index()),
-        Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => {
-            Err(ReadIndexError::NotLeader)
-        }
-        Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
-            Err(ReadIndexError::NoQuorum)
-        }
-        Err(RaftError::Fatal(_)) => Err(ReadIndexError::Stopped),
-    }
+    };
+    // This fails only when the node stops.
+    let _ = member.applied().wait_for(|applied| applied.next_index > index).await;
 }

@@ -17,7 +17,7 @@ use reckon_base::limits;
 use reckon_base::metrics::StorageMetrics;
 use reckon_base::offload::Offload;
 use reckon_engine::engine::{Engine, Sealing};
-use reckon_engine::storage::{Checkpoint, SealInput, Store, StoreError};
+use reckon_engine::storage::{Checkpoint, SealInput, Store, StoreError, blocking};
 use reckon_log::LogStore;
 use reckon_log::types::StoredMembership;
 use tokio::sync::{mpsc, watch};
@@ -63,6 +63,7 @@ impl Sealer {
         let mut disk_level = self.intake.disk_level();
         self.purge(&raft).await;
         loop {
+            let idle_since = Instant::now();
             let next = tokio::select! {
                 next = frozen.recv() => next,
                 Ok(()) = disk_level.changed() => {
@@ -73,7 +74,8 @@ impl Sealer {
                 }
             };
             let Some(next) = next else { return };
-            match self.seal(next, &raft).await {
+            let is_calm = idle_since.elapsed() >= limits::CALM_SEAL_INTERVAL;
+            match self.seal(next, is_calm, &raft).await {
                 Ok(true) => self.purge(&raft).await,
                 // A snapshot installation in between has replaced the state.
                 Ok(false) => {}
@@ -88,7 +90,12 @@ impl Sealer {
     }
 
     /// Seals one overlay, with retries while the disk is full. Returns false if it is not the next one any more.
-    async fn seal(&self, frozen: Frozen, raft: &RaftCore) -> Result<bool, StoreError> {
+    async fn seal(
+        &self,
+        frozen: Frozen,
+        is_calm: bool,
+        raft: &RaftCore,
+    ) -> Result<bool, StoreError> {
         let Frozen { sealing, membership } = frozen;
         let membership = encode_membership(&membership);
         let store = self.store.with_reserve(self.intake.options().seal_reserve_bytes());
@@ -98,28 +105,30 @@ impl Sealer {
             }
             let (store, overlay, membership) = (store.clone(), sealing.clone(), membership.clone());
             let (intake, began) = (Arc::clone(&self.intake), Instant::now());
-            let sealed = self
-                .offload
-                .run(move || {
-                    let state = overlay.encode_state();
-                    intake.set_state_bytes(state.len() as u64);
-                    store.seal(SealInput {
-                        seal: overlay.seal,
-                        positions: overlay.positions.clone(),
-                        applied: overlay.applied,
-                        membership,
-                        state,
-                        local_state: Engine::removals_mark,
-                        records: overlay.records(),
-                        index: overlay.index(),
-                        keys: Arc::clone(&overlay.keys),
-                    })
+            let write = move || {
+                let state = overlay.encode_state();
+                intake.set_state_bytes(state.len() as u64);
+                store.seal(SealInput {
+                    seal: overlay.seal,
+                    positions: overlay.positions.clone(),
+                    applied: overlay.applied,
+                    membership,
+                    state,
+                    local_state: Engine::removals_mark,
+                    records: overlay.records(),
+                    index: overlay.index(),
+                    keys: Arc::clone(&overlay.keys),
                 })
-                .await;
+            };
+            let sealed = if is_calm {
+                self.offload.run_in_background(write).await
+            } else {
+                self.offload.run(write).await
+            };
             match sealed {
                 Ok(checkpoint) => {
                     self.metrics.observe_seal(began.elapsed());
-                    self.engine.write().replace_files(self.store.sealed());
+                    blocking::write(&self.engine).replace_files(self.store.sealed());
                     self.seals.sealed(&checkpoint);
                     self.checkpoints.send_replace(checkpoint.seal);
                     // This usually frees the overlay, which takes time because it has many parts.

@@ -12,7 +12,7 @@ use reckon_base::dedicated_thread::DedicatedThread;
 use reckon_base::limits;
 use reckon_base::offload::Offload;
 use reckon_engine::engine::{Engine, FeatureLevel, has_scavenge};
-use reckon_engine::storage::Store;
+use reckon_engine::storage::{Store, blocking};
 use reckon_log::types::{Entry, Group, LogId, StoredMembership, TypeConfig};
 use tokio::sync::{mpsc, watch};
 
@@ -161,7 +161,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let (installed, engine) = self.install(snapshot).await.map_err(io::Error::other)?;
         let next_position = engine.next_position();
         let shared = Arc::clone(&self.applier.lock().engine);
-        let before = shared.write().replace(engine);
+        let before = blocking::write(&shared).replace(engine);
         // This frees the old overlay. It takes long, so it runs without the lock.
         self.offload.run(move || drop(before)).await;
         self.seals.replaced(&installed);

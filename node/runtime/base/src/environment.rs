@@ -60,6 +60,8 @@ pub struct Environment {
     pub dial: Arc<dyn Dial>,
     /// Runs work that may read files.
     pub offload: Offload,
+    /// The threads of heartbeats and entries. `None`: those that start the member.
+    pub raft_runtime: Option<Handle>,
     /// Reads the memory usage.
     pub memory: Arc<dyn MemorySource>,
 }
@@ -74,6 +76,7 @@ impl Environment {
             keyring: Keyring::default(),
             dial: Arc::new(Tcp),
             offload: Offload::pool(),
+            raft_runtime: None,
             memory: Arc::new(SystemMemory::default()),
         }
     }

@@ -2,6 +2,7 @@
 
 pub mod dedicated_thread;
 pub mod environment;
+pub mod gathering;
 pub mod limits;
 pub mod memory;
 pub mod metrics;

@@ -1,4 +1,4 @@
-//! Limits the rate of background transfers.
+//! Lets other work go first: limits the rate of background transfers, and defers a task.
 
 use std::time::Duration;
 
@@ -28,4 +28,18 @@ impl Pace {
         // Unused time is not saved: it would allow a burst, which this limit must prevent.
         self.free_at = self.free_at.max(Instant::now()) + Duration::from_micros(micros);
     }
+}
+
+/// Lets all other tasks run that are ready. Unlike `yield_now`, it does not wait for a poll of the sockets.
+pub async fn after_ready_tasks() {
+    let mut has_yielded = false;
+    std::future::poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return std::task::Poll::Ready(());
+        }
+        // Tokio runs a task that wakes itself after all other tasks that are ready.
+        context.waker().wake_by_ref();
+        std::task::Poll::Pending
+    })
+    .await;
 }

@@ -215,7 +215,8 @@ impl ClusterService {
     ) -> Result<v1::MembersResponse, Status> {
         decide!(self, request, members, |member, _message| async {
             // The leader must first confirm its leadership, because a former leader could return an old membership.
-            member.reads().next().await.map_err(reckon_requests::consistency::read_index_status)?;
+            let confirmed = member.reads().next_as_leader().await;
+            confirmed.map_err(reckon_requests::consistency::read_index_status)?;
             let metrics = member.metrics();
             Ok(v1::MembersResponse {
                 membership: Some(member.membership()),

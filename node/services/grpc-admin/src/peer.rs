@@ -6,7 +6,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use futures::{Stream, StreamExt as _};
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::metrics::RaftMetrics;
 use openraft::raft::AppendEntriesRequest;
@@ -23,6 +23,8 @@ use reckon_net::security::{Connection, Peer};
 use reckon_raft::intake::DiskLevel;
 use reckon_raft::offers::Offer;
 use reckon_raft::{Member, wire};
+use reckon_requests::answer::Pages;
+use reckon_requests::consistency::read_index_status;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::wire::read_failed;
 use tonic::{Request, Response, Status, Streaming};
@@ -54,6 +56,27 @@ impl PeerService {
             None => Ok(()),
         };
         member.offload().run(looking).await.map_err(read_failed)
+    }
+
+    async fn confirm_once(
+        self,
+        secured: Option<Connection>,
+        request: v1::ConfirmRequest,
+    ) -> Result<v1::ConfirmResponse, Status> {
+        let member = self.member()?;
+        check_envelope(&self.node, &member, secured.as_ref(), request.envelope.as_ref())?;
+        member.raft().metrics().borrow_watched().running_state.as_ref().map_err(raft_stopped)?;
+        let mut index = 0;
+        if request.wants_index {
+            let sender = request.envelope.unwrap_or_default().from_node_id;
+            let is_intact = request.last_index >= member.store().high_water(sender);
+            let vote = wire::vote_from_wire(request.vote).ok().filter(|_| is_intact);
+            index = member.raft_reads().next_for(sender, vote).await.map_err(read_index_status)?;
+        }
+        Ok(v1::ConfirmResponse {
+            vote: member.log().vote().as_ref().map(wire::vote_to_wire),
+            index,
+        })
     }
 
     fn addressed_member<T>(
@@ -305,13 +328,24 @@ impl v1::peer_server::Peer for PeerService {
         Ok(Response::new(v1::TransferResponse { refused }))
     }
 
+    type ConfirmStream = Pages<v1::ConfirmResponse>;
+
+    async fn confirm(
+        &self,
+        request: Request<Streaming<v1::ConfirmRequest>>,
+    ) -> Result<Response<Self::ConfirmStream>, Status> {
+        let (service, secured) = (self.clone(), secured_connection(&request).cloned());
+        let answer = move |request| service.clone().confirm_once(secured.clone(), request);
+        Ok(Response::new(request.into_inner().and_then(answer).boxed()))
+    }
+
     async fn read_index(
         &self,
         request: Request<v1::ReadIndexRequest>,
     ) -> Result<Response<v1::ReadIndexResponse>, Status> {
         let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
-        let index =
-            member.reads().next().await.map_err(reckon_requests::consistency::read_index_status)?;
+        let sender = request.into_inner().envelope.unwrap_or_default().from_node_id;
+        let index = member.raft_reads().next_for(sender, None).await.map_err(read_index_status)?;
         Ok(Response::new(v1::ReadIndexResponse { index }))
     }
 
@@ -386,6 +420,8 @@ impl v1::peer_server::Peer for PeerService {
         let request = request.into_inner();
         let leader = wire::vote_from_wire(request.vote).or_status()?;
         check_leader(&self.node, &member.raft().metrics().borrow_watched(), &leader)?;
+        // The transfer of files must not delay heartbeats.
+        let _aside = self.node.upkeep_runtime().enter();
         checkpoints::install(member, request).map(Response::new)
     }
 

@@ -1,13 +1,11 @@
 //! Waits until this node has applied the state that a read requires.
 
 use reckon_api::{Reason, v1};
-use reckon_raft::read_index::RequestError;
+use reckon_raft::Member;
 use reckon_raft::reads::ReadIndexError;
-use reckon_raft::{Member, read_index};
 use tokio::time::Instant;
 use tonic::Status;
 
-use crate::refusals::IntoStatus as _;
 use crate::stall::{self, GaveUp};
 use crate::{deadline, wire};
 
@@ -57,10 +55,10 @@ fn unapplied(why: GaveUp) -> Status {
 async fn read_index(member: &Member, deadline: Instant) -> Result<u64, Status> {
     let give_up = deadline::of_leader_wait(deadline);
     loop {
-        let asking = read_index::request(member, member.connections());
-        let refused = match stall::wait(member, deadline, asking).await {
+        let refused = match stall::wait(member, deadline, member.reads().next()).await {
             Ok(Ok(index)) => return Ok(index),
-            Ok(Err(error)) => request_status(member, error),
+            Ok(Err(ReadIndexError::NoLeader)) => no_leader_for(member),
+            Ok(Err(error)) => read_index_status(error),
             Err(GaveUp::Stalled(stalled)) => return Err(stall::refusal(stalled)),
             Err(GaveUp::Deadline) => {
                 return Err(
@@ -78,28 +76,17 @@ async fn read_index(member: &Member, deadline: Instant) -> Result<u64, Status> {
     }
 }
 
-fn request_status(member: &Member, error: RequestError) -> Status {
-    match error {
-        RequestError::Own(error) => read_index_status(error),
-        RequestError::NoLeader => no_leader_for(member),
-        RequestError::Address(error) => error.into_status(),
-        RequestError::Refused(status) => status,
-        RequestError::Unreachable => Reason::NoQuorum.plain(error.to_string()),
-    }
-}
-
 /// Converts the error of a read index to a status.
 pub fn read_index_status(error: ReadIndexError) -> Status {
-    match error {
-        ReadIndexError::NotLeader => Reason::NotLeader.plain("this node is not the leader"),
-        ReadIndexError::NoQuorum => Reason::NoQuorum.plain(
-            "too few voters answer to confirm that this node is the leader; stale reads still work",
-        ),
-        ReadIndexError::TooManyRequests => {
-            Reason::TooManyRequests.plain("too many linearizable reads are waiting on this node")
-        }
-        ReadIndexError::Stopped => Reason::NotReady.plain("the node is stopping"),
-    }
+    let reason = match error {
+        ReadIndexError::Refused(status) => return status,
+        ReadIndexError::NoLeader => return no_leader(),
+        ReadIndexError::NotLeader => Reason::NotLeader,
+        ReadIndexError::NoQuorum | ReadIndexError::Unreachable => Reason::NoQuorum,
+        ReadIndexError::TooManyRequests => Reason::TooManyRequests,
+        ReadIndexError::Stopped => Reason::NotReady,
+    };
+    reason.plain(error.to_string())
 }
 
 /// The status if a member has no leader. It names the stall of the member, if that is the cause.

@@ -17,6 +17,7 @@ pub mod forward;
 pub mod guard;
 pub mod in_flight;
 mod leader_handlers;
+pub mod leader_hint;
 pub mod leading;
 pub mod level;
 pub mod pipeline;

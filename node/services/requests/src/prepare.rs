@@ -48,6 +48,8 @@ pub struct Preparer {
     last_schemas: Mutex<Schemas>,
     /// Whether the revision of `last_schemas` is above 0.
     needs_stamps: AtomicBool,
+    /// Whether the store had schemas at the last look. Unlike `needs_stamps`, it is also current on a follower.
+    has_schemas: AtomicBool,
     /// The last term in which this node, as the leader, was ready to prepare appends.
     prepared_term: AtomicU64,
 }
@@ -63,6 +65,7 @@ impl Preparer {
             schemas,
             last_schemas: Mutex::default(),
             needs_stamps: AtomicBool::default(),
+            has_schemas: AtomicBool::default(),
             prepared_term: AtomicU64::default(),
         }
     }
@@ -74,6 +77,14 @@ impl Preparer {
 
     pub const fn encrypter(&self) -> &Encrypter {
         &self.encrypter
+    }
+
+    /// Whether the leader validates or encrypts appends, which can take long. Does not wait for apply.
+    pub fn has_work(&self, member: &Member) -> bool {
+        if let Some(engine) = member.engine().try_read() {
+            self.has_schemas.store(engine.schemas().revision() > 0, Ordering::Relaxed);
+        }
+        self.has_schemas.load(Ordering::Relaxed) || self.node.keys().recent(member).has_rules()
     }
 
     /// Prepares plain commands and proposes them in one group. `turn` is that of a chunk, whose append conditions must

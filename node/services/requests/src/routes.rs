@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use http::{Request, Response};
 use reckon_base::metrics::Metrics;
+use reckon_member::node::Node;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::service::{Routes, RoutesBuilder};
@@ -19,6 +20,7 @@ use tower::Service;
 
 use crate::connection_limit::ConnectionLimit;
 use crate::guard::Guard;
+use crate::leader_hint::LeaderHint;
 use crate::traced::Traced;
 
 /// The services of Reckon on the client port.
@@ -31,6 +33,7 @@ pub const DATA_MESSAGE_BYTES_MAX: usize = reckon_base::limits::CLIENT_MESSAGE_BY
 #[derive(Debug)]
 pub struct ClientRoutes {
     guard: Arc<Guard>,
+    node: Node,
     metrics: Metrics,
     routes: RoutesBuilder,
 }
@@ -61,8 +64,8 @@ impl<S> GrpcServer for S where
 }
 
 impl ClientRoutes {
-    pub fn new(guard: Arc<Guard>, metrics: Metrics) -> Self {
-        Self { guard, metrics, routes: RoutesBuilder::default() }
+    pub fn new(guard: Arc<Guard>, node: Node, metrics: Metrics) -> Self {
+        Self { guard, node, metrics, routes: RoutesBuilder::default() }
     }
 
     pub fn guard(&self) -> Arc<Guard> {
@@ -76,6 +79,7 @@ impl ClientRoutes {
 
     /// Adds a service of the class `data`.
     pub fn add_data(&mut self, server: impl GrpcServer) {
+        let server = LeaderHint { server, node: self.node.clone() };
         self.add_control(ConnectionLimit::new(server, &self.metrics));
     }
 

@@ -87,6 +87,24 @@ async fn follower_keeps_the_order_of_a_batch() {
 }
 
 #[tokio::test]
+async fn appends_to_one_stream_share_log_entries() {
+    let store = Store::start_with(3, &[ENABLED]);
+    store.at_newest_level().await;
+    for node in &store.nodes {
+        let entries = async || node.status().await.unwrap().applied_index;
+        let (caller, before) = (Caller::of(node), entries().await);
+        // They fill several chunks.
+        let data: Vec<_> = (0..400).map(|number| format!("{number:>2000}")).collect();
+        let parts: Vec<_> =
+            data.iter().map(|it| part(&node.name, ANY, vec![event("T", it)])).collect();
+        let answers = caller.streams().batch_append(stream::iter(parts)).await.unwrap();
+        answers.into_inner().try_collect::<Vec<_>>().await.unwrap();
+        assert!(caller.recorded(&node.name).await.iter().map(|it| &it.data).eq(&data));
+        assert!(entries().await - before < 200, "{}", node.name);
+    }
+}
+
+#[tokio::test]
 async fn disabled_protocol_names_its_setting() {
     let (store, _) = reckon_testkit::one_node(&[]).await;
     let status = Caller::of(&store.nodes[0]).open(from("a", 0)).await.unwrap_err();

@@ -14,6 +14,8 @@ use super::ENABLED;
 use super::caller::{ANY, Caller, Consumer, NO_STREAM, events, from, group, part};
 
 const STREAMS: [&str; 3] = ["order-1", "order-2", "order-3"];
+/// The appends to one stream that the writer sends without waiting for their answers.
+const PIPELINED: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failovers_lose_and_repeat_nothing() {
@@ -89,21 +91,30 @@ async fn write(
     let mut written = BTreeSet::new();
     while !*stopped.borrow() {
         let round = *rounds.borrow();
-        let mut events = events(STREAMS.len());
-        written.extend(events.iter().map(|it| it.id.as_ref().unwrap().to_uuid().unwrap()));
-        for (stream, expected) in
-            [(STREAMS[0], round.checked_sub(1).map_or(NO_STREAM, Revision)), (STREAMS[1], ANY)]
-        {
-            let mut part = part(stream, expected, vec![events.pop().unwrap()]);
-            part.target.as_mut().unwrap().limit = limit;
-            parts.unbounded_send(part).unwrap();
+        let mut new_events = || {
+            let events = events(1);
+            written.insert(events[0].id.as_ref().unwrap().to_uuid().unwrap());
+            events
+        };
+        let mut unanswered = Vec::new();
+        for next in round * PIPELINED..(round + 1) * PIPELINED {
+            let exact = next.checked_sub(1).map_or(NO_STREAM, Revision);
+            for (stream, expected) in [(STREAMS[0], exact), (STREAMS[1], ANY)] {
+                let mut part = part(stream, expected, new_events());
+                part.target.as_mut().unwrap().limit = limit;
+                unanswered.push((part.correlation_id.clone(), Some(next)));
+                parts.unbounded_send(part).unwrap();
+            }
         }
-        assert_eq!(caller.append(STREAMS[2], ANY, events).await, format!("ok:{round}"));
-        for _ in 0..2 {
-            let result = answers.message().await.unwrap().unwrap().result.unwrap();
+        assert_eq!(caller.append(STREAMS[2], ANY, new_events()).await, format!("ok:{round}"));
+        for _ in &unanswered {
+            let answer = answers.message().await.unwrap().unwrap();
+            let Some(batch_response::Result::Appended(appended)) = &answer.result else {
+                panic!("{answer:?}");
+            };
             assert!(
-                matches!(&result, batch_response::Result::Appended(it) if it.revision == Some(round)),
-                "{result:?}"
+                unanswered.contains(&(answer.correlation_id, appended.revision)),
+                "{appended:?}"
             );
         }
         rounds.send_replace(round + 1);

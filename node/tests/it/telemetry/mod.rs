@@ -115,9 +115,9 @@ async fn one_trace_leads_from_append_to_sink() {
         |index: usize, name| TraceParent::of_header(deliveries[index][name].as_bytes()).unwrap();
     assert_eq!([header(0, "traceparent"), header(0, "ce-traceparent")], [UNSAMPLED; 2]);
     assert_eq!(Some(header(1, "ce-traceparent")), contexts(leader).await[1]);
-    let hop = ["reckon.v1.Streams/Append", "reckon.append"];
     let path = collector.path(header(1, "traceparent").span_id, SAMPLED.span_id).await;
-    assert_eq!(path, [&hop[..], &hop, &["reckon.deliver"]].concat());
+    let appends = ["reckon.v1.Streams/Append", "reckon.append", "reckon.append"];
+    assert_eq!(path, [&appends[..], &["reckon.deliver"]].concat());
     assert!(collector.spans.lock().iter().all(|span| span.trace_id == SAMPLED.trace_id));
     eventually("the logs arrive", || async {
         let logs = collector.logs.lock();

@@ -28,7 +28,7 @@ impl StateReader {
 
     /// The current rules, and the summary of the keys.
     pub fn keys(&self) -> Keys {
-        self.engine.read().keys().clone()
+        crate::storage::blocking::read(&self.engine).keys().clone()
     }
 
     /// Whether any rule encrypts streams.

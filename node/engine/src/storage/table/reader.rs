@@ -19,7 +19,7 @@ use super::super::filter::{self, FilterBlock, Probe};
 use super::super::handles::Handles;
 use super::super::reports::DamageReports;
 use super::super::volume::{Volume, VolumeFile};
-use super::super::waiting;
+use super::super::{blocking, waiting};
 use super::footer::{FOOTER_BYTES, Footer, Kind, PROPERTIES_BYTES, Root};
 use super::index::read_address;
 use super::resident::{FilterIndex, FilterPart, Place, ResidentFilter};
@@ -380,7 +380,7 @@ impl TableReader {
         if !file.read_from_memory(offset, &mut stored) {
             waiting::check_may_wait()?;
             self.cache.count_disk_read();
-            file.read_at(offset, &mut stored)?;
+            blocking::run(|| file.read_at(offset, &mut stored))?;
         }
         Ok(stored)
     }
@@ -400,7 +400,7 @@ impl TableReader {
             return Err(self.damaged(0, "the file is too short for a table"));
         };
         let mut footer = [0; FOOTER_BYTES];
-        file.read_at(footer_offset, &mut footer)
+        blocking::run(|| file.read_at(footer_offset, &mut footer))
             .map_err(|source| self.io(footer_offset, source))?;
         let footer = Footer::read(&footer, self.kind, bytes)
             .map_err(|what| self.damaged(footer_offset, what))?;
@@ -409,7 +409,9 @@ impl TableReader {
     }
 
     fn file(&self) -> io::Result<Arc<dyn VolumeFile>> {
-        let open = || waiting::check_may_wait().and_then(|()| self.volume.open(&self.path));
+        let open = || {
+            waiting::check_may_wait().and_then(|()| blocking::run(|| self.volume.open(&self.path)))
+        };
         self.handles.get(self.number, open)
     }
 }

@@ -25,6 +25,7 @@ use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
 use reckon_engine::encryption::MasterKeyId;
 use reckon_engine::engine::keys::Keys;
+use reckon_engine::storage::blocking;
 pub use rotation::require_master;
 use tokio::sync::Notify;
 
@@ -65,7 +66,7 @@ impl LocalKeys {
 
     /// The keys of the store, as far as this member has applied the log.
     pub fn current(&self, member: &Member) -> Arc<Keys> {
-        self.remember(member.engine().read().keys())
+        self.remember(blocking::read(member.engine()).keys())
     }
 
     fn remember(&self, keys: &Keys) -> Arc<Keys> {

@@ -7,8 +7,8 @@ use futures::future::join_all;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
+use reckon_raft::Member;
 use reckon_raft::network::Connections;
-use reckon_raft::{Member, read_index};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::fitness::former_entry;
@@ -23,7 +23,7 @@ pub async fn follow(node: Node, cluster_id: Option<String>) {
     let (mut awaited, mut logged) = (None, None);
     loop {
         let is_current = match node.member() {
-            Some(member) => catch_up(&node, &member, &connections, &mut awaited).await,
+            Some(member) => catch_up(&node, &member, &mut awaited).await,
             None => false,
         };
         // In an idle store, a replica that the leader cannot reach is current too.
@@ -43,15 +43,10 @@ pub async fn follow(node: Node, cluster_id: Option<String>) {
 
 /// Waits a limited time until the member has applied a read index. `awaited` keeps the index, with the time before its
 /// request, for the next call: a replica that is always some seconds behind has this lag, and not a growing one.
-async fn catch_up(
-    node: &Node,
-    member: &Member,
-    connections: &Connections,
-    awaited: &mut Option<(Instant, u64)>,
-) -> bool {
+async fn catch_up(node: &Node, member: &Member, awaited: &mut Option<(Instant, u64)>) -> bool {
     if awaited.is_none() {
         let asked_at = Instant::now();
-        *awaited = read_index::request(member, connections).await.ok().map(|it| (asked_at, it));
+        *awaited = member.raft_reads().next().await.ok().map(|it| (asked_at, it));
     }
     let Some((asked_at, index)) = *awaited else { return false };
     let mut applied = member.applied();

@@ -214,7 +214,7 @@ impl Node {
             return;
         }
         let node = self.clone();
-        self.shared.consensus.spawn(async move { node.write_own_fence(fence).await });
+        self.shared.upkeep.spawn(async move { node.write_own_fence(fence).await });
     }
 
     /// Fences this member on its own initiative. If the fence cannot be written, the process restarts nevertheless.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use openraft::errors::Fatal;
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::RwLock;
 use reckon_base::environment::Environment;
@@ -16,8 +17,10 @@ use reckon_log as log;
 use reckon_log::LogStore;
 use reckon_log::files::Disk;
 use reckon_log::types::{PeerNode, TypeConfig};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
+use super::upkeep::release_applied;
 use super::{Member, Parts};
 use crate::engine_summary::LastSummary;
 use crate::feature_level::{self, Levels};
@@ -28,7 +31,7 @@ use crate::network::{CheckpointSource, Connections, PeerNetwork};
 use crate::offers::Offers;
 use crate::prefetcher::Prefetcher;
 use crate::proposer::{self, Proposer};
-use crate::reads::ReadIndexes;
+use crate::reads::{IndexSource, ReadIndexes};
 use crate::repairer::{RepairError, Repairer};
 use crate::sealer::Sealer;
 use crate::seals::Seals;
@@ -79,12 +82,12 @@ pub enum StartError {
     #[error("the first entries of the log cannot be written: {0}")]
     Beginning(std::io::Error),
     #[error("raft cannot start: {0}")]
-    Raft(#[from] openraft::errors::Fatal<TypeConfig>),
+    Raft(#[from] Fatal<TypeConfig>),
 }
 
 impl Member {
-    /// Starts Raft on the current runtime, with an open log and the sealed state. `node` is the entry of this member in
-    /// a membership that starts with it.
+    /// Starts Raft with an open log and the sealed state, and the background tasks on the current runtime. `node` is the
+    /// entry of this member in a membership that starts with it.
     #[expect(clippy::too_many_lines, reason = "it only passes each part to the next ones")]
     pub async fn start(
         identity: Identity,
@@ -137,13 +140,17 @@ impl Member {
             options.election_timeout_max,
             superseded,
         );
-        let raft =
-            RaftCore::new(identity.node_id, Arc::new(config), network, log.clone(), state_machine)
-                .await?;
+        let commits = network.commits();
+        let raft_runtime = environment.raft_runtime.clone().unwrap_or_else(Handle::current);
+        let starting =
+            RaftCore::new(identity.node_id, Arc::new(config), network, log.clone(), state_machine);
+        let raft = raft_runtime.spawn(starting).await.map_err(|_ended| Fatal::Panicked)??;
         // Until Raft's core runs, its metrics have no voters, and the sole voter would pass for one of several.
         raft.with_raft_state(|_| ()).await?;
         let reader =
             StateReader::new(Arc::clone(&engine)).with_keyring(environment.keyring.clone());
+        let on_raft_runtime = raft_runtime.enter();
+        tokio::spawn(release_applied(log.clone(), applied.clone()));
         let prefetcher = Prefetcher::start(store.clone(), reader.clone(), offload.clone());
         let proposer = Proposer::start(
             raft.clone(),
@@ -152,20 +159,32 @@ impl Member {
             options.proposer.clone(),
             Arc::clone(&environment.clock),
         );
+        drop(on_raft_runtime);
         let (fail, failed) = watch::channel(None);
-        let reads = ReadIndexes::start(raft.clone());
+        let source = Arc::new(IndexSource {
+            identity: identity.clone(),
+            raft: raft.clone(),
+            log: log.clone(),
+            store: store.clone(),
+            commits,
+            advance: Arc::clone(&advance),
+            quorum_timeout: options.election_timeout_max,
+        });
+        let read_indexes =
+            || ReadIndexes::new(&source, Connections::new(Arc::clone(&environment.dial)));
         let member = Self(Opaque::new(Parts {
             levels: Levels {
                 options: options.level,
                 raft: raft.clone(),
                 engine: Arc::clone(&engine),
                 proposer: proposer.clone(),
-                reads: reads.clone(),
+                reads: read_indexes(),
                 applied: applied.clone(),
                 connections: Connections::new(Arc::clone(&environment.dial)),
                 deciding: Arc::default(),
             },
-            reads,
+            reads: read_indexes(),
+            raft_reads: read_indexes(),
             installer: Installer::new(raft.clone(), fetcher, Arc::clone(&intake)),
             offers,
             identity,
@@ -187,7 +206,7 @@ impl Member {
             recovery,
             advance,
             raft_connections,
-            // Not Raft's connections: reads call the leader from their own runtime.
+            // Not Raft's connections: requests call peers from their own runtime.
             connections,
             offload,
             election_timeout_max: options.election_timeout_max,

@@ -27,7 +27,6 @@ impl Member {
     ) {
         let disk = Arc::clone(&options.disk);
         tokio::spawn(watch_disk(disk, self.offload.clone(), Arc::clone(&self.intake)));
-        tokio::spawn(release_applied(self.log.clone(), self.applied.clone()));
         tokio::spawn(write_in_place_while_sole_voter(self.raft.clone(), self.log.clone()));
         tokio::spawn(self.levels.clone().run());
         tokio::spawn(checkpointer::run(
@@ -108,7 +107,7 @@ async fn write_in_place_while_sole_voter(raft: RaftCore, log: LogStore) {
 }
 
 /// Reports the applied index to the log's cache: only replication still needs the entries up to there.
-async fn release_applied(log: LogStore, mut applied: watch::Receiver<Applied>) {
+pub(super) async fn release_applied(log: LogStore, mut applied: watch::Receiver<Applied>) {
     while applied.changed().await.is_ok() {
         let next_index = applied.borrow_and_update().next_index;
         if let Some(index) = next_index.checked_sub(1) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use reckon_api::v1::peer_client::PeerClient;
 use reckon_base::environment::Dial;
 use reckon_base::limits;
+use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::channels::Channels;
@@ -20,7 +21,7 @@ pub struct InvalidAddress {
 /// Opens connections to peers by address and closes those that failed.
 #[derive(Debug, Clone)]
 pub struct Connections {
-    pub(super) dial: Arc<dyn Dial>,
+    dial: Arc<dyn Dial>,
     shared: Channels,
     window_bytes: u32,
 }
@@ -62,6 +63,11 @@ impl Connections {
     /// The connection that all users of an address share. It is replaced when the node's transport changes.
     pub fn shared(&self, address: &str) -> Result<Channel, InvalidAddress> {
         self.shared.get_or_open(address, || Ok((self.dial.retirement(), self.open(address)?)))
+    }
+
+    /// A token that is cancelled when the calls that begin from now on should move to new connections.
+    pub fn retirement(&self) -> Option<CancellationToken> {
+        self.dial.retirement()
     }
 
     /// Drops a shared connection that failed, so that the next call resolves the name again.

@@ -14,6 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::commits::Outgoing;
 use super::{Answers, PeerLink, client, invalid_answer, muted, rpc_error, unreachable};
 use crate::wire::{self, StreamAppendResult};
 
@@ -37,8 +38,9 @@ impl PeerLink {
             return Err(muted());
         }
         // When the transport changes, the stream ends after its last answer, and openraft opens the next one.
-        let retired = self.connections.dial.retirement().unwrap_or_default().cancelled_owned();
-        let mut input = stream::iter([first]).chain(input.take_until(Box::pin(retired)));
+        let retired = self.connections.retirement().unwrap_or_default().cancelled_owned();
+        let input = stream::iter([first]).chain(input.take_until(Box::pin(retired)));
+        let mut input = Outgoing::new(input, Arc::clone(&self.commits), self.envelope.to_node_id);
         let (requests, outgoing) = mpsc::channel(limits::REPLICATION_REQUESTS_QUEUED_MAX);
         let (in_flight, in_flight_answers) = mpsc::unbounded_channel::<InFlight>();
         let budget = Arc::new(Semaphore::new(limits::REPLICATION_IN_FLIGHT_BYTES_MAX));

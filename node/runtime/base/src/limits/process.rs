@@ -8,8 +8,10 @@ use super::{
     REPLICATION_IN_FLIGHT_BYTES_MAX, TRANSFER_LAG_BYTES_MAX,
 };
 
-/// Threads for Raft, its peers and the proposer.
-pub const CONSENSUS_THREADS: usize = 2;
+/// Threads for the background tasks of a member.
+pub const UPKEEP_THREADS: usize = 2;
+/// Most threads for Raft, its peers and the proposer.
+pub const RAFT_THREADS_MAX: usize = 2;
 /// Most threads for client requests. The node uses one thread for two processors, up to this number.
 pub const CLIENT_THREADS_MAX: usize = 8;
 /// Unsealed events may fill one part in this many of the node's memory limit.

@@ -31,6 +31,12 @@ pub const REPLICATION_IN_FLIGHT_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const REPLICATION_REQUESTS_QUEUED_MAX: usize = 64;
 /// Entries in one replication request. The log reader limits its bytes.
 pub const REPLICATION_ENTRIES_MAX: u64 = 512;
+/// Longest time that a busy leader waits for entries that carry its last commit. Timers add up to a millisecond.
+pub const COMMIT_DELAY_MAX: Duration = Duration::from_millis(2);
+/// Time after which a leader asks all voters to confirm a read, if those of the last round have not answered.
+pub const CONFIRM_OTHERS_DELAY: Duration = Duration::from_millis(5);
+/// An idle call of `Peer.Confirm` ends after this time, because a peer that stops waits for it.
+pub const CONFIRM_IDLE_MAX: Duration = Duration::from_millis(200);
 /// Apply commands that Raft's core may queue. While the queue is full, the core is blocked and sends no
 /// heartbeats.
 pub const APPLY_CHANNEL_SIZE: u64 = 65_536;
@@ -106,6 +112,8 @@ pub const REFUSED_SEAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The same without new events. Progress of subscriptions fills the log too, and only a seal lets the log be
 /// cut.
 pub const ROOM_SEAL_INTERVAL_IDLE: Duration = Duration::from_secs(10);
+/// A seal that begins this long after the previous one has a low priority: memory fills slowly then.
+pub const CALM_SEAL_INTERVAL: Duration = Duration::from_secs(3);
 /// Time between two attempts to seal while the disk is full.
 pub const SEAL_RETRY_DELAY: Duration = Duration::from_millis(500);
 

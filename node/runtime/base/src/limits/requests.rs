@@ -50,6 +50,20 @@ pub const APPEND_BATCH_IN_FLIGHT_MAX: usize = 1024;
 pub const APPEND_CHUNK_MAX: usize = 256;
 /// Bytes of the commands in such a chunk. A larger append is a chunk of its own.
 pub const APPEND_CHUNK_BYTES_MAX: usize = 256 * 1024;
+/// Longest time that a small append waits for others on a saturated node.
+pub const GATHERING_WAIT_MAX: Duration = Duration::from_millis(5);
+/// The threads that serve clients are saturated if they work for this part of the time.
+pub const SATURATED_PERCENT: u128 = 70;
+/// The time over which that part is measured.
+pub const GATHERING_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
+/// Appends begin to wait only if groups have this size without a wait.
+pub const GATHERED_MIN: usize = 4;
+/// They wait for at most this size. A larger group saves little more.
+pub const GATHERED_MAX: usize = 32;
+/// Single appends that a follower forwards in one call.
+pub const RELAYED_APPENDS_MAX: usize = 64;
+/// Bytes of an append that waits for others, or is forwarded with them. Beside a larger one, a call costs little.
+pub const SMALL_APPEND_BYTES_MAX: usize = APPEND_CHUNK_BYTES_MAX / RELAYED_APPENDS_MAX;
 /// Bytes of concurrent appends of one `AppendBatch` stream after which no more are read: two of the largest
 /// appends.
 pub const APPEND_BATCH_IN_FLIGHT_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;

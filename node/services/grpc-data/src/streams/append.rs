@@ -9,6 +9,7 @@ use reckon_base::metrics::AppendObserved;
 use reckon_engine::engine::Outcome;
 use reckon_requests::callers::Caller;
 use reckon_requests::decide::{Arrival, Decision, Effect};
+use reckon_requests::forward::was_forwarded;
 use reckon_requests::wire::Dialect;
 use reckon_requests::{traced, wire};
 use reckon_telemetry::{Span, SpanKind};
@@ -42,11 +43,7 @@ impl StreamsService {
         request: Request<v1::AppendRequest>,
     ) -> Result<v1::AppendResponse, Status> {
         let arrival = self.admission.arrival(&request);
-        let caller = request.extensions().get::<Arc<Caller>>();
-        // The member that forwards an append has checked it in the dialect of its client.
-        let is_checked =
-            arrival.forwarded && caller.is_none_or(|it| it.is_member() || it.is_anonymous());
-        let dialect = if is_checked { Dialect::KurrentDb } else { Dialect::Reckon };
+        let dialect = if is_checked(&request) { Dialect::KurrentDb } else { Dialect::Reckon };
         self.append_one(request.into_inner(), arrival, dialect).await
     }
 
@@ -93,6 +90,11 @@ impl StreamsService {
         dialect: Dialect,
     ) -> Result<v1::AppendResponse, Status> {
         let command = self.executor.append_command(&request, arrival.trace, dialect)?;
+        if self.relays(&request, arrival)
+            && let Some(appended) = Box::pin(self.relay(&request, arrival)).await?
+        {
+            return Ok(appended);
+        }
         self.executor
             .execute(
                 Decision { request, command, effect: Effect::UsesSpace },
@@ -105,4 +107,11 @@ impl StreamsService {
             )
             .await
     }
+}
+
+/// Whether a member has forwarded the call. It has checked the appends, in the dialect of its client.
+pub(super) fn is_checked<T>(request: &Request<T>) -> bool {
+    let caller = || request.extensions().get::<Arc<Caller>>();
+    was_forwarded(request.metadata())
+        && caller().is_none_or(|it| it.is_member() || it.is_anonymous())
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use futures::stream::{self, FuturesOrdered};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use prost::Message as _;
-use reckon_api::proxy::PROXY_HEADER;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_requests::answer::Pages;
@@ -18,7 +17,7 @@ use reckon_requests::decide::Arrival;
 use reckon_requests::guard::{Permit, Somewhere};
 use reckon_requests::turn::Turns;
 use reckon_requests::wire::Dialect;
-use reckon_requests::{forward, stall};
+use reckon_requests::{forward, leader_hint, stall};
 use reckon_security::right::Action;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -31,15 +30,16 @@ use super::chunk::Chunk;
 impl StreamsService {
     /// Answers the appends of one stream until the caller closes it or stops reading, its permit lapses, or the node
     /// stops.
-    #[expect(clippy::unused_async, reason = "`serve!` awaits every handler")]
     pub(super) async fn append_batch(
         &self,
         request: Request<Streaming<v1::AppendBatchRequest>>,
     ) -> Result<Pages<v1::AppendBatchResponse>, Status> {
+        if super::append::is_checked(&request) {
+            return self.answer_relayed(request).await;
+        }
         let forwarded = forward::was_forwarded(request.metadata());
-        // A client would move to the leader, also with its reads.
-        let hides_leader = request.metadata().contains_key(PROXY_HEADER)
-            || self.admission.node().is_read_replica();
+        let hides_leader =
+            leader_hint::hides_leader(self.admission.node(), request.metadata().as_ref());
         let permit = request.extensions().get::<Permit>().cloned();
         let requests = request.into_inner();
         let (answers, receiver) = mpsc::channel(limits::APPEND_BATCH_IN_FLIGHT_MAX);

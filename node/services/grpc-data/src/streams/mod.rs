@@ -10,6 +10,7 @@ mod life;
 mod look_up;
 mod pages;
 mod read;
+mod relay;
 pub(super) mod scan;
 mod search;
 pub(super) mod stream_part;
@@ -43,6 +44,7 @@ pub struct StreamsService {
     upcasts: Upcasts,
     archiver: Archiver,
     watches: InFlight,
+    relay: Arc<relay::Relay>,
 }
 
 serve!(Streams for StreamsService, data);
@@ -57,6 +59,7 @@ impl StreamsService {
             upcasts: pipeline.upcasts.clone(),
             archiver,
             watches: InFlight::new("watches_max", limits::WATCHES_MAX),
+            relay: Arc::default(),
         }
     }
 }

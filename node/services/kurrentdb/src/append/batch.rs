@@ -1,12 +1,13 @@
 //! `BatchAppend`: all appends of a client over one call.
 //!
-//! Appends that have arrived together are proposed together. A client need not wait for its answers, so an append waits
-//! for the earlier appends to its stream. That keeps their order also on a follower, and during a change of the leader.
+//! Appends that have arrived together are proposed together, in their order. A client need not wait for its answers, so
+//! an append waits while earlier appends to its stream are in flight. That keeps their order also on a follower, and
+//! during a change of the leader.
 
 mod answer;
+mod order;
 mod parts;
 
-use std::collections::{HashMap, VecDeque};
 use std::slice;
 
 use futures::future::BoxFuture;
@@ -25,6 +26,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
+use self::order::StreamOrder;
 use self::parts::{Append, Assembled, Parts};
 use super::single::Upload;
 use super::{Appended, Failure, is_leaderless, request_of};
@@ -39,10 +41,7 @@ struct Batch {
     store: Store,
     upload: Upload<api::BatchRequest>,
     parts: Parts,
-    /// The appends that are started next.
-    ready: Vec<Append>,
-    /// The streams with an unanswered append, each with its later appends.
-    waiting: HashMap<String, VecDeque<Append>>,
+    order: StreamOrder<Append>,
     /// The number and the bytes of all complete appends without an answer.
     in_flight: usize,
     in_flight_bytes: usize,
@@ -61,8 +60,7 @@ impl Store {
             store: self.clone(),
             upload: Upload::admit(self, path, request).await?,
             parts: Parts::default(),
-            ready: Vec::new(),
-            waiting: HashMap::new(),
+            order: StreamOrder::default(),
             in_flight: 0,
             in_flight_bytes: 0,
             unsent: Vec::new(),
@@ -73,19 +71,18 @@ impl Store {
         Ok(flatten(ReceiverStream::new(receiver).boxed()))
     }
 
-    /// Executes independent ordinary appends. They share the latest of their deadlines.
+    /// Executes ordinary appends, and repeats them in their order. They share the latest of their deadlines.
     async fn append_group(self, appends: Vec<Append>) -> Finished {
         let deadline =
             appends.iter().map(|append| append.deadline).max().unwrap_or_else(Instant::now);
         let arrival = Arrival { forwarded: false, deadline, trace: None };
-        let requests: Vec<_> =
-            appends.iter().map(|it| request_of(slice::from_ref(&it.proposal))).collect();
-        let answers = self.streams.append_many(requests, arrival, Dialect::KurrentDb).await;
+        let proposals: Vec<_> = appends.iter().map(|it| slice::from_ref(&it.proposal)).collect();
+        let requests = proposals.iter().copied().map(request_of).collect();
+        let mut answers = self.streams.append_many(requests, arrival, Dialect::KurrentDb).await;
+        self.repeat(&proposals, &mut answers, arrival).await;
         let mut finished = Vec::with_capacity(appends.len());
         for (append, answer) in appends.into_iter().zip(answers) {
-            let arrival = Arrival { deadline: append.deadline, ..arrival };
-            let result =
-                self.finish_append(slice::from_ref(&append.proposal), arrival, answer).await;
+            let result = self.finish_append(slice::from_ref(&append.proposal), answer).await;
             finished.push((append, result));
         }
         finished
@@ -168,20 +165,19 @@ impl Batch {
     fn enqueue(&mut self, append: Append) {
         self.in_flight += 1;
         self.in_flight_bytes += append.proposal.bytes;
-        if let Some(later) = self.waiting.get_mut(&append.proposal.stream_id) {
-            return later.push_back(append);
-        }
-        self.waiting.insert(append.proposal.stream_id.clone(), VecDeque::new());
-        self.ready.push(append);
+        self.order.push(append.proposal.stream_id.clone(), append);
     }
 
     fn start_ready(&mut self, running: &FuturesUnordered<BoxFuture<'static, Finished>>) {
-        for append in self.ready.extract_if(.., |append| !append.proposal.is_ordinary()) {
+        let streams = &self.store.streams;
+        let mut ready =
+            self.order.start(|it| it.proposal.is_ordinary() && streams.forwards_in_order());
+        for append in ready.extract_if(.., |append| !append.proposal.is_ordinary()) {
             running
                 .push(self.store.clone().append_alone(self.upload.permit.clone(), append).boxed());
         }
-        if !self.ready.is_empty() {
-            running.push(self.store.clone().append_group(std::mem::take(&mut self.ready)).boxed());
+        if !ready.is_empty() {
+            running.push(self.store.clone().append_group(ready).boxed());
         }
     }
 
@@ -189,13 +185,7 @@ impl Batch {
         for (append, result) in finished {
             self.in_flight -= 1;
             self.in_flight_bytes -= append.proposal.bytes;
-            if let Some((stream_id, mut later)) =
-                self.waiting.remove_entry(&append.proposal.stream_id)
-                && let Some(next) = later.pop_front()
-            {
-                self.ready.push(next);
-                self.waiting.insert(stream_id, later);
-            }
+            self.order.finish(&append.proposal.stream_id);
             // Clients move to another node only if the whole call fails.
             if matches!(&result, Err(Failure::Refused(status)) if is_leaderless(status))
                 && let Err(stalled) = stall::check_worth_waiting(self.store.admission.node())

@@ -82,24 +82,21 @@ impl Store {
             }
             Box::pin(self.check_reserved(proposals, arrival)).await?;
         }
-        let answer =
-            self.streams.append_one(request_of(proposals), arrival, Dialect::KurrentDb).await;
-        self.finish_append(proposals, arrival, answer).await
+        let mut answers =
+            [self.streams.append_one(request_of(proposals), arrival, Dialect::KurrentDb).await];
+        if answers[0].is_err() {
+            Box::pin(self.repeat(&[proposals], &mut answers, arrival)).await;
+        }
+        let [answer] = answers;
+        self.finish_append(proposals, answer).await
     }
 
-    /// Converts the first answer to an append.
+    /// Converts the last answer to an append.
     async fn finish_append(
         &self,
         proposals: &[Proposal],
-        arrival: Arrival,
         answer: Answer,
     ) -> Result<Appended, Failure> {
-        let answer = match answer {
-            Err(refused) if is_leaderless(&refused) => {
-                Box::pin(self.repeat(proposals, arrival, refused)).await
-            }
-            answer => answer,
-        };
         let refused = match answer {
             Ok(answer) => {
                 let revisions = answer.streams.iter().map(|it| Some(it.last_version)).collect();
@@ -123,29 +120,31 @@ impl Store {
         Err(Failure::of(refused, |name| expected(name).unwrap_or(Expected::Any)))
     }
 
-    /// Repeats an append until a leader answers. After a lost answer, only that leader's answer is certain.
-    async fn repeat(&self, proposals: &[Proposal], arrival: Arrival, first: Status) -> Answer {
-        let is_unknown = |status: &Status| Reason::of(status) == Some(Reason::OutcomeUnknown);
-        let mut told = first;
-        while Instant::now() + limits::KURRENTDB_RETRY_PAUSE < arrival.deadline
+    /// Repeats appends, together and in order, until a leader answers. After a lost answer, only that leader's answer is
+    /// certain.
+    async fn repeat(&self, appends: &[&[Proposal]], answers: &mut [Answer], arrival: Arrival) {
+        let reason = |answer: &Answer| answer.as_ref().err().and_then(Reason::of);
+        let is_open = |answer: &Answer| answer.as_ref().is_err_and(is_leaderless);
+        let mut open: Vec<_> = appends.iter().zip(answers).collect();
+        open.retain(|(_, told)| is_open(told));
+        while !open.is_empty()
+            && Instant::now() + limits::KURRENTDB_RETRY_PAUSE < arrival.deadline
             && stall::check_worth_waiting(self.admission.node()).is_ok()
         {
             tokio::time::sleep(limits::KURRENTDB_RETRY_PAUSE).await;
-            match self.streams.append_one(request_of(proposals), arrival, Dialect::KurrentDb).await
-            {
-                Err(refused) if Reason::of(&refused).is_some_and(Reason::retryable) => {
-                    let goes_on = is_leaderless(&refused);
-                    if !is_unknown(&told) {
-                        told = refused;
-                    }
-                    if !goes_on {
-                        break;
-                    }
+            let requests = open.iter().map(|(proposals, _)| request_of(proposals)).collect();
+            let repeated = self.streams.append_many(requests, arrival, Dialect::KurrentDb).await;
+            for ((proposals, told), answer) in std::mem::take(&mut open).into_iter().zip(repeated) {
+                let goes_on = is_open(&answer);
+                let is_certain = !reason(&answer).is_some_and(Reason::retryable);
+                if is_certain || reason(told) != Some(Reason::OutcomeUnknown) {
+                    *told = answer;
                 }
-                answer => return answer,
+                if goes_on {
+                    open.push((proposals, told));
+                }
             }
         }
-        Err(told)
     }
 
     /// Decides about an append with ids that are stored. A retry may have other contents, such as a new trace id.
