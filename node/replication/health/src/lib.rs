@@ -39,7 +39,7 @@ pub struct Health {
 }
 
 impl Health {
-    /// Starts the three on the runtime of Raft, where client load cannot delay them and make other members look failed.
+    /// Starts the three on the upkeep runtime, where client load cannot delay them and make other members look failed.
     /// The prober and the checker begin once this node is a member.
     pub fn start(node: &Node, metrics: &Metrics, settings: Settings) -> Self {
         let (sender, settings) = watch::channel(settings);

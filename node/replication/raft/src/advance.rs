@@ -11,8 +11,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use openraft::ServerState;
+use openraft::metrics::RaftMetrics;
 use parking_lot::Mutex;
 use reckon_api::v1::{self, StallCause};
+use reckon_log::types::TypeConfig;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -83,9 +86,11 @@ impl Advance {
         *self.majority_report.lock() = Some((serves, Instant::now()));
     }
 
-    /// Whether the leader of this term takes no requests. Raft has no way to step down within a term.
-    pub(crate) fn is_suspended(&self, term: u64) -> bool {
-        term != 0 && self.suspended_term.load(Ordering::Relaxed) == term
+    /// The term in which this member leads and takes requests. Raft has no way to step down within a term.
+    pub(crate) fn leading_term(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
+        let term = metrics.current_term;
+        let is_suspended = term != 0 && self.suspended_term.load(Ordering::Relaxed) == term;
+        (metrics.state == ServerState::Leader && !is_suspended).then_some(term)
     }
 
     /// Whether the leader of this term must send no heartbeats and entries. Each would renew the lease in which its

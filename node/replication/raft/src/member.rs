@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::metrics::{RaftMetrics, WaitError};
@@ -290,10 +289,7 @@ impl Member {
 
     /// The term in which this node leads. A stalled leader does not count.
     pub fn leading_term(&self) -> Option<u64> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let term = metrics.current_term;
-        (metrics.state == ServerState::Leader && !self.advance.is_suspended(term)).then_some(term)
+        self.advance.leading_term(&self.raft.metrics().borrow_watched())
     }
 
     /// Waits until there is a leader. Returns false if there is none within `limit`.

@@ -48,8 +48,8 @@ impl IndexSource {
         self.claim_in(&self.raft.metrics().borrow_watched())
     }
 
-    /// The read index, if this member and a witness with its vote are a quorum.
-    pub(super) fn index_without_round(&self, witness: Option<(u64, Vote)>) -> Option<u64> {
+    /// The read index, if this member and a follower with its vote are a quorum.
+    pub(super) fn index_without_round(&self, follower: Option<(u64, Vote)>) -> Option<u64> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         #[cfg(feature = "planted-bugs")]
@@ -57,9 +57,9 @@ impl IndexSource {
             return self.leadership_in(&metrics).and(metrics.last_applied).map(|it| it.index);
         }
         index_of_sole_member(&metrics).or_else(|| {
-            let (witness, vote) = witness?;
+            let (follower, vote) = follower?;
             let claim = self.claim_in(&metrics).filter(|claim| claim.vote == vote)?;
-            claim.is_quorum(&[metrics.id, witness]).then_some(claim.index)
+            claim.is_quorum(&[metrics.id, follower]).then_some(claim.index)
         })
     }
 
@@ -68,9 +68,7 @@ impl IndexSource {
     }
 
     fn leadership_in(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<Vote> {
-        let term = metrics.current_term;
-        let leads = metrics.state == ServerState::Leader && !self.advance.is_suspended(term);
-        leads.then(|| Vote::new_committed(term, metrics.id))
+        self.advance.leading_term(metrics).map(|term| Vote::new_committed(term, metrics.id))
     }
 
     fn claim_in(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<Claim> {
