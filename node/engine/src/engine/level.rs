@@ -11,6 +11,7 @@ use super::Engine;
 use super::files::OpenError;
 use super::small_state::CorruptState;
 use crate::limits;
+use crate::storage::SealHash;
 
 /// A feature level. Each member reports the highest level that it supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,7 +53,7 @@ impl FeatureLevel {
     /// of the KurrentDB protocol.
     pub const SEALED_KEYS: Self = Self(7);
     /// Adds holds of removed events: in heads, runs and the small state, and the command that releases them. Also adds
-    /// the traces of reclaimed events.
+    /// the traces of reclaimed events, and BLAKE3 for the digests of checkpoints.
     pub const HOLDS: Self = Self(8);
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::HOLDS;
@@ -77,6 +78,11 @@ impl FeatureLevel {
     /// lower level refuse a retry in another spelling than that of the stored event.
     pub const fn has_canonical_ids(self) -> bool {
         self.0 >= Self::SNAPSHOTS.0
+    }
+
+    /// The hash function for the digests of checkpoints.
+    pub(super) const fn seal_hash(self) -> SealHash {
+        if self.0 >= Self::HOLDS.0 { SealHash::Blake3 } else { SealHash::Sha256 }
     }
 
     /// Returns an error if this level is above `level_max`, the highest level that a member supports.

@@ -14,7 +14,7 @@ use super::layers::FrozenKeys;
 use super::overlay::{IndexEntry, Overlay};
 use super::small_state::SmallState;
 use crate::event::StoredRecord;
-use crate::storage::{KeyEntries, LogPosition};
+use crate::storage::{KeyEntries, LogPosition, SealInput};
 
 /// A frozen overlay that must be written to files, and the small state at that moment. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -35,6 +35,29 @@ pub struct Sealing {
 }
 
 impl Sealing {
+    /// The input for writing this seal. May take long. `membership`: encoded by the Raft module.
+    pub fn input(
+        &self,
+        membership: Bytes,
+    ) -> SealInput<
+        impl FnOnce() -> Bytes,
+        impl Iterator<Item = StoredRecord>,
+        impl Iterator<Item = IndexEntry>,
+    > {
+        SealInput {
+            seal: self.seal,
+            positions: self.positions.clone(),
+            applied: self.applied,
+            membership,
+            state: self.encode_state(),
+            local_state: Engine::removals_mark,
+            records: self.records(),
+            index: self.index(),
+            keys: Arc::clone(&self.keys),
+            hash: self.state.level.seal_hash(),
+        }
+    }
+
     /// Encodes the small state for the checkpoint. The bytes are the same on every node. May take long.
     pub fn encode_state(&self) -> Bytes {
         self.state.encode()

@@ -1,6 +1,6 @@
 //! Encodes event drafts as a record, in one allocation.
 
-use bytes::{BufMut as _, BytesMut};
+use bytes::BufMut as _;
 use uuid::Uuid;
 
 use super::codec::{Malformed, prefixed_len, put_prefixed, put_varint, varint_len};
@@ -141,7 +141,7 @@ impl<'a> EventDraft<'a> {
         .sum()
     }
 
-    fn put(&self, buf: &mut BytesMut) {
+    fn put(&self, buf: &mut Vec<u8>) {
         buf.put_slice(self.event_id.as_bytes());
         buf.put_u8(self.flags());
         put_key_field(buf, self.key_id);
@@ -189,7 +189,7 @@ pub fn encode_record(
         + prefixed_len(stream_id.len())
         + varint_len(events.len() as u64)
         + lens.iter().copied().map(prefixed_len).sum::<usize>();
-    let mut buf = BytesMut::with_capacity(record_bytes);
+    let mut buf = Vec::with_capacity(record_bytes);
     buf.put_u8(RECORD_FORMAT_VERSION);
     put_prefixed(&mut buf, stream_id.as_bytes());
     put_varint(&mut buf, events.len() as u64);
@@ -211,5 +211,5 @@ pub fn encode_record(
     }
     let plain_names =
         !has_control(stream_id) && !events.iter().any(|event| event.names().any(has_control));
-    Ok(RecordView::from_encoded(buf.freeze(), stream_id.len(), events.len(), plain_names))
+    Ok(RecordView::from_encoded(buf.into(), stream_id.len(), events.len(), plain_names))
 }

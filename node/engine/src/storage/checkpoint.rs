@@ -86,7 +86,7 @@ pub struct Checkpoint {
     pub state: Bytes,
     /// Additional state of the engine. It may differ between replicas, and the digest does not cover it.
     pub local_state: Bytes,
-    /// SHA-256 over the previous digest, the decoded records and keys of the seal, and the small state. It is the same
+    /// A hash over the previous digest, the decoded records and keys of the seal, and the small state. It is the same
     /// on all replicas, even if their files are split differently.
     pub digest: [u8; 32],
     /// The record files, in ascending order of positions.

@@ -54,7 +54,7 @@ pub use run::{RunEntries, RunReader, RunWriter};
 pub use sealed::{Sealed, SealedLayer, SealedRecords};
 pub use store::{
     CACHE_BYTES_DEFAULT, Interruption, KeyEntries, MergePlan, OpenError, Options, Pin, Reclaimed,
-    RemovedPart, RemovedPartOf, SealInput, SealedFile, Share, Staged, Store, StoreError,
+    RemovedPart, RemovedPartOf, SealHash, SealInput, SealedFile, Share, Staged, Store, StoreError,
 };
 pub use table::Summary;
 pub(crate) use waiting::read_lock;

@@ -16,8 +16,8 @@ use openraft::metrics::Metric;
 use reckon_base::limits;
 use reckon_base::metrics::StorageMetrics;
 use reckon_base::offload::Offload;
-use reckon_engine::engine::{Engine, Sealing};
-use reckon_engine::storage::{Checkpoint, SealInput, Store, StoreError, blocking};
+use reckon_engine::engine::Sealing;
+use reckon_engine::storage::{Checkpoint, Store, StoreError, blocking};
 use reckon_log::LogStore;
 use reckon_log::types::StoredMembership;
 use tokio::sync::{mpsc, watch};
@@ -106,19 +106,9 @@ impl Sealer {
             let (store, overlay, membership) = (store.clone(), sealing.clone(), membership.clone());
             let (intake, began) = (Arc::clone(&self.intake), Instant::now());
             let write = move || {
-                let state = overlay.encode_state();
-                intake.set_state_bytes(state.len() as u64);
-                store.seal(SealInput {
-                    seal: overlay.seal,
-                    positions: overlay.positions.clone(),
-                    applied: overlay.applied,
-                    membership,
-                    state,
-                    local_state: Engine::removals_mark,
-                    records: overlay.records(),
-                    index: overlay.index(),
-                    keys: Arc::clone(&overlay.keys),
-                })
+                let input = overlay.input(membership);
+                intake.set_state_bytes(input.state.len() as u64);
+                store.seal(input)
             };
             let sealed = if is_calm {
                 self.offload.run_in_background(write).await

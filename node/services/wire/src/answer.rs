@@ -9,6 +9,7 @@ use reckon_engine::engine::{
     StreamSummary, SubscriptionNotice,
 };
 use tonic::Status;
+use uuid::Uuid;
 
 use super::schema::enforcement_number;
 
@@ -42,7 +43,7 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
     let shared = |part: &[u8]| recorded.record().bytes().slice_ref(part);
     let erased = recorded.is_erased();
     v1::Event {
-        event_id: event.event_id.to_string(),
+        event_id: event.event_id.hyphenated().encode_lower(&mut Uuid::encode_buffer()).to_owned(),
         stream_id: recorded.stream_id().to_owned(),
         version: recorded.version,
         position: recorded.position,

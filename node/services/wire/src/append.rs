@@ -177,14 +177,14 @@ fn stream_append(
     new_id: &mut impl FnMut() -> Uuid,
     has_canonical_ids: &impl Fn() -> bool,
 ) -> Result<StreamAppend, Status> {
-    let field = format!("appends[{index}].expectation");
-    let expectation = expectation(&field, append.expectation.as_ref())?;
+    let field = || format!("appends[{index}].expectation");
+    let expectation = expectation(field, append.expectation.as_ref())?;
     let mut derived = Vec::with_capacity(append.events.len());
     for (number, event) in append.events.iter().enumerate() {
         let place = EventPlace { append: Some(index), event: number, dialect };
         derived.push(Derived::of(place, event, has_canonical_ids)?);
     }
-    let mut drafts = Vec::with_capacity(append.events.len());
+    let (mut drafts, bytes_before) = (Vec::with_capacity(append.events.len()), *append_bytes);
     for (number, (event, derived)) in append.events.iter().zip(&derived).enumerate() {
         let place = EventPlace { append: Some(index), event: number, dialect };
         let draft = draft(place, event, derived, new_id)?;
@@ -200,12 +200,11 @@ fn stream_append(
         }
         drafts.push(draft);
     }
-    let event_bytes: usize = drafts.iter().map(EventDraft::encoded_len).sum();
     let record = encode_record(&append.stream_id, &drafts).map_err(|corrupt| {
         Reason::Internal.plain(format!("a checked append cannot be encoded: {corrupt}"))
     })?;
     // The encoding around the events counts too, because the limit applies to the size in the log.
-    *append_bytes += record.bytes().len() - event_bytes;
+    *append_bytes = bytes_before + record.bytes().len();
     if *append_bytes > APPEND_BYTES.maximum {
         return Err(append_too_large(*append_bytes));
     }
@@ -216,14 +215,14 @@ fn append_too_large(append_bytes: usize) -> Status {
     limit_exceeded("appends", APPEND_BYTES, append_bytes, "bytes or more", SEND_SEVERAL)
 }
 
-/// Converts an expectation. `field` is its path in the request.
+/// Converts an expectation. `field` returns its path in the request.
 pub(super) fn expectation(
-    field: &str,
+    field: impl Fn() -> String,
     given: Option<&v1::Expectation>,
 ) -> Result<Expectation, Status> {
     use v1::expectation::Kind;
     let invalid = |kind: &str, value: &str, what: &str| {
-        Err(invalid_field(&format!("{field}.{kind}"), value, what))
+        Err(invalid_field(&format!("{}.{kind}", field()), value, what))
     };
     match given.and_then(|expectation| expectation.kind.as_ref()) {
         None | Some(Kind::Version(-2)) => Ok(Expectation::Any),

@@ -35,5 +35,5 @@ fn checked_expectation(
 ) -> Result<Expectation, Status> {
     check_stream_id(stream_id)?;
     check_not_system(|| "stream_id".to_owned(), stream_id)?;
-    expectation("expectation", expected)
+    expectation(|| "expectation".to_owned(), expected)
 }

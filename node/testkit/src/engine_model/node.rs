@@ -12,7 +12,7 @@ use reckon_engine::compaction::{Allowed, Compaction, Step};
 use reckon_engine::engine::{
     ApplyError, Engine, LogPosition, Outcome, Sealing, SharedEngine, StateReader,
 };
-use reckon_engine::storage::{Amount, Checkpoint, Options, SealInput, Share, Store};
+use reckon_engine::storage::{Amount, Checkpoint, Options, Share, Store};
 use reckon_engine::testing::{Calls, Fault, FaultyVolume, Survival};
 use uuid::Uuid;
 
@@ -106,19 +106,7 @@ impl Node {
     /// Writes the oldest pending seal. Returns whether there was one.
     pub fn write(&mut self) -> bool {
         let Some(sealing) = self.pending_seals.pop_front() else { return false };
-        self.store
-            .seal(SealInput {
-                seal: sealing.seal,
-                positions: sealing.positions.clone(),
-                applied: sealing.applied,
-                membership: Bytes::new(),
-                state: sealing.encode_state(),
-                local_state: Engine::removals_mark,
-                records: sealing.records(),
-                index: sealing.index(),
-                keys: Arc::clone(&sealing.keys),
-            })
-            .unwrap();
+        self.store.seal(sealing.input(Bytes::new())).unwrap();
         self.engine.write().replace_files(self.store.sealed());
         true
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::compaction::{Allowed, Compaction, Step};
-use crate::storage::{Options, RemovedPart, SealInput, Share, Store};
+use crate::storage::{Options, RemovedPart, Share, Store};
 
 pub(super) fn open(folder: &tempfile::TempDir) -> Store {
     Store::open_folder(folder.path(), &Options::default(), Uuid::nil).unwrap()
@@ -14,18 +14,7 @@ pub(super) fn open(folder: &tempfile::TempDir) -> Store {
 
 /// Writes a frozen overlay into a store.
 fn seal_into(store: &Store, sealing: &Sealing) {
-    let input = SealInput {
-        seal: sealing.seal,
-        positions: sealing.positions.clone(),
-        applied: sealing.applied,
-        membership: Bytes::new(),
-        state: sealing.encode_state(),
-        local_state: Engine::removals_mark,
-        records: sealing.records(),
-        index: sealing.index(),
-        keys: Arc::clone(&sealing.keys),
-    };
-    store.seal(input).unwrap();
+    store.seal(sealing.input(Bytes::new())).unwrap();
 }
 
 /// Seals the store of an engine.

@@ -76,6 +76,7 @@ mod tests {
             records: Vec::new(),
             index: Vec::<(Vec<u8>, Vec<u8>)>::new(),
             keys: Arc::default(),
+            hash: crate::storage::SealHash::Blake3,
         });
         let shared = &*store.shared;
         let write = |catalogue: &Catalogue, checkpoint: &Arc<Checkpoint>| {

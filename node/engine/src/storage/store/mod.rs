@@ -8,6 +8,7 @@
 //! not read.
 
 mod commit;
+mod content_digest;
 mod error;
 mod fence;
 mod key_runs;
@@ -43,6 +44,7 @@ use super::names::{self, DAMAGED_FOLDER, RECORDS_FOLDER, RUNS_FOLDER, STAGING_FO
 use super::recovery::Recovery;
 use super::sealed::Sealed;
 use super::volume::{DirectoryVolume, Volume};
+pub use content_digest::SealHash;
 pub use error::{OpenError, StoreError};
 pub use key_runs::KeyEntries;
 pub use merge::{Interruption, MergePlan};

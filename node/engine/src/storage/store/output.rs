@@ -44,8 +44,10 @@ impl<'a> Output<'a> {
             _ => {}
         }
         self.paths.insert(unfinished.clone());
-        let (Summary { bytes, digest, .. }, written) = write(&unfinished)?;
-        if self.shared.digest_of(&unfinished, bytes)? != digest {
+        let (Summary { bytes, digest, quick_digest, .. }, written) = write(&unfinished)?;
+        let mut found = blake3::Hasher::new();
+        self.shared.read_whole(&unfinished, bytes, |piece| _ = found.update(piece))?;
+        if found.finalize() != quick_digest {
             return Err(StoreError::Contents { file: unfinished });
         }
         let name = names::finished_name(prefix, &digest);
@@ -95,17 +97,27 @@ impl Drop for Output<'_> {
 impl Shared {
     /// The SHA-256 of a file, as read from the disk. Fails if the file has another size than `bytes`.
     pub(super) fn digest_of(&self, path: &str, bytes: u64) -> Result<[u8; 32], StoreError> {
+        let mut digest = digest::Context::new(&digest::SHA256);
+        self.read_whole(path, bytes, |piece| digest.update(piece))?;
+        Ok(digest.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"))
+    }
+
+    /// Passes a file to `take` in pieces. Fails if the file has another size than `bytes`.
+    fn read_whole(
+        &self,
+        path: &str,
+        bytes: u64,
+        mut take: impl FnMut(&[u8]),
+    ) -> Result<(), StoreError> {
         let failed = || StoreError::io(path);
         let file = self.volume.open(path).map_err(failed())?;
         if file.bytes().map_err(failed())? != bytes {
             return Err(StoreError::Contents { file: path.to_owned() });
         }
-        let mut digest = digest::Context::new(&digest::SHA256);
         self.read_pieces(&*file, path, bytes, |_offset, piece| {
-            digest.update(piece);
+            take(piece);
             Ok(())
-        })?;
-        Ok(digest.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"))
+        })
     }
 
     /// Reads the first `bytes` bytes of a file in pieces. `take` gets each piece and its offset.

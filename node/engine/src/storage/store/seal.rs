@@ -7,13 +7,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ring::digest;
 
 use super::super::checkpoint::{Checkpoint, FileMeta, LogPosition, RecordsMeta, RunMeta};
 use super::super::guard::GuardedVolume;
 use super::super::names;
 use super::super::records::RecordsWriter;
 use super::super::run::RunWriter;
+use super::content_digest::{ContentDigest, SealHash};
 use super::output::Output;
 use super::{KeyEntries, Shared, Store, StoreError};
 use crate::event::StoredRecord;
@@ -45,6 +45,8 @@ pub struct SealInput<L, R, I> {
     pub index: I,
     /// The entries of the key run; empty if no encryption key has changed.
     pub keys: Arc<KeyEntries>,
+    /// The hash function for the digest of the checkpoint.
+    pub hash: SealHash,
 }
 
 impl Store {
@@ -68,7 +70,7 @@ impl Store {
         let before = self.checkpoint();
         check_order(before.as_deref(), seal, &positions)?;
 
-        let mut digest = ContentDigest::after(before.as_deref());
+        let mut digest = ContentDigest::after(before.as_deref(), input.hash);
         let (mut output, volume) = (Output::new(shared), self.volume());
         let files = if positions.is_empty() {
             None
@@ -182,43 +184,4 @@ pub(super) fn write_run(
         Ok((writer.finish()?, ()))
     })?;
     Ok(file)
-}
-
-/// SHA-256 over the previous digest, each record with its position, version and time, the entries of the key run, and
-/// the small state.
-struct ContentDigest(digest::Context);
-
-impl ContentDigest {
-    fn after(before: Option<&Checkpoint>) -> Self {
-        let mut context = digest::Context::new(&digest::SHA256);
-        context.update(&before.map_or([0; 32], |before| before.digest));
-        Self(context)
-    }
-
-    fn add(&mut self, stored: &StoredRecord) {
-        let bytes = stored.record.bytes();
-        let mut header = [0; 5 * size_of::<u64>()];
-        let numbers = [
-            stored.first_position,
-            stored.first_version,
-            stored.epoch_us,
-            u64::from(stored.removed),
-            bytes.len() as u64,
-        ];
-        for (slot, number) in header.as_chunks_mut::<8>().0.iter_mut().zip(numbers) {
-            *slot = number.to_le_bytes();
-        }
-        self.0.update(&header);
-        self.0.update(bytes);
-    }
-
-    fn add_entry(&mut self, key: &[u8], value: &[u8]) {
-        self.0.update(key);
-        self.0.update(value);
-    }
-
-    fn finish(mut self, state: &[u8]) -> [u8; 32] {
-        self.0.update(state);
-        self.0.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
-    }
 }

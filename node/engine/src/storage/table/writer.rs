@@ -23,6 +23,8 @@ pub struct Summary {
     pub bytes: u64,
     /// The SHA-256 of the file.
     pub digest: [u8; 32],
+    /// The BLAKE3 of the file. Checking it costs a fraction of the SHA-256.
+    pub quick_digest: blake3::Hash,
     /// The number of entries in the file.
     pub entries: u64,
 }
@@ -148,8 +150,7 @@ impl TableWriter {
             filter_root,
             properties,
         };
-        let (bytes, digest) = self.writer.finish(&footer.write())?;
-        Ok(Summary { bytes, digest, entries: self.entries })
+        self.writer.finish(&footer.write(), self.entries)
     }
 
     fn write_block(&mut self) -> Result<(), WriteError> {
@@ -174,6 +175,7 @@ pub(super) struct BlockWriter {
     /// The size of the file, including pending bytes.
     offset: u64,
     digest: Digest,
+    quick_digest: blake3::Hasher,
 }
 
 impl BlockWriter {
@@ -186,6 +188,7 @@ impl BlockWriter {
             pending: Vec::with_capacity(WRITE_BYTES + WRITE_BYTES / 4),
             offset: 0,
             digest: Digest(digest::Context::new(&digest::SHA256)),
+            quick_digest: blake3::Hasher::new(),
         })
     }
 
@@ -213,19 +216,25 @@ impl BlockWriter {
         Ok(handle)
     }
 
-    fn finish(mut self, footer: &[u8]) -> Result<(u64, [u8; 32]), WriteError> {
+    fn finish(mut self, footer: &[u8], entries: u64) -> Result<Summary, WriteError> {
         self.pending.extend_from_slice(footer);
         self.offset += footer.len() as u64;
         self.flush()?;
         self.file.sync_data().map_err(WriteError::io(&self.path))?;
-        let digest = self.digest.0.finish();
-        Ok((self.offset, digest.as_ref().try_into().expect("SHA-256 has 32 bytes")))
+        let digest = self.digest.0.finish().as_ref().try_into().expect("SHA-256 has 32 bytes");
+        Ok(Summary {
+            bytes: self.offset,
+            digest,
+            quick_digest: self.quick_digest.finalize(),
+            entries,
+        })
     }
 
     fn flush(&mut self) -> Result<(), WriteError> {
         let start = self.offset - self.pending.len() as u64;
         self.file.write_at(start, &self.pending).map_err(WriteError::io(&self.path))?;
         self.digest.0.update(&self.pending);
+        self.quick_digest.update(&self.pending);
         self.pending.clear();
         Ok(())
     }

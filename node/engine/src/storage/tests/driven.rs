@@ -186,6 +186,7 @@ pub fn seal(store: &Store, batch: &Batch) -> Result<Arc<Checkpoint>, StoreError>
         records: batch.records.iter().cloned(),
         index: sample::index(&batch.records),
         keys: Arc::default(),
+        hash: crate::storage::SealHash::Blake3,
     })
 }
 

@@ -3,11 +3,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use reckon_base::memory::{MemoryUsage, Pressure};
-use reckon_engine::engine::{
-    Command, Engine, Expectation, LogPosition, StreamAppend, encode_group,
-};
+use reckon_engine::engine::{Command, Expectation, LogPosition, StreamAppend, encode_group};
 use reckon_engine::event::{EventDraft, encode_record};
-use reckon_engine::storage::{self, SealInput};
+use reckon_engine::storage;
 use reckon_log::files::Space;
 use uuid::Uuid;
 
@@ -77,18 +75,7 @@ impl Member {
         let applied = LogPosition { term: 1, index };
         engine.write().apply_group(&group, applied).unwrap();
         let sealing = engine.write().take_sealing().unwrap();
-        let input = SealInput {
-            seal: sealing.seal,
-            positions: sealing.positions.clone(),
-            applied,
-            membership: bytes::Bytes::new(),
-            state: sealing.encode_state(),
-            local_state: Engine::removals_mark,
-            records: sealing.records(),
-            index: sealing.index(),
-            keys: Arc::clone(&sealing.keys),
-        };
-        store.seal(input).unwrap();
+        store.seal(sealing.input(bytes::Bytes::new())).unwrap();
         engine.write().replace_files(store.sealed());
         self.sealed.send_replace(index);
     }
