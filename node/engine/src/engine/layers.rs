@@ -106,6 +106,13 @@ impl Layers {
         self.sealed_newest_first().rev().chain(frozen)
     }
 
+    /// Like [`Self::ascending`], without the sealed layers whose records are all older than this time.
+    pub fn ascending_since(&self, epoch_us: u64) -> impl Iterator<Item = &dyn Layer> {
+        let is_older =
+            |it: &&SealedLayer| it.records.last().is_none_or(|file| file.last_epoch_us < epoch_us);
+        self.ascending().skip(self.sealed.layers.iter().take_while(is_older).count())
+    }
+
     /// All layers, in descending order of positions. The first layer with an entry has the current one.
     pub fn newest_first(&self) -> impl Iterator<Item = &dyn Layer> {
         self.ascending().rev()

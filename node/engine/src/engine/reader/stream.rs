@@ -4,8 +4,11 @@ use super::StateReader;
 use super::decryption::Decrypter;
 use super::gather::Batch;
 use crate::engine::error::ReadError;
+use crate::engine::head::Head;
 use crate::engine::layer::Layer;
+use crate::engine::layers::Layers;
 use crate::engine::page::{Direction, Page, PageBuilder, RecordedEvent};
+use crate::event::StoredRecord;
 use crate::limits::{READ_BATCH_RECORDS_MAX, READ_PAGE_BYTES_MAX, READ_PAGE_EVENTS_MAX};
 
 /// A read of one stream. All bounds are inclusive.
@@ -62,8 +65,8 @@ impl StateReader {
                 Direction::Forward => version.saturating_add(others),
                 Direction::Backward => version.saturating_sub(others),
             };
-            let walk =
-                StreamWalk { stream_id: read.stream_id, from: version, to, page_end, direction };
+            let stream_id = read.stream_id;
+            let walk = StreamWalk { stream_id, head, from: version, to, page_end, direction };
             let batch = self.gather_stream(&walk)?;
             for readable in &batch.records {
                 readable.put_events(direction, None, &mut events);
@@ -102,8 +105,11 @@ impl StateReader {
                 return gather([frozen.as_ref() as &dyn Layer], walk);
             }
         }
+        if let Some(batch) = walk.gather_last_record(&view.layers)? {
+            return Ok(batch);
+        }
         let batch = match walk.direction {
-            Direction::Forward => gather(view.layers.ascending(), walk),
+            Direction::Forward => gather(view.layers.ascending_since(walk.earliest_us()), walk),
             Direction::Backward => gather(view.layers.newest_first(), walk),
         }?;
         if !batch.records.is_empty() {
@@ -128,6 +134,8 @@ impl StateReader {
 #[derive(Debug)]
 struct StreamWalk<'a> {
     stream_id: &'a str,
+    /// The head when the read began.
+    head: Head,
     /// The version to begin at, inclusive.
     from: u64,
     /// The version to end at, inclusive.
@@ -142,6 +150,41 @@ impl StreamWalk<'_> {
     fn begins_in(&self, layer: &dyn Layer) -> Result<bool, ReadError> {
         let found = layer.stream_record_to(self.stream_id, self.from)?;
         Ok(found.is_some_and(|stored| stored.has_version(self.from)))
+    }
+
+    /// No record of the stream is older than this time.
+    const fn earliest_us(&self) -> u64 {
+        if self.head.first_version == 0 { self.head.first_epoch_us } else { 0 }
+    }
+
+    /// The last record of the stream, if the walk begins in it. The head has its position, so no run is searched.
+    fn gather_last_record(&self, layers: &Layers) -> Result<Option<Batch>, ReadError> {
+        let Head { last_position, first_epoch_us, last_epoch_us, .. } = self.head;
+        let is_likely =
+            first_epoch_us == last_epoch_us || self.head.last_version() == Some(self.from);
+        let layer = is_likely.then(|| layers.at(last_position, Direction::Forward)).flatten();
+        let Some(layer) = layer else { return Ok(None) };
+        let last = layer.record_from(last_position)?;
+        let last = last.filter(|stored| stored.record.stream_id() == self.stream_id);
+        let mut batch = Batch::default();
+        Ok(last.is_some_and(|stored| self.add(&mut batch, stored, self.from)).then_some(batch))
+    }
+
+    /// Adds a record to the batch. Returns false if it lacks the version.
+    fn add(&self, batch: &mut Batch, stored: StoredRecord, version: u64) -> bool {
+        let is_reclaimed = version < stored.first_version + u64::from(stored.removed);
+        if is_reclaimed || !stored.has_version(version) {
+            return false;
+        }
+        let next = match self.direction {
+            Direction::Forward => Some(stored.last_version() + 1),
+            Direction::Backward => stored.first_version.checked_sub(1),
+        };
+        batch.next = next.filter(|&next| !self.direction.before(self.to, next));
+        batch.work += 1;
+        // The bounds of the read come from the stream's head, so they exclude removed events.
+        batch.add_record(stored, 0);
+        true
     }
 }
 
@@ -168,18 +211,9 @@ fn gather<'a>(
                 Direction::Backward => layer.stream_record_to(walk.stream_id, version)?,
             };
             let Some(stored) = found else { break };
-            let is_reclaimed = version < stored.first_version + u64::from(stored.removed);
-            if is_reclaimed || !stored.has_version(version) {
+            if !walk.add(&mut batch, stored, version) {
                 return Ok(batch);
             }
-            let next = match walk.direction {
-                Direction::Forward => Some(stored.last_version() + 1),
-                Direction::Backward => stored.first_version.checked_sub(1),
-            };
-            batch.next = next.filter(|&next| !walk.direction.before(walk.to, next));
-            batch.work += 1;
-            // The bounds of the read come from the stream's head, so they exclude removed events.
-            batch.add_record(stored, 0);
         }
     }
     Ok(batch)
