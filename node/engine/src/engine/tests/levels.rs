@@ -21,6 +21,18 @@ fn level_rises_and_never_falls() {
 }
 
 #[test]
+fn seal_hash_changes_only_with_level_eight() {
+    use crate::storage::SealHash::{Blake3, Sha256};
+    let mut tested = Tested::default();
+    for (level, hash) in [(FeatureLevel::SEALED_KEYS, Sha256), (FeatureLevel::HOLDS, Blake3)] {
+        tested.command(raise(level));
+        tested.command(Command::Seal);
+        let sealing = tested.shared.write().take_sealing().unwrap();
+        assert_eq!(sealing.input(bytes::Bytes::new()).hash, hash);
+    }
+}
+
+#[test]
 fn member_stops_at_unsupported_level() {
     let mut engine = Engine::default().with_level_max(FeatureLevel::FIRST).unwrap();
     let at = LogPosition { term: 1, index: 1 };
