@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use super::sample::{self, Feed};
 use crate::event::StoredRecord;
+use crate::storage::SealHash;
 use crate::storage::{
     Checkpoint, FileMeta, LogPosition, OpenError, Options, Reclaimed, RemovedPart, SealInput,
     SealedRecords, Share, Store, StoreError, keys,
@@ -63,18 +64,22 @@ impl Model {
 
     /// Adds a sealed batch to the model.
     pub fn take(&mut self, batch: &Batch) {
-        let mut context = digest::Context::new(&digest::SHA256);
-        context.update(&self.digest);
+        let mut hashed = self.digest.to_vec();
         for stored in &batch.records {
             let bytes = stored.record.bytes();
             let (position, version) = (stored.first_position, stored.first_version);
             for number in [position, version, stored.epoch_us, 0, bytes.len() as u64] {
-                context.update(&number.to_le_bytes());
+                hashed.extend(number.to_le_bytes());
             }
-            context.update(bytes);
+            hashed.extend_from_slice(bytes);
         }
-        context.update(&state(batch.seal));
-        self.digest = context.finish().as_ref().try_into().unwrap();
+        hashed.extend_from_slice(&state(batch.seal));
+        self.digest = match hash_of(batch.seal) {
+            SealHash::Sha256 => {
+                digest::digest(&digest::SHA256, &hashed).as_ref().try_into().unwrap()
+            }
+            SealHash::Blake3 => blake3::hash(&hashed).into(),
+        };
         self.index.extend(sample::index(&batch.records));
         self.records.extend(batch.records.iter().cloned());
     }
@@ -186,7 +191,7 @@ pub fn seal(store: &Store, batch: &Batch) -> Result<Arc<Checkpoint>, StoreError>
         records: batch.records.iter().cloned(),
         index: sample::index(&batch.records),
         keys: Arc::default(),
-        hash: crate::storage::SealHash::Blake3,
+        hash: hash_of(batch.seal),
     })
 }
 
@@ -256,4 +261,9 @@ pub fn receive(
         staged.finish()?;
     }
     Ok(missing)
+}
+
+/// The store reaches feature level 8 after its second seal.
+const fn hash_of(seal: u64) -> SealHash {
+    if seal <= 2 { SealHash::Sha256 } else { SealHash::Blake3 }
 }
