@@ -54,7 +54,8 @@ impl StateReader {
         Self { sight: Sight::StoredFrom(position), ..self.clone() }
     }
 
-    /// The head of a stream, with the first version that this reader returns.
+    /// The head of a stream, with the first version that this reader returns. If that is a removed one, its time is
+    /// unknown, and given as 0.
     pub(in crate::engine) fn head(&self, stream_id: &str) -> Result<Option<Head>, ReadError> {
         let Some(head) = self.stored_head(stream_id)? else { return Ok(None) };
         let first_version = match self.sight.bounds(&head) {
@@ -64,6 +65,8 @@ impl StateReader {
                 self.lowest_version_from(stream_id, position)?.min(head.first_version)
             }
         };
-        Ok(Some(Head { first_version, ..head }))
+        let first_epoch_us =
+            if first_version < head.first_version { 0 } else { head.first_epoch_us };
+        Ok(Some(Head { first_version, first_epoch_us, ..head }))
     }
 }

@@ -68,6 +68,23 @@ fn held_events_survive_reclaims_and_stay_hidden() {
 }
 
 #[test]
+fn removed_events_are_found_in_older_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let (store, mut tested) = (open(&folder), with_subscription());
+    seal(&mut tested, &store);
+    for (epoch_us, id) in [(2_000, 5), (3_000, 6)] {
+        tested.append_at(epoch_us, vec![part(Expectation::Any, "a", &[(id, "")])]);
+        seal(&mut tested, &store);
+    }
+    for (before, left) in [(0, &[1, 2, 3, 5, 6][..]), (3, &[5, 6]), (4, &[6])] {
+        tested.truncate("a", before);
+        assert_eq!(ids_of_a(&tested.reader), left);
+        assert_eq!(delivered(&tested, "old"), [1, 2, 3, 5, 6]);
+        assert_eq!(ids_of_a(&tested.reader.with_removed_from(0)), [1, 2, 3, 5, 6]);
+    }
+}
+
+#[test]
 fn later_subscription_gets_only_later_removals() {
     let mut tested = with_subscription();
     tested.truncate("a", 1);
