@@ -340,8 +340,12 @@ pub async fn lose_volumes(fixture: &Fixture, pods: &[String]) -> Result<()> {
             match claim_uid(fixture, pod).await? {
                 Some(now) if now == *before => {}
                 Some(_) => others += 1,
-                // A pod that was created before the old claim was deleted gets no new claim, so replace the pod.
-                None => fixture.kubernetes.kill_pod(&fixture.namespace, pod).await?,
+                // A StatefulSet creates the claim of a pending pod only when something changes. The pod must stay: its
+                // new volume may already have a node, which the other pod could then take.
+                None => {
+                    let change = format!("changed={}", uuid::Uuid::new_v4());
+                    fixture.kubectl(&["annotate", "--overwrite", "pod", pod, &change]).await?;
+                }
             }
         }
         Ok((others == pods.len()).then_some(()))
