@@ -236,11 +236,14 @@ impl Judge {
             return serves;
         }
         let silent = seen.voters.iter().filter(|voter| **voter == Voter::Silent).count();
-        let advancing = seen.answers().filter(|answer| answer.stall.is_none()).count();
+        // A voter that advances has a leader. The others may acknowledge its entries although they cannot call it.
+        let is_led = silent > 0 && seen.answers().any(|answer| answer.stall.is_none());
+        let may_follow = |cause| is_led && cause == StallCause::NoLeader;
+        let following = seen.answers().filter(|it| it.stall.is_none_or(may_follow)).count();
         // The operator does not report to read replicas, and their limit of lag ends their reads.
         !seen.is_read_replica
             && trouble >= self.period * limits::ASSUMED_MAJORITY_PERIODS
-            && silent + advancing >= seen.quorum
+            && silent + following >= seen.quorum
     }
 }
 

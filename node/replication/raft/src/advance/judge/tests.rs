@@ -164,6 +164,17 @@ fn survivor_without_majority_is_not_excluded() {
 }
 
 #[test]
+fn voters_that_only_acknowledge_count_for_majority() {
+    for (witness, expect) in [(None, ".....ssxxx"), (Some(NoLeader), ".....sssss")] {
+        check(expect, NoLeader, |seen, _| {
+            let answer = |stall| Voter::Answers(Answer { stall, ..follower(seen.now) });
+            seen.voters = vec![Voter::Silent, Voter::Down, answer(Some(NoLeader)), answer(witness)];
+            seen.quorum = 3;
+        });
+    }
+}
+
+#[test]
 fn read_replica_assumes_no_majority() {
     check(".....sssss", NoLeader, |seen, _| {
         (seen.is_read_replica, seen.voters) = (true, vec![Voter::Silent; 3]);
