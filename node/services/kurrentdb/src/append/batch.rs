@@ -71,13 +71,14 @@ impl Store {
         Ok(flatten(ReceiverStream::new(receiver).boxed()))
     }
 
-    /// Executes ordinary appends, and repeats them in their order. They share the latest of their deadlines.
+    /// Executes ordinary appends, and repeats them in their order. An attempt has the latest of their deadlines.
     async fn append_group(self, appends: Vec<Append>) -> Finished {
         let deadline =
             appends.iter().map(|append| append.deadline).max().unwrap_or_else(Instant::now);
         let arrival = Arrival { forwarded: false, deadline, trace: None };
-        let proposals: Vec<_> = appends.iter().map(|it| slice::from_ref(&it.proposal)).collect();
-        let requests = proposals.iter().copied().map(request_of).collect();
+        let proposals: Vec<_> =
+            appends.iter().map(|it| (slice::from_ref(&it.proposal), it.deadline)).collect();
+        let requests = proposals.iter().map(|(proposals, _)| request_of(proposals)).collect();
         let mut answers = self.streams.append_many(requests, arrival, Dialect::KurrentDb).await;
         self.repeat(&proposals, &mut answers, arrival).await;
         let mut finished = Vec::with_capacity(appends.len());
@@ -170,8 +171,9 @@ impl Batch {
 
     fn start_ready(&mut self, running: &FuturesUnordered<BoxFuture<'static, Finished>>) {
         let streams = &self.store.streams;
-        let mut ready =
-            self.order.start(|it| it.proposal.is_ordinary() && streams.forwards_in_order());
+        let mut ready = self.order.start(|first, next| {
+            next.proposal.can_join(&first.proposal) && streams.forwards_in_order()
+        });
         for append in ready.extract_if(.., |append| !append.proposal.is_ordinary()) {
             running
                 .push(self.store.clone().append_alone(self.upload.permit.clone(), append).boxed());

@@ -85,7 +85,7 @@ impl Store {
         let mut answers =
             [self.streams.append_one(request_of(proposals), arrival, Dialect::KurrentDb).await];
         if answers[0].is_err() {
-            Box::pin(self.repeat(&[proposals], &mut answers, arrival)).await;
+            Box::pin(self.repeat(&[(proposals, arrival.deadline)], &mut answers, arrival)).await;
         }
         let [answer] = answers;
         self.finish_append(proposals, answer).await
@@ -120,28 +120,35 @@ impl Store {
         Err(Failure::of(refused, |name| expected(name).unwrap_or(Expected::Any)))
     }
 
-    /// Repeats appends, together and in order, until a leader answers. After a lost answer, only that leader's answer is
-    /// certain.
-    async fn repeat(&self, appends: &[&[Proposal]], answers: &mut [Answer], arrival: Arrival) {
+    /// Repeats appends, together and in order, until a leader answers or their deadlines have come. After a lost answer,
+    /// only that leader's answer is certain.
+    async fn repeat(
+        &self,
+        appends: &[(&[Proposal], Instant)],
+        answers: &mut [Answer],
+        arrival: Arrival,
+    ) {
         let reason = |answer: &Answer| answer.as_ref().err().and_then(Reason::of);
         let is_open = |answer: &Answer| answer.as_ref().is_err_and(is_leaderless);
         let mut open: Vec<_> = appends.iter().zip(answers).collect();
         open.retain(|(_, told)| is_open(told));
-        while !open.is_empty()
-            && Instant::now() + limits::KURRENTDB_RETRY_PAUSE < arrival.deadline
-            && stall::check_worth_waiting(self.admission.node()).is_ok()
-        {
-            tokio::time::sleep(limits::KURRENTDB_RETRY_PAUSE).await;
-            let requests = open.iter().map(|(proposals, _)| request_of(proposals)).collect();
+        while stall::check_worth_waiting(self.admission.node()).is_ok() {
+            let next_attempt = Instant::now() + limits::KURRENTDB_RETRY_PAUSE;
+            open.retain(|((_, deadline), _)| next_attempt < *deadline);
+            if open.is_empty() {
+                return;
+            }
+            tokio::time::sleep_until(next_attempt).await;
+            let requests = open.iter().map(|((proposals, _), _)| request_of(proposals)).collect();
             let repeated = self.streams.append_many(requests, arrival, Dialect::KurrentDb).await;
-            for ((proposals, told), answer) in std::mem::take(&mut open).into_iter().zip(repeated) {
+            for ((append, told), answer) in std::mem::take(&mut open).into_iter().zip(repeated) {
                 let goes_on = is_open(&answer);
                 let is_certain = !reason(&answer).is_some_and(Reason::retryable);
                 if is_certain || reason(told) != Some(Reason::OutcomeUnknown) {
                     *told = answer;
                 }
                 if goes_on {
-                    open.push((proposals, told));
+                    open.push((append, told));
                 }
             }
         }

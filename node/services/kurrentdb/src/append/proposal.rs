@@ -121,6 +121,20 @@ impl Proposal {
         !self.events.is_empty() && !self.has_reserved_type
     }
 
+    /// Whether this append may share a proposal with the one before it in its stream. If the answer is lost, both are
+    /// sent again. So this one must not be stored if that could make the refused expectation of the other true.
+    pub fn can_join(&self, before: &Self) -> bool {
+        let keeps_order = match (before.expected, self.expected) {
+            (Expected::Any | Expected::NoStream, _)
+            | (Expected::Exists, Expected::Exists | Expected::Revision(_)) => true,
+            (Expected::Revision(first), Expected::Revision(next)) => {
+                next == first + before.events.len() as u64
+            }
+            _ => false,
+        };
+        keeps_order && self.is_ordinary() && before.is_ordinary()
+    }
+
     /// The rights for the events so far.
     pub fn needs(&self) -> Needs {
         let needs = |action| Needs::of(action, Scope::Stream(self.own_stream().to_owned()));
@@ -212,4 +226,35 @@ pub fn check_limit(limit: &str, value: usize, maximum: usize, unit: &str) -> Res
 /// JSON is the default, which needs no allocation.
 pub fn stored_type(content_type: &str) -> String {
     if content_type == api::JSON { String::new() } else { content_type.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Expected::{Any, Exists, NoStream, Revision};
+    use super::*;
+
+    #[test]
+    fn later_append_cannot_fulfil_a_refused_expectation() {
+        let two_events = |expected| Proposal {
+            events: vec![v1::NewEvent::default(); 2],
+            ..Proposal::new("a".to_owned(), expected).unwrap()
+        };
+        for (before, next, joins) in [
+            (Any, Any, true),
+            (NoStream, Revision(1), true),
+            (Exists, Exists, true),
+            (Revision(5), Revision(7), true),
+            (Exists, Any, false),
+            (Exists, NoStream, false),
+            (Revision(5), Revision(3), false),
+            (Revision(5), Exists, false),
+            (Revision(5), Any, false),
+        ] {
+            assert_eq!(
+                two_events(next).can_join(&two_events(before)),
+                joins,
+                "{before:?} {next:?}"
+            );
+        }
+    }
 }

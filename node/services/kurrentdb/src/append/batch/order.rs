@@ -31,12 +31,14 @@ impl<A> StreamOrder<A> {
         stream.waiting.push_back(append);
     }
 
-    /// Returns the next append of each ready stream, and those behind it as long as all can share a proposal.
-    pub fn start(&mut self, can_share: impl Fn(&A) -> bool) -> Vec<A> {
+    /// Returns the next append of each ready stream, and those behind it as long as each can join the proposal of the
+    /// one before it.
+    pub fn start(&mut self, can_join: impl Fn(&A, &A) -> bool) -> Vec<A> {
         let mut started = Vec::new();
         for stream_id in self.ready.drain(..) {
             let stream = self.streams.get_mut(&stream_id).expect("a ready stream has appends");
-            stream.in_flight = stream.waiting.iter().take_while(|it| can_share(it)).count().max(1);
+            let pairs = stream.waiting.iter().zip(stream.waiting.iter().skip(1));
+            stream.in_flight = 1 + pairs.take_while(|(first, next)| can_join(first, next)).count();
             started.extend(stream.waiting.drain(..stream.in_flight));
         }
         started
@@ -64,13 +66,13 @@ mod tests {
         for append in ["a1", "b1", "a2", "a3!", "a4", "a5"] {
             order.push(append[..1].to_owned(), append);
         }
-        let can_share = |append: &&str| !append.ends_with('!');
-        assert_eq!(order.start(can_share), ["a1", "a2", "b1"]);
+        let can_join = |first: &&str, next: &&str| !first.ends_with('!') && !next.ends_with('!');
+        assert_eq!(order.start(can_join), ["a1", "a2", "b1"]);
         let steps: [(_, &[&str]); 6] =
             [("a", &[]), ("b", &[]), ("a", &["a3!"]), ("a", &["a4", "a5"]), ("a", &[]), ("a", &[])];
         for (answered, started) in steps {
             order.finish(answered);
-            assert_eq!(order.start(can_share), started);
+            assert_eq!(order.start(can_join), started);
         }
         assert!(order.streams.is_empty());
     }
