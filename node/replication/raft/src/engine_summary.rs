@@ -6,6 +6,7 @@
 use parking_lot::Mutex;
 use reckon_base::limits;
 use reckon_engine::engine::{Engine, FeatureLevel};
+use reckon_engine::storage::blocking;
 
 use super::state_machine::SharedEngine;
 
@@ -43,9 +44,10 @@ pub struct LastSummary(Mutex<Option<EngineSummary>>);
 impl LastSummary {
     /// Returns the newest summary available. Waits for the engine only at the first call.
     pub fn take(&self, engine: &SharedEngine) -> EngineSummary {
-        let mut last = self.0.lock();
-        let now = read_briefly(engine, EngineSummary::of).or(*last);
-        *last.insert(now.unwrap_or_else(|| EngineSummary::of(&engine.read())))
+        // No caller holds the mutex while it waits, or the waits of all would add up.
+        let renew = |engine: &Engine| *self.0.lock().insert(EngineSummary::of(engine));
+        let newest = read_briefly(engine, renew).or_else(|| *self.0.lock());
+        newest.unwrap_or_else(|| renew(&blocking::read(engine)))
     }
 }
 
