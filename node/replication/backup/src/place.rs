@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
@@ -21,6 +22,8 @@ const MEASURED_FILE_NAME: &str = "store.redb";
 pub struct NewPlace {
     folder: PathBuf,
     place: Place,
+    /// All clones write the same temporary file.
+    recording: Arc<Mutex<()>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +51,7 @@ impl NewPlace {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
-        let new = Self { folder: folder.to_owned(), place };
+        let new = Self { folder: folder.to_owned(), place, recording: Arc::default() };
         match recorded {
             Some(recorded) if recorded == new.place => Ok(None),
             Some(recorded) if new.place.is_copy_of(&recorded) => Ok(Some(new)),
@@ -64,6 +67,7 @@ impl NewPlace {
 
     /// Records the place. From the next start on, the folder is no copy.
     pub fn record(&self) -> io::Result<()> {
+        let _turn = self.recording.lock();
         let new = self.folder.join(NEW_FILE_NAME);
         let mut file = File::create(&new)?;
         file.write_all(&self.encode())?;
@@ -93,6 +97,22 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn concurrent_callers_all_record_the_place() {
+        let folder = tempfile::tempdir().unwrap();
+        File::create(folder.path().join(MEASURED_FILE_NAME)).unwrap();
+        let at =
+            |host: &str| NewPlace::detect(folder.path(), "v".to_owned(), Some(host.to_owned()));
+        assert!(at("original").unwrap().is_none());
+        let copy = at("copy").unwrap().unwrap();
+        std::thread::scope(|threads| {
+            for copy in vec![copy; 8] {
+                threads.spawn(move || copy.record().unwrap());
+            }
+        });
+        assert!(at("copy").unwrap().is_none());
+    }
 
     #[test]
     fn copy_differs_in_file_or_host() {
