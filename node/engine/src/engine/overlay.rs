@@ -118,7 +118,6 @@ impl Overlay {
         let mut next = Self::starting_at(position);
         next.records.reserve(self.records.len());
         next.ids.reserve(self.ids.len());
-        next.streams.reserve(self.streams.len());
         next
     }
 
