@@ -10,6 +10,9 @@ use super::{
 
 /// Threads for the background tasks of a member.
 pub const UPKEEP_THREADS: usize = 2;
+/// A busy thread runs this many tasks before it looks for new messages and due timers. With tokio's 61, a saturated
+/// node needs a tenth more processor time for each request.
+pub const TASKS_BETWEEN_POLLS: u32 = 255;
 /// Most threads for Raft, its peers and the proposer.
 pub const RAFT_THREADS_MAX: usize = 2;
 /// Most threads for client requests. The node uses one thread for two processors, up to this number.
