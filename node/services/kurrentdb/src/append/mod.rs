@@ -120,8 +120,8 @@ impl Store {
         Err(Failure::of(refused, |name| expected(name).unwrap_or(Expected::Any)))
     }
 
-    /// Repeats appends, together and in order, until a leader answers or their deadlines have come. After a lost answer,
-    /// only that leader's answer is certain.
+    /// Repeats appends, together and in order, until a leader answers or their deadlines have come. After a lost
+    /// answer, only that leader's answer is certain.
     async fn repeat(
         &self,
         appends: &[(&[Proposal], Instant)],
