@@ -132,7 +132,7 @@ impl Store {
         let is_open = |answer: &Answer| answer.as_ref().is_err_and(is_leaderless);
         let mut open: Vec<_> = appends.iter().zip(answers).collect();
         open.retain(|(_, told)| is_open(told));
-        while stall::check_worth_waiting(self.admission.node()).is_ok() {
+        while !open.is_empty() && stall::check_worth_waiting(self.admission.node()).is_ok() {
             let next_attempt = Instant::now() + limits::KURRENTDB_RETRY_PAUSE;
             open.retain(|((_, deadline), _)| next_attempt < *deadline);
             if open.is_empty() {
