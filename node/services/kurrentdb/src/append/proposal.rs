@@ -125,8 +125,7 @@ impl Proposal {
     /// sent again. So this one must not be stored if that could make the refused expectation of the other true.
     pub fn can_join(&self, before: &Self) -> bool {
         let keeps_order = match (before.expected, self.expected) {
-            (Expected::Any | Expected::NoStream, _)
-            | (Expected::Exists, Expected::Exists | Expected::Revision(_)) => true,
+            (Expected::Any | Expected::NoStream, _) | (Expected::Exists, Expected::Exists) => true,
             (Expected::Revision(first), Expected::Revision(next)) => {
                 next == first + before.events.len() as u64
             }
@@ -244,6 +243,7 @@ mod tests {
             (NoStream, Revision(1), true),
             (Exists, Exists, true),
             (Revision(5), Revision(7), true),
+            (Exists, Revision(5), false),
             (Exists, Any, false),
             (Exists, NoStream, false),
             (Revision(5), Revision(3), false),
