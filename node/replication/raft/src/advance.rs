@@ -29,8 +29,8 @@ pub struct Advance {
     suspended_term: AtomicU64,
     /// The term in which this member is a muted leader; 0: none.
     muted_term: AtomicU64,
-    /// The term whose leader this follower offers to replace; 0: none.
-    offer_term: AtomicU64,
+    /// The term whose leader this follower offers to replace, and the offer.
+    offer: Mutex<Option<(u64, Offer)>>,
     /// For each follower: its last answer to a heartbeat, and the time of that.
     heartbeat_answers: Mutex<BTreeMap<u64, (v1::ReplicateResponse, Instant)>>,
     leader_heard_at: Mutex<Option<Instant>>,
@@ -43,6 +43,23 @@ pub struct Stall {
     pub cause: StallCause,
     /// A majority serves without this member, as far as the member can tell.
     pub others_serve: bool,
+}
+
+/// A follower offers to lead if its calls reach a quorum, but not the leader whose heartbeats it receives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Offer {
+    /// A bit for each voter that its calls reach. Voters that share a bit can only cost a second transfer.
+    pub reached_voters: u64,
+}
+
+impl Offer {
+    fn reaching(voters: impl IntoIterator<Item = u64>) -> Self {
+        Self { reached_voters: voters.into_iter().fold(0, |bits, id| bits | 1 << (id % 64)) }
+    }
+
+    fn reaches(self, voter: u64) -> bool {
+        self.reached_voters & Self::reaching([voter]).reached_voters != 0
+    }
 }
 
 impl Advance {
@@ -72,9 +89,9 @@ impl Advance {
         *self.leader_heard_at.lock() = Some(Instant::now());
     }
 
-    /// Whether the calls of this follower reach a quorum of the voters, but not the leader of this term.
-    pub fn offers_to_lead(&self, term: u64) -> bool {
-        term != 0 && self.offer_term.load(Ordering::Relaxed) == term
+    /// The offer of this follower to the leader of this term.
+    pub fn offer_to_lead(&self, term: u64) -> Option<Offer> {
+        self.offer.lock().filter(|(own, _)| *own == term).map(|(_, offer)| offer)
     }
 
     pub(crate) fn record_heartbeat_answer(&self, follower: u64, answer: &v1::ReplicateResponse) {

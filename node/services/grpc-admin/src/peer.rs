@@ -292,7 +292,7 @@ impl v1::peer_server::Peer for PeerService {
         let request = request.into_inner();
         let append =
             check_history(&self.node, &member, wire::append_from_wire(request).or_status()?)?;
-        let offers_to_lead = member.advance().offers_to_lead(append.vote.leader_id.term);
+        let offer = member.advance().offer_to_lead(append.vote.leader_id.term);
         let (prev, last) = (append.prev_log_id, wire::last_log_id(&append));
         let answer =
             member.raft().append_entries(append).await.map_err(|error| raft_stopped(&error))?;
@@ -306,7 +306,7 @@ impl v1::peer_server::Peer for PeerService {
             full,
             takes_entries,
             memory_pressure,
-            offers_to_lead,
+            offer_to_lead: offer.map_or(0, |offer| offer.reached_voters),
             has_ample_space: !full && *intake.disk_level().borrow() == DiskLevel::Enough,
             ..answer
         }))

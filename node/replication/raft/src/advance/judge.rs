@@ -7,7 +7,7 @@ use reckon_base::limits;
 use reckon_engine::storage::RunningWrites;
 use tokio::time::Instant;
 
-use super::Stall;
+use super::{Offer, Stall};
 
 /// The state of a member at one time.
 #[derive(Debug, Clone)]
@@ -25,8 +25,8 @@ pub struct Observation {
     pub file_writes: Option<RunningWrites>,
     /// The result of the last poll of each other voter that is being polled.
     pub voters: Vec<Voter>,
-    /// The voters that have answered a heartbeat in the last period, and whether each offers to lead.
-    pub followers: Vec<(u64, bool)>,
+    /// The voters that have answered a heartbeat in the last period, and their offers to lead.
+    pub followers: Vec<(u64, Option<Offer>)>,
     /// While the disk of this member is full: those of these voters whose disks are far from full.
     pub followers_with_space: Vec<u64>,
     /// Whether a majority serves according to the operator, and the time of its report.
@@ -57,6 +57,7 @@ pub enum Voter {
 /// The status of another voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Answer {
+    pub node_id: u64,
     pub at: Instant,
     pub term: u64,
     pub leads: bool,
@@ -76,8 +77,7 @@ pub struct Verdict {
     pub is_muted: bool,
     /// This leader must transfer its leadership to this voter; 0: to any.
     pub successor: Option<u64>,
-    /// This follower reaches a quorum, but not the leader whose heartbeats it receives.
-    pub offers_to_lead: bool,
+    pub offer: Option<Offer>,
     /// The next verdicts need the answers of all voters, not only of the leader.
     pub polls_all: bool,
 }
@@ -169,7 +169,8 @@ impl Judge {
         let lacks_leader = seen.reaches_quorum_but_not_leader(period).then_some(seen.term);
         Verdict {
             successor: successor.filter(|_| leads && !is_muted),
-            offers_to_lead: self.unreachable_leader.update(lacks_leader, step) >= period,
+            offer: (self.unreachable_leader.update(lacks_leader, step) >= period)
+                .then(|| Offer::reaching(seen.answers().map(|answer| answer.node_id))),
             stall: cause
                 .map(|cause| Stall { cause, others_serve: self.others_serve(seen, trouble) }),
             is_muted,
@@ -264,11 +265,12 @@ impl Observation {
         is_led && self.answers().all(|answer| !answer.leads) && self.has_answers_of_quorum()
     }
 
-    /// A voter that offers to lead, if no quorum can send requests to this leader.
+    /// If no quorum can call this leader: of the voters that offer to lead, the first that most of them reach.
     fn better_leader(&self) -> Option<u64> {
-        let (offering, connected): (Vec<_>, Vec<_>) =
-            self.followers.iter().copied().partition(|(_, offers)| *offers);
-        offering.first().filter(|_| 1 + connected.len() < self.quorum).map(|(id, _)| *id)
+        let offers = || self.followers.iter().filter_map(|(id, offer)| Some((*id, (*offer)?)));
+        let connected = self.followers.len() - offers().count();
+        let unreached = |id: &u64| offers().filter(|(_, offer)| !offer.reaches(*id)).count();
+        offers().map(|(id, _)| id).min_by_key(unreached).filter(|_| 1 + connected < self.quorum)
     }
 
     /// Whether this member forms a quorum with the voters that could acknowledge its entries.

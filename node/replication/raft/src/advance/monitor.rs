@@ -6,11 +6,13 @@ use std::sync::atomic::Ordering;
 use futures::FutureExt as _;
 use openraft::metrics::RaftMetrics;
 use openraft::{Instant as _, ServerState};
+use reckon_api::v1;
 use reckon_base::limits;
 use reckon_log::types::TypeConfig;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+use super::Offer;
 use super::judge::{Contact, Judge, Observation, Verdict, Voter};
 use super::polls::{Polls, Target};
 use crate::intake::DiskLevel;
@@ -87,7 +89,7 @@ fn observe(
     Observation {
         now,
         followers_with_space: with_space.map(|(id, _)| *id).collect(),
-        followers: followers.iter().map(|(id, answer)| (*id, answer.offers_to_lead)).collect(),
+        followers: followers.iter().map(|(id, answer)| (*id, offer_in(answer))).collect(),
         term: metrics.current_term,
         contact,
         quorum: metrics.membership_config.voter_ids().count() / 2 + 1,
@@ -103,6 +105,10 @@ fn observe(
     }
 }
 
+fn offer_in(answer: &v1::ReplicateResponse) -> Option<Offer> {
+    (answer.offer_to_lead != 0).then_some(Offer { reached_voters: answer.offer_to_lead })
+}
+
 /// All other voters, or only the leader.
 fn poll_targets(metrics: &Metrics, all: bool) -> Vec<Target> {
     let membership = &metrics.membership_config;
@@ -112,7 +118,7 @@ fn poll_targets(metrics: &Metrics, all: bool) -> Vec<Target> {
 }
 
 fn publish(member: &Member, metrics: &Metrics, verdict: Verdict) {
-    let Verdict { stall, is_muted, offers_to_lead, .. } = verdict;
+    let Verdict { stall, is_muted, offer, .. } = verdict;
     #[cfg(feature = "planted-bugs")]
     let is_muted = is_muted
         && !reckon_base::planted::has(reckon_base::planted::Planted::LeaderWithoutQuorumSends);
@@ -120,7 +126,7 @@ fn publish(member: &Member, metrics: &Metrics, verdict: Verdict) {
     let term_if = |condition: bool| if condition { metrics.current_term } else { 0 };
     advance.muted_term.store(term_if(is_muted), Ordering::Relaxed);
     advance.suspended_term.store(term_if(leads && stall.is_some()), Ordering::Relaxed);
-    advance.offer_term.store(term_if(offers_to_lead), Ordering::Relaxed);
+    *advance.offer.lock() = offer.map(|offer| (metrics.current_term, offer));
     if advance.stall() == stall {
         return;
     }

@@ -88,6 +88,7 @@ fn classify(member: &Member, node_id: u64, status: &v1::StatusResponse) -> Voter
     let has_removed_us =
         listed.is_none() && theirs.is_some_and(|it| it.log_index >= member.membership().log_index);
     Voter::Answers(Answer {
+        node_id,
         at: Instant::now(),
         term: status.term,
         leads,

@@ -6,6 +6,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 fn follower(at: Instant) -> Answer {
     Answer {
+        node_id: 2,
         at,
         term: 3,
         leads: false,
@@ -210,29 +211,39 @@ fn follower_offers_only_if_it_reaches_quorum() {
     let start = Instant::now();
     let other = Voter::Answers(follower(start));
     for (voters, expect) in [
-        ([Voter::Silent, other], true),
-        ([Voter::Silent, Voter::Silent], false),
-        ([Voter::Answers(leader(start)), other], false),
+        ([Voter::Silent, other], Some(Offer { reached_voters: 0b100 })),
+        ([Voter::Silent, Voter::Silent], None),
+        ([Voter::Answers(leader(start)), other], None),
     ] {
         let mut judge = Judge::new(PERIOD, start);
         let offers = [0, 1, 2].map(|half| {
             let seen =
                 Observation { voters: voters.to_vec(), ..healthy(start + PERIOD * half / 2) };
-            judge.judge(&seen).offers_to_lead
+            judge.judge(&seen).offer
         });
-        assert_eq!(offers, [false, false, expect], "{voters:?}");
+        assert_eq!(offers, [None, None, expect], "{voters:?}");
     }
+}
+
+/// `reached` has, for each follower from node 2 on, the voters in its offer.
+fn successor_among(reached: &[Option<&[u64]>]) -> Option<u64> {
+    let offers = reached.iter().map(|ids| ids.map(|ids| Offer::reaching(ids.iter().copied())));
+    let (now, followers) = (Instant::now(), (2..).zip(offers).collect());
+    let quorum = reached.len() / 2 + 1;
+    let seen = Observation { contact: UNACKNOWLEDGED, followers, quorum, ..healthy(now) };
+    Judge::new(PERIOD, now).judge(&seen).successor
 }
 
 #[test]
 fn leader_that_no_quorum_reaches_hands_over() {
-    let now = Instant::now();
-    for (followers, expect) in [([(2, true), (3, true)], Some(2)), ([(2, true), (3, false)], None)]
-    {
-        let seen =
-            Observation { contact: UNACKNOWLEDGED, followers: followers.to_vec(), ..healthy(now) };
-        assert_eq!(Judge::new(PERIOD, now).judge(&seen).successor, expect);
-    }
+    assert_eq!(successor_among(&[Some(&[3]), Some(&[2])]), Some(2));
+    assert_eq!(successor_among(&[Some(&[3]), None]), None);
+}
+
+#[test]
+fn successor_is_one_that_the_others_reach() {
+    let reached = [Some(&[3, 4, 5][..]), Some(&[4, 5]), Some(&[3, 5]), Some(&[3, 4])];
+    assert_eq!(successor_among(&reached), Some(3));
 }
 
 #[test]
