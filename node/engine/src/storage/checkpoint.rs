@@ -203,6 +203,11 @@ impl Checkpoint {
     /// Decodes a checkpoint, also from a peer: it accepts only valid names of sealed files. The decoded state
     /// shares the memory of `encoded`.
     pub fn decode(encoded: &Bytes) -> Result<Self, CorruptCheckpoint> {
+        let checkpoint = Self::decode_in_any_order(encoded)?;
+        if checkpoint.is_in_order() { Ok(checkpoint) } else { Err(CorruptCheckpoint::OutOfOrder) }
+    }
+
+    pub(super) fn decode_in_any_order(encoded: &Bytes) -> Result<Self, CorruptCheckpoint> {
         let end = encoded.len().checked_sub(CHECKSUM_BYTES).ok_or(Malformed::Short)?;
         let (body, mut crc) = encoded.split_at(end);
         if crc32c::crc32c(body) != crc.get_u32_le() {
@@ -246,7 +251,7 @@ impl Checkpoint {
             });
         }
         reader.finish()?;
-        let checkpoint = Self {
+        Ok(Self {
             seal,
             end_position,
             applied,
@@ -258,13 +263,12 @@ impl Checkpoint {
             runs,
             key_runs,
             traces,
-        };
-        if checkpoint.is_in_order() { Ok(checkpoint) } else { Err(CorruptCheckpoint::OutOfOrder) }
+        })
     }
 
     /// Whether the runs cover all sealed positions without a gap, and each record file is within the
     /// positions of one run.
-    fn is_in_order(&self) -> bool {
+    pub(super) fn is_in_order(&self) -> bool {
         let mut position = 0;
         let mut seal = 0;
         for run in &self.runs {

@@ -158,6 +158,10 @@ impl Node {
         self.engine.write().replace_files(self.store.sealed());
     }
 
+    pub const fn store(&self) -> &Store {
+        &self.store
+    }
+
     /// The list of sealed files.
     pub fn checkpoint(&self) -> Option<Arc<Checkpoint>> {
         self.store.checkpoint()

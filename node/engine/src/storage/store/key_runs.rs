@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use super::super::checkpoint::FileMeta;
-use super::super::volume::Volume as _;
 use super::super::{keys, names};
 use super::merge::{replace, write_merged};
 use super::output::Output;
@@ -56,11 +55,8 @@ impl Store {
     /// Writes a key run to the staging folder, for the first checkpoint of a restored store.
     pub fn stage_key_run(&self, entries: &KeyEntries) -> Result<FileMeta, StoreError> {
         let shared = &*self.shared;
-        let (mut output, prefix) = (Output::new(shared), names::key_run_prefix("restored"));
+        let (mut output, prefix) = (Output::in_staging(shared), names::key_run_prefix("restored"));
         let file = write_run(shared, &self.volume(), &mut output, &prefix, entries)?;
-        let path = names::staged_path(&file.name);
-        shared.volume.rename(&file.name, &path).map_err(StoreError::io(&path))?;
-        // A volume with a sealed file and no checkpoint is not empty.
         output.sync_folders()?;
         output.keep();
         shared.changes.lock().staged.insert(file.name.clone());

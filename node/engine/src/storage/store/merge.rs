@@ -20,7 +20,7 @@ use super::{Shared, Store, StoreError};
 use crate::limits;
 
 /// The number of runs of a level that become one run of the next level.
-const FAN_IN: u64 = 8;
+pub(super) const FAN_IN: u64 = 8;
 
 /// A merge that is due.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +75,11 @@ impl MergePlan {
     }
 
     /// The merge of all runs with these seals; `None` if there are none.
-    fn of_seals(checkpoint: &Checkpoint, level: u32, seals: RangeInclusive<u64>) -> Option<Self> {
+    pub(super) fn of_seals(
+        checkpoint: &Checkpoint,
+        level: u32,
+        seals: RangeInclusive<u64>,
+    ) -> Option<Self> {
         let in_group = checkpoint.runs.iter().filter(|run| seals.contains(run.seals.start()));
         let runs: Vec<_> = in_group.cloned().collect();
         let positions = runs.first()?.positions.start..runs.last()?.positions.end;
@@ -83,9 +87,46 @@ impl MergePlan {
         Some(Self { level, seals, runs, joins })
     }
 
-    fn input_files(&self) -> impl Iterator<Item = &FileMeta> {
+    pub(super) fn input_files(&self) -> impl Iterator<Item = &FileMeta> {
         let records = self.joins.iter().flatten().map(|records| &records.file);
         records.chain(self.runs.iter().map(|run| &run.file))
+    }
+
+    pub(super) fn write(
+        &self,
+        shared: &Shared,
+        volume: &GuardedVolume,
+        output: &mut Output<'_>,
+    ) -> Result<Merged, StoreError> {
+        let joined = self.joins.iter().map(|join| join_records(shared, volume, output, join));
+        let joined = joined.collect::<Result<_, _>>()?;
+        Ok(Merged { joined, run: merge_runs(shared, volume, output, self)? })
+    }
+}
+
+/// The new files of a merge.
+#[derive(Debug)]
+pub(super) struct Merged {
+    run: RunMeta,
+    /// One file for each join of the plan.
+    joined: Vec<RecordsMeta>,
+}
+
+impl Merged {
+    pub fn files(&self) -> impl Iterator<Item = &FileMeta> {
+        self.joined.iter().map(|records| &records.file).chain([&self.run.file])
+    }
+
+    pub fn replace_in(
+        self,
+        checkpoint: &mut Checkpoint,
+        plan: &MergePlan,
+    ) -> Result<(), StoreError> {
+        replace(&mut checkpoint.runs, &plan.runs, vec![self.run])?;
+        for (join, joined) in plan.joins.iter().zip(self.joined) {
+            replace(&mut checkpoint.records, join, vec![joined])?;
+        }
+        Ok(())
     }
 }
 
@@ -158,20 +199,11 @@ impl Store {
     pub fn merge(&self, plan: &MergePlan) -> Result<(), StoreError> {
         let shared = &*self.shared;
         let _no_reclaim = shared.rewriting.read();
-        let (mut output, volume) = (Output::new(shared), self.volume());
-        let mut joined = Vec::with_capacity(plan.joins.len());
-        for join in &plan.joins {
-            joined.push(join_records(shared, &volume, &mut output, join)?);
-        }
-        let run = merge_runs(shared, &volume, &mut output, plan)?;
+        let mut output = Output::new(shared);
+        let merged = plan.write(shared, &self.volume(), &mut output)?;
         shared.commit(output, |now| {
-            let now = now.ok_or(StoreError::Superseded)?;
-            let mut next = now.clone();
-            replace(&mut next.runs, &plan.runs, vec![run])?;
-            for (join, joined) in plan.joins.iter().zip(joined) {
-                replace(&mut next.records, join, vec![joined])?;
-            }
-            Ok(next)
+            let mut next = now.ok_or(StoreError::Superseded)?.clone();
+            merged.replace_in(&mut next, plan).map(|()| next)
         })?;
         Ok(())
     }

@@ -18,6 +18,7 @@ mod output;
 mod parts;
 mod present;
 mod received;
+mod received_merge;
 mod reclaim;
 mod seal;
 mod staging;

@@ -21,11 +21,18 @@ const READ_BYTES: usize = 1 << 20;
 pub(super) struct Output<'a> {
     shared: &'a Shared,
     paths: BTreeSet<String>,
+    /// The path of a file with a name.
+    path_of: fn(&str) -> String,
 }
 
 impl<'a> Output<'a> {
     pub const fn new(shared: &'a Shared) -> Self {
-        Self { shared, paths: BTreeSet::new() }
+        Self { shared, paths: BTreeSet::new(), path_of: str::to_owned }
+    }
+
+    /// Writes the files as received ones.
+    pub const fn in_staging(shared: &'a Shared) -> Self {
+        Self { shared, paths: BTreeSet::new(), path_of: names::staged_path }
     }
 
     /// Writes a file whose name begins with `prefix`. `write` gets the path to write to, and returns when the
@@ -36,7 +43,7 @@ impl<'a> Output<'a> {
         write: impl FnOnce(&str) -> Result<(Summary, T), StoreError>,
     ) -> Result<(FileMeta, T), StoreError> {
         let volume = &self.shared.volume;
-        let unfinished = names::unfinished_name(prefix);
+        let unfinished = (self.path_of)(&names::unfinished_name(prefix));
         match volume.remove(&unfinished) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(StoreError::io(&unfinished)(error));
@@ -51,9 +58,10 @@ impl<'a> Output<'a> {
             return Err(StoreError::Contents { file: unfinished });
         }
         let name = names::finished_name(prefix, &digest);
-        volume.rename(&unfinished, &name).map_err(StoreError::io(&name))?;
+        let path = (self.path_of)(&name);
+        volume.rename(&unfinished, &path).map_err(StoreError::io(&path))?;
         self.paths.remove(&unfinished);
-        self.paths.insert(name.clone());
+        self.paths.insert(path);
         Ok((FileMeta { name, bytes, digest }, written))
     }
 

@@ -14,7 +14,7 @@ use reckon_testkit::engine_model::plan::{Step, query, step};
 
 /// A wrong use of the engine, which the property must catch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Bug {
+pub(super) enum Bug {
     TracesIgnored,
     DeletionsReported,
 }
@@ -75,7 +75,7 @@ fn run(bug: Option<Bug>) -> Result<(), String> {
     result.map_err(|error| error.to_string().chars().take(1_000).collect())
 }
 
-fn check(
+pub(super) fn check(
     node: &Node,
     model: &Model,
     query: Items,

@@ -5,6 +5,7 @@
 
 mod compaction;
 mod files;
+mod increments;
 mod losses;
 
 use bytes::Bytes;
