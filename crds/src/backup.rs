@@ -67,9 +67,46 @@ pub struct BackupSpec {
     #[schemars(length(min = 1, max = 253))]
     pub volume: Option<String>,
 
-    /// If true, no new backups are started.
+    /// If true, no scheduled backups are started. A continuous backup goes on.
     #[serde(default)]
     pub suspend: bool,
+
+    /// Also uploads the changes between the backups, so that a disaster loses only seconds. Absent: it loses all
+    /// changes since the last backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub continuous: Option<ContinuousBackup>,
+}
+
+/// The increments between the backups. Each is a point that can be restored.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(cel)]
+pub struct ContinuousBackup {
+    /// The time between two increments while the store changes; from 1 second to 1 minute. A change replaces the pods.
+    #[serde(default = "interval_default", deserialize_with = "duration::deserialize")]
+    #[schemars(schema_with = "schema::duration")]
+    #[x_kube(
+        validation = Rule::new(duration::between("1s", "1m"))
+            .message("backup.continuous.interval must be from 1s to 1m, such as 5s")
+    )]
+    pub interval: Duration,
+
+    /// How long each point is kept, with the backup before it, whatever `keep` says; at least 1 minute.
+    #[serde(default = "window_default", deserialize_with = "duration::deserialize")]
+    #[schemars(schema_with = "schema::duration")]
+    #[x_kube(
+        validation = Rule::new(duration::at_least("1m"))
+            .message("backup.continuous.window must be at least 1m, such as 12h or 7d")
+    )]
+    pub window: Duration,
+}
+
+fn interval_default() -> Duration {
+    std::time::Duration::from_secs(5).into()
+}
+
+fn window_default() -> Duration {
+    std::time::Duration::from_hours(7 * 24).into()
 }
 
 /// Which backups to keep: those that match `last` or `within`. The newest backup is always kept.
@@ -100,8 +137,8 @@ pub struct Keep {
     pub within: Option<Duration>,
 }
 
-/// The backup that a new store starts from: the newest one, unless `position`, `time` or `backupID` selects another.
-/// Set at most one of these.
+/// The backup or increment that a new store starts from: the newest one, unless `position`, `time` or `backupID`
+/// selects another. Set at most one of these.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -125,17 +162,17 @@ pub struct RestoreFrom {
     #[schemars(length(min = 1, max = 128))]
     pub cluster_id: Option<String>,
 
-    /// Use the newest backup that has only positions below this one.
+    /// Use the newest point that has only positions below this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::position")]
     pub position: Option<u64>,
 
-    /// Use the newest backup that has no event later than this time.
+    /// Use the newest point that has no event later than this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub time: Option<Time>,
 
-    /// Use the backup with this id.
+    /// Use the backup or increment with this id.
     #[serde(default, rename = "backupID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub backup_id: Option<String>,
@@ -185,6 +222,32 @@ pub struct BackupStatus {
     /// The backup that is being made. The operator writes this before it starts the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<BackupRunning>,
+    /// The points of the continuous backup. It is updated every few seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub continuous: Option<ContinuousBackupStatus>,
+}
+
+/// The points of a continuous backup that can be restored.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ContinuousBackupStatus {
+    /// The time of the last event in the oldest point of this epoch. Absent: that point has no events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::time")]
+    pub oldest: Option<Time>,
+    /// The same for the newest point.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::time")]
+    pub newest: Option<Time>,
+    /// The newest point has every position below this one.
+    #[schemars(schema_with = "schema::position")]
+    pub position: u64,
+    /// The age of the oldest change that the location lacks.
+    #[schemars(schema_with = "schema::position")]
+    pub lag_seconds: u64,
+    /// When these values last changed.
+    #[schemars(schema_with = "schema::time")]
+    pub seen_at: Time,
 }
 
 /// A backup that was made and verified.

@@ -22,8 +22,8 @@ mod subscription;
 pub use access::{ImagePullSecret, ServiceAccountMetadata, TrustedCertificates};
 pub use archive::{ARCHIVES_FOLDER, ArchiveSpec};
 pub use backup::{
-    BACKUPS_FOLDER, BackupFailure, BackupMade, BackupRunning, BackupSpec, BackupStatus, Keep,
-    RESTORE_FOLDER, RestoreFrom, credentials,
+    BACKUPS_FOLDER, BackupFailure, BackupMade, BackupRunning, BackupSpec, BackupStatus,
+    ContinuousBackup, ContinuousBackupStatus, Keep, RESTORE_FOLDER, RestoreFrom, credentials,
 };
 pub use definitions::{
     EncryptionRule, EncryptionSpec, Enforcement, LinkSpec, SchemaSpec, SchemaVersion, UpcastStep,

@@ -96,7 +96,8 @@ async fn serve(
         .with_further(bind_kurrentdb(&config));
     let client_port = acceptor::accept(client_port, Side::Clients, &security);
     let memory_limit = memory.limit().unwrap_or(u64::MAX);
-    let archives = open_archives(&config)?;
+    let archives = open_location("archive.url", &config.archive.url, &config)?;
+    open_location("backup.continuous_url", &config.backup.continuous_url, &config)?;
     let environment = Environment {
         dial: Arc::new(security.clone()),
         memory: Arc::new(memory),
@@ -258,13 +259,13 @@ fn detect_copy(config: &Config, store: &Store) -> Option<NewPlace> {
     }
 }
 
-/// Checks the archive URL. Does not connect yet.
-fn open_archives(config: &Config) -> anyhow::Result<Option<Repository>> {
-    if config.archive.url.is_empty() {
+/// Checks the URL in a setting. Does not connect yet.
+fn open_location(field: &str, url: &str, config: &Config) -> anyhow::Result<Option<Repository>> {
+    if url.is_empty() {
         return Ok(None);
     }
-    match Repository::open(&config.archive.url, &config.node.data_dir) {
-        Err(BackupError::Url(why)) => anyhow::bail!("archive.url is not valid: {why}"),
+    match Repository::open(url, &config.node.data_dir) {
+        Err(BackupError::Url(why)) => anyhow::bail!("{field} is not valid: {why}"),
         opened => Ok(Some(opened?)),
     }
 }
@@ -304,6 +305,7 @@ fn node_options(
     let seal_bytes = config.storage.seal_bytes.min(memory / limits::SEAL_MEMORY_PART);
     let seal_bytes = file_bytes(seal_bytes, space);
     let millis = Duration::from_millis;
+    let backup = Some(&config.backup).filter(|backup| !backup.continuous_url.is_empty());
     node::Options {
         name: config.node.name.clone(),
         pod_uid: config.node.pod_uid.clone(),
@@ -316,6 +318,7 @@ fn node_options(
         replica_lag_max: (config.formation.mode == FormationMode::Replica)
             .then(|| millis(config.replica.lag_ms_max)),
         discovery,
+        continuous_backup_url: backup.map(|backup| backup.continuous_url.clone()),
         member: member::Options {
             disk,
             log: log::Options {
@@ -330,6 +333,7 @@ fn node_options(
             checkpointer: checkpointer::Options {
                 seal_bytes,
                 interval: millis(config.storage.checkpoint_interval_ms),
+                backup_interval: backup.map(|backup| millis(backup.continuous_interval_ms)),
             },
             fetch_bytes_per_second_max: config.storage.fetch_bytes_per_second_max,
             checkpoint_message_bytes_max: limits::CHECKPOINT_MESSAGE_BYTES_MAX,

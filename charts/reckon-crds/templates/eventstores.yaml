@@ -261,6 +261,37 @@ spec:
                 description: "Scheduled backups of the store. Absent: no backups are made."
                 nullable: true
                 properties:
+                  continuous:
+                    description: |-
+                      Also uploads the changes between the backups, so that a disaster loses only seconds. Absent: it loses all
+                      changes since the last backup.
+                    nullable: true
+                    properties:
+                      interval:
+                        default: 5s
+                        description: >-
+                          The time between two increments while the store changes; from 1 second to 1
+                          minute. A change replaces the pods.
+                        maxLength: 28
+                        type: string
+                        x-kubernetes-validations:
+                        - message: backup.continuous.interval must be from 1s to 1m, such as 5s
+                          rule: >-
+                            self.matches('^([0-9]{1,5}(h|m)|[0-9]{1,9}([.][0-9]{1,9})?(s|ms)){1,4}$') &&
+                            duration(self) >= duration('1s') && duration(self) <= duration('1m')
+                      window:
+                        default: 604800s
+                        description: >-
+                          How long each point is kept, with the backup before it, whatever `keep` says;
+                          at least 1 minute.
+                        maxLength: 28
+                        type: string
+                        x-kubernetes-validations:
+                        - message: backup.continuous.window must be at least 1m, such as 12h or 7d
+                          rule: >-
+                            self.matches('^[1-9][0-9]{0,3}d$') ||
+                            (self.matches('^([0-9]{1,5}(h|m)|[0-9]{1,9}([.][0-9]{1,9})?(s|ms)){1,4}$') && duration(self) >= duration('1m'))
+                    type: object
                   credentials:
                     description: |-
                       A Secret in the same namespace. Its keys become environment variables of the nodes, such as `AWS_ACCESS_KEY_ID`.
@@ -304,7 +335,7 @@ spec:
                     type: string
                   suspend:
                     default: false
-                    description: If true, no new backups are started.
+                    description: If true, no scheduled backups are started. A continuous backup goes on.
                     type: boolean
                   url:
                     description: |-
@@ -886,7 +917,7 @@ spec:
                 nullable: true
                 properties:
                   backupID:
-                    description: Use the backup with this id.
+                    description: Use the backup or increment with this id.
                     maxLength: 128
                     minLength: 1
                     nullable: true
@@ -906,12 +937,12 @@ spec:
                     nullable: true
                     type: string
                   position:
-                    description: Use the newest backup that has only positions below this one.
+                    description: Use the newest point that has only positions below this one.
                     format: int64
                     minimum: 0.0
                     type: integer
                   time:
-                    description: Use the newest backup that has no event later than this time.
+                    description: Use the newest point that has no event later than this time.
                     format: date-time
                     type: string
                   url:
@@ -1509,6 +1540,37 @@ spec:
                 description: The state of the backups. Absent without `spec.backup`.
                 nullable: true
                 properties:
+                  continuous:
+                    description: The points of the continuous backup. It is updated every few seconds.
+                    nullable: true
+                    properties:
+                      lagSeconds:
+                        description: The age of the oldest change that the location lacks.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      newest:
+                        description: The same for the newest point.
+                        format: date-time
+                        type: string
+                      oldest:
+                        description: "The time of the last event in the oldest point of this epoch. Absent: that point has no events."
+                        format: date-time
+                        type: string
+                      position:
+                        description: The newest point has every position below this one.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      seenAt:
+                        description: When these values last changed.
+                        format: date-time
+                        type: string
+                    required:
+                    - lagSeconds
+                    - position
+                    - seenAt
+                    type: object
                   lastFailure:
                     description: The last failed attempt. Absent if a later backup succeeded.
                     nullable: true
@@ -1679,7 +1741,7 @@ spec:
                     nullable: true
                     properties:
                       backupID:
-                        description: Use the backup with this id.
+                        description: Use the backup or increment with this id.
                         maxLength: 128
                         minLength: 1
                         nullable: true
@@ -1699,12 +1761,12 @@ spec:
                         nullable: true
                         type: string
                       position:
-                        description: Use the newest backup that has only positions below this one.
+                        description: Use the newest point that has only positions below this one.
                         format: int64
                         minimum: 0.0
                         type: integer
                       time:
-                        description: Use the newest backup that has no event later than this time.
+                        description: Use the newest point that has no event later than this time.
                         format: date-time
                         type: string
                       url:

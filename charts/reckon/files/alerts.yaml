@@ -129,6 +129,14 @@ groups:
         annotations:
           summary: 'The backups of {{ $value }} EventStores fail or are overdue'
           runbook: 'The condition `BackedUp` of the store gives the reason, and `status.backup` the time of the last backup. The usual cause is a wrong backup URL or wrong credentials. Pods use a changed Secret only after a restart.'
+      - alert: ReckonBackupLags
+        expr: 'max by (namespace, store) (reckon_backup_lag_seconds > 12 * reckon_backup_interval_seconds)'
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The continuous backup of store {{ $labels.store }} in {{ $labels.namespace }} lacks {{ $value | humanizeDuration }} of changes'
+          runbook: 'A disaster would lose these changes. `reckon status` and the condition `BackedUp` give the cause. The leader retries until it can write to the location, and appends continue meanwhile.'
       - alert: ReckonSchemaViolations
         expr: 'sum by (namespace, store) (rate(reckon_schema_violations_total[5m])) > 0'
         for: 15m

@@ -233,6 +233,17 @@ fn keep_needs_a_number_or_an_age() {
 }
 
 #[test]
+fn continuous_backup_has_limits() {
+    let with = |continuous| {
+        backup(json!({ "url": "s3://backups", "schedule": "@daily", "continuous": continuous }))
+    };
+    check(with(json!({})), None);
+    check(with(json!({ "interval": "1m", "window": "30d" })), None);
+    check(with(json!({ "interval": "500ms" })), Some("interval must be from 1s to 1m"));
+    check(with(json!({ "window": "30s" })), Some("window must be at least 1m"));
+}
+
+#[test]
 fn restore_from_is_immutable_and_selects_one_backup() {
     let from = |more: serde_json::Value| {
         let mut from = json!({ "url": "s3://backups/orders" });

@@ -72,6 +72,8 @@ pub struct Config {
     pub log: LogConfig,
     /// Sealed files: immutable files that hold the events and their indexes.
     pub storage: StorageConfig,
+    /// The continuous backup; see `continuous-backup.md`.
+    pub backup: BackupConfig,
     /// The object store for archived events; see `archives.md`.
     pub archive: ArchiveConfig,
     /// The load that the node accepts. Requests beyond a limit are refused with a reason code.
@@ -561,6 +563,25 @@ pub struct ProtocolsConfig {
     /// The address that these clients discover, as `host:port`. Empty: the address that the client has used. Set it if a
     /// proxy rewrites that address.
     pub kurrentdb_address: String,
+}
+
+/// The continuous backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct BackupConfig {
+    /// The location to which the leader uploads each seal, such as `s3://bucket/prefix`; the credentials come from the
+    /// environment. Use the same value on all voters. All of them must share a `file://` folder. Empty: none.
+    pub continuous_url: String,
+    /// The longest time between a change and its seal, in milliseconds. A disaster loses this time and that of the
+    /// upload.
+    #[schemars(range(min = 100, max = 60_000))]
+    pub continuous_interval_ms: u64,
+}
+
+impl Default for BackupConfig {
+    fn default() -> Self {
+        Self { continuous_url: String::new(), continuous_interval_ms: 5_000 }
+    }
 }
 
 /// The object store for archived events.

@@ -454,6 +454,7 @@ impl Machine {
         let start_time_us = (environment.clock)();
         Ok(node::Options {
             replica_lag_max: None,
+            continuous_backup_url: None,
             name: self.name.clone(),
             pod_uid: String::new(),
             client_address: format!("{}:{CLIENT_PORT}", self.name),
@@ -477,6 +478,7 @@ impl Machine {
                 retain_bytes: 0,
                 peer_address: format!("{}:{PEER_PORT}", self.name),
                 checkpointer: checkpointer::Options {
+                    backup_interval: None,
                     seal_bytes,
                     interval: Duration::from_secs(3),
                 },

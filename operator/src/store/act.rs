@@ -407,7 +407,7 @@ async fn handle_backup_action(
         Action::LookUpBackups { pod, url } => {
             begin_job(context, seen, name, pod, Work::LookUp { url: url.clone() })
         }
-        Action::BackUp { pod, url, keep } => {
+        Action::BackUp { pod, url, keep, window } => {
             let running =
                 BackupRunning { pod: pod.clone(), started_at: whole_seconds(seen.observed.now) };
             record_fact(context, seen, name, |status| {
@@ -419,7 +419,7 @@ async fn handle_backup_action(
                 seen,
                 name,
                 pod,
-                Work::BackUp { url: url.clone(), keep: keep.clone() },
+                Work::BackUp { url: url.clone(), keep: keep.clone(), window: *window },
             )
         }
         Action::RecordBackup { status: backup, outcome } => {

@@ -30,8 +30,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_mins(10);
 pub enum Work {
     /// Find the newest backup.
     LookUp { url: String },
-    /// Make a backup, then delete expired backups.
-    BackUp { url: String, keep: Option<Keep> },
+    /// Make a backup, then delete expired backups, and the increments before the window.
+    BackUp { url: String, keep: Option<Keep>, window: Option<Duration> },
     /// Restore a backup as the first member of a store.
     Restore { from: Box<RestoreFrom>, cluster_id: String, volume_id: String },
 }
@@ -120,12 +120,12 @@ async fn run_job(
     let client = BackupsClient::new(channel);
     match work {
         Work::LookUp { url } => find_newest(client, url).await,
-        Work::BackUp { url, keep } => {
+        Work::BackUp { url, keep, window } => {
             let mut made = create(client.clone(), &url, &set_progress).await?;
-            if let Some(keep) = keep {
+            if keep.is_some() || window.is_some() {
                 set_progress("pruning".to_owned());
                 // The backup is complete. A pruning failure is reported, and the next backup prunes again.
-                let pruned = prune(client, url, &keep).await;
+                let pruned = prune(client, url, keep, window).await;
                 made.pruning_failure = pruned.err().map(|status| failure(&status).message);
             }
             Ok(Some(made))
@@ -172,13 +172,16 @@ async fn create(
 async fn prune(
     mut client: BackupsClient<Channel>,
     url: String,
-    keep: &Keep,
+    keep: Option<Keep>,
+    window: Option<Duration>,
 ) -> Result<v1::PruneBackupsResponse, Status> {
-    let within_ms = keep.within.map(|within| std::time::Duration::from(within).as_millis());
+    let millis = |time: Option<Duration>| u64::try_from(time?.as_millis()).ok();
+    let last = |keep: &Keep| keep.last.and_then(|last| u64::try_from(last).ok()).unwrap_or(0);
     let request = v1::PruneBackupsRequest {
         url,
-        keep_last: keep.last.and_then(|last| u64::try_from(last).ok()).unwrap_or(0),
-        keep_within_ms: within_ms.and_then(|within| u64::try_from(within).ok()).unwrap_or(0),
+        keep_last: keep.as_ref().map_or(u64::MAX, last),
+        keep_within_ms: millis(keep.and_then(|keep| keep.within).map(Duration::from)).unwrap_or(0),
+        window_ms: millis(window).unwrap_or(0),
         dry_run: false,
     };
     with_timeout(LIST_TIMEOUT, |it| client.prune(it), request).await

@@ -116,6 +116,7 @@ pub fn status(
         storage: Some(storage(observed, store)),
         backup: plan.backup.as_ref().map(|backups| BackupStatus {
             next_at: backups.next_at.map(whole_seconds),
+            continuous: backups.continuous.clone(),
             ..latches.backup.unwrap_or_default()
         }),
         retention: plan.retention.as_ref().map(|retention| retention.status.clone()),

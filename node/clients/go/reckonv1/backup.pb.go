@@ -364,7 +364,9 @@ type Backup struct {
 	Files uint64 `protobuf:"varint,17,opt,name=files,proto3" json:"files,omitempty"`
 	// The store had moved events to archives. The backup does not contain these, and its verification does not cover them.
 	// Absent: that is unknown, because the backup is from before version 0.2.3.
-	UsesArchives  *bool `protobuf:"varint,18,opt,name=uses_archives,json=usesArchives,proto3,oneof" json:"uses_archives,omitempty"`
+	UsesArchives *bool `protobuf:"varint,18,opt,name=uses_archives,json=usesArchives,proto3,oneof" json:"uses_archives,omitempty"`
+	// Only in a list: the increments of a continuous backup that follow this backup, up to the next one.
+	Increments    *Increments `protobuf:"bytes,19,opt,name=increments,proto3,oneof" json:"increments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +527,100 @@ func (x *Backup) GetUsesArchives() bool {
 	return false
 }
 
+func (x *Backup) GetIncrements() *Increments {
+	if x != nil {
+		return x.Increments
+	}
+	return nil
+}
+
+// A chain of increments. Each of them is a point that can be restored.
+type Increments struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Count uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Bytes uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// The newest point of the chain, as in `Backup`. Without an increment, it is the backup itself.
+	LastId      string `protobuf:"bytes,3,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
+	Position    uint64 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
+	LastEventUs uint64 `protobuf:"varint,5,opt,name=last_event_us,json=lastEventUs,proto3" json:"last_event_us,omitempty"`
+	// The next increment is missing, so later ones cannot be restored.
+	IsBroken      bool `protobuf:"varint,6,opt,name=is_broken,json=isBroken,proto3" json:"is_broken,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Increments) Reset() {
+	*x = Increments{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Increments) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Increments) ProtoMessage() {}
+
+func (x *Increments) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Increments.ProtoReflect.Descriptor instead.
+func (*Increments) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Increments) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Increments) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Increments) GetLastId() string {
+	if x != nil {
+		return x.LastId
+	}
+	return ""
+}
+
+func (x *Increments) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *Increments) GetLastEventUs() uint64 {
+	if x != nil {
+		return x.LastEventUs
+	}
+	return 0
+}
+
+func (x *Increments) GetIsBroken() bool {
+	if x != nil {
+		return x.IsBroken
+	}
+	return false
+}
+
 type ListBackupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
@@ -537,7 +633,7 @@ type ListBackupsRequest struct {
 
 func (x *ListBackupsRequest) Reset() {
 	*x = ListBackupsRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[5]
+	mi := &file_reckon_v1_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -549,7 +645,7 @@ func (x *ListBackupsRequest) String() string {
 func (*ListBackupsRequest) ProtoMessage() {}
 
 func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[5]
+	mi := &file_reckon_v1_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -562,7 +658,7 @@ func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
 func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{5}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListBackupsRequest) GetUrl() string {
@@ -591,7 +687,7 @@ type ListBackupsResponse struct {
 
 func (x *ListBackupsResponse) Reset() {
 	*x = ListBackupsResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[6]
+	mi := &file_reckon_v1_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +699,7 @@ func (x *ListBackupsResponse) String() string {
 func (*ListBackupsResponse) ProtoMessage() {}
 
 func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[6]
+	mi := &file_reckon_v1_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +712,7 @@ func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
 func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{6}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListBackupsResponse) GetBackups() []*Backup {
@@ -645,7 +741,7 @@ type VerifyBackupRequest struct {
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
 	// As in ListBackupsRequest.
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Absent: the newest backup.
+	// A backup, or an increment with the backup and the increments before it. Absent: the newest point.
 	BackupId      string       `protobuf:"bytes,3,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
 	Verification  Verification `protobuf:"varint,4,opt,name=verification,proto3,enum=reckon.v1.Verification" json:"verification,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -654,7 +750,7 @@ type VerifyBackupRequest struct {
 
 func (x *VerifyBackupRequest) Reset() {
 	*x = VerifyBackupRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[7]
+	mi := &file_reckon_v1_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +762,7 @@ func (x *VerifyBackupRequest) String() string {
 func (*VerifyBackupRequest) ProtoMessage() {}
 
 func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[7]
+	mi := &file_reckon_v1_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +775,7 @@ func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupRequest.ProtoReflect.Descriptor instead.
 func (*VerifyBackupRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{7}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *VerifyBackupRequest) GetUrl() string {
@@ -723,7 +819,7 @@ type VerifyBackupResponse struct {
 
 func (x *VerifyBackupResponse) Reset() {
 	*x = VerifyBackupResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[8]
+	mi := &file_reckon_v1_backup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +831,7 @@ func (x *VerifyBackupResponse) String() string {
 func (*VerifyBackupResponse) ProtoMessage() {}
 
 func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[8]
+	mi := &file_reckon_v1_backup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +844,7 @@ func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupResponse.ProtoReflect.Descriptor instead.
 func (*VerifyBackupResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{8}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *VerifyBackupResponse) GetMessage() isVerifyBackupResponse_Message {
@@ -803,7 +899,7 @@ type DeleteBackupRequest struct {
 
 func (x *DeleteBackupRequest) Reset() {
 	*x = DeleteBackupRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[9]
+	mi := &file_reckon_v1_backup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +911,7 @@ func (x *DeleteBackupRequest) String() string {
 func (*DeleteBackupRequest) ProtoMessage() {}
 
 func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[9]
+	mi := &file_reckon_v1_backup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +924,7 @@ func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteBackupRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{9}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeleteBackupRequest) GetUrl() string {
@@ -856,7 +952,7 @@ type DeleteBackupResponse struct {
 
 func (x *DeleteBackupResponse) Reset() {
 	*x = DeleteBackupResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[10]
+	mi := &file_reckon_v1_backup_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +964,7 @@ func (x *DeleteBackupResponse) String() string {
 func (*DeleteBackupResponse) ProtoMessage() {}
 
 func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[10]
+	mi := &file_reckon_v1_backup_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +977,7 @@ func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteBackupResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteBackupResponse) GetRemovedFiles() uint64 {
@@ -901,20 +997,23 @@ func (x *DeleteBackupResponse) GetRemovedBytes() uint64 {
 type PruneBackupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// Keeps this many of the newest backups. At least one of `keep_last` and `keep_within_ms` is required. A backup is
-	// deleted only if neither field keeps it. The newest backup is always kept.
+	// Keeps this many of the newest backups. One of `keep_last`, `keep_within_ms` and `window_ms` is required. A backup
+	// is deleted only if no field keeps it. The newest backup is always kept.
 	KeepLast uint64 `protobuf:"varint,2,opt,name=keep_last,json=keepLast,proto3" json:"keep_last,omitempty"`
 	// Keeps the backups that are not older than this, in milliseconds.
 	KeepWithinMs uint64 `protobuf:"varint,3,opt,name=keep_within_ms,json=keepWithinMs,proto3" json:"keep_within_ms,omitempty"`
 	// Returns what would be deleted, but deletes nothing.
-	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Keeps every point of a continuous backup within this time, in milliseconds: all backups and increments from the
+	// last backup before it. Earlier increments are deleted. 0: increments stay as long as a backup before them does.
+	WindowMs      uint64 `protobuf:"varint,5,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PruneBackupsRequest) Reset() {
 	*x = PruneBackupsRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[11]
+	mi := &file_reckon_v1_backup_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +1025,7 @@ func (x *PruneBackupsRequest) String() string {
 func (*PruneBackupsRequest) ProtoMessage() {}
 
 func (x *PruneBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[11]
+	mi := &file_reckon_v1_backup_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1038,7 @@ func (x *PruneBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneBackupsRequest.ProtoReflect.Descriptor instead.
 func (*PruneBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PruneBackupsRequest) GetUrl() string {
@@ -970,6 +1069,13 @@ func (x *PruneBackupsRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *PruneBackupsRequest) GetWindowMs() uint64 {
+	if x != nil {
+		return x.WindowMs
+	}
+	return 0
+}
+
 type PruneBackupsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ids of the deleted backups, the oldest first.
@@ -984,7 +1090,7 @@ type PruneBackupsResponse struct {
 
 func (x *PruneBackupsResponse) Reset() {
 	*x = PruneBackupsResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[12]
+	mi := &file_reckon_v1_backup_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -996,7 +1102,7 @@ func (x *PruneBackupsResponse) String() string {
 func (*PruneBackupsResponse) ProtoMessage() {}
 
 func (x *PruneBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[12]
+	mi := &file_reckon_v1_backup_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1009,7 +1115,7 @@ func (x *PruneBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneBackupsResponse.ProtoReflect.Descriptor instead.
 func (*PruneBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PruneBackupsResponse) GetRemoved() []string {
@@ -1050,7 +1156,7 @@ type TakeOverRequest struct {
 
 func (x *TakeOverRequest) Reset() {
 	*x = TakeOverRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[13]
+	mi := &file_reckon_v1_backup_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +1168,7 @@ func (x *TakeOverRequest) String() string {
 func (*TakeOverRequest) ProtoMessage() {}
 
 func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[13]
+	mi := &file_reckon_v1_backup_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +1181,7 @@ func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverRequest.ProtoReflect.Descriptor instead.
 func (*TakeOverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TakeOverRequest) GetUrl() string {
@@ -1093,7 +1199,7 @@ type TakeOverResponse struct {
 
 func (x *TakeOverResponse) Reset() {
 	*x = TakeOverResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[14]
+	mi := &file_reckon_v1_backup_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1211,7 @@ func (x *TakeOverResponse) String() string {
 func (*TakeOverResponse) ProtoMessage() {}
 
 func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[14]
+	mi := &file_reckon_v1_backup_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1224,7 @@ func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{15}
 }
 
 type RestoreRequest struct {
@@ -1127,8 +1233,8 @@ type RestoreRequest struct {
 	// The id of the store that was backed up. Absent: the store whose backups are in the repository, if there is only
 	// one.
 	FromClusterId string `protobuf:"bytes,2,opt,name=from_cluster_id,json=fromClusterId,proto3" json:"from_cluster_id,omitempty"`
-	// Selects the backup. A backup can only be restored completely, so a state between two backups is not available. The
-	// answer says up to which position and time the new store has events. Absent: the newest backup.
+	// Selects a point: a backup, or an increment of a continuous backup. A state between two points is not available. The
+	// answer says up to which position and time the new store has events. Absent: the newest point.
 	//
 	// Types that are valid to be assigned to Point:
 	//
@@ -1151,7 +1257,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[15]
+	mi := &file_reckon_v1_backup_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1269,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[15]
+	mi := &file_reckon_v1_backup_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1282,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RestoreRequest) GetUrl() string {
@@ -1253,12 +1359,12 @@ type isRestoreRequest_Point interface {
 }
 
 type RestoreRequest_Position struct {
-	// The newest backup that has no event at this position or above.
+	// The newest point that has no event at this position or above.
 	Position uint64 `protobuf:"varint,3,opt,name=position,proto3,oneof"`
 }
 
 type RestoreRequest_TimeUs struct {
-	// The newest backup that has no event later than this time, in microseconds since 1970 UTC.
+	// The newest point that has no event later than this time, in microseconds since 1970 UTC.
 	TimeUs uint64 `protobuf:"varint,4,opt,name=time_us,json=timeUs,proto3,oneof"`
 }
 
@@ -1285,7 +1391,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[16]
+	mi := &file_reckon_v1_backup_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1403,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[16]
+	mi := &file_reckon_v1_backup_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1416,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RestoreResponse) GetMessage() isRestoreResponse_Message {
@@ -1360,7 +1466,7 @@ type RestoredStore struct {
 	NodeId    uint64                 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	ClusterId string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The store and the backup from which this store was restored.
+	// The store, and the backup or increment, from which this store was restored.
 	FromClusterId string `protobuf:"bytes,4,opt,name=from_cluster_id,json=fromClusterId,proto3" json:"from_cluster_id,omitempty"`
 	BackupId      string `protobuf:"bytes,5,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
 	// All events below this position were restored. The next event gets this position.
@@ -1375,7 +1481,7 @@ type RestoredStore struct {
 
 func (x *RestoredStore) Reset() {
 	*x = RestoredStore{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[17]
+	mi := &file_reckon_v1_backup_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1493,7 @@ func (x *RestoredStore) String() string {
 func (*RestoredStore) ProtoMessage() {}
 
 func (x *RestoredStore) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[17]
+	mi := &file_reckon_v1_backup_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1506,7 @@ func (x *RestoredStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredStore.ProtoReflect.Descriptor instead.
 func (*RestoredStore) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RestoredStore) GetNodeId() uint64 {
@@ -1480,7 +1586,7 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\rCreatedBackup\x12)\n" +
 	"\x06backup\x18\x01 \x01(\v2\x11.reckon.v1.BackupR\x06backup\x12%\n" +
 	"\x0euploaded_bytes\x18\x02 \x01(\x04R\ruploadedBytes\x12%\n" +
-	"\x0euploaded_files\x18\x03 \x01(\x04R\ruploadedFiles\"\xff\x03\n" +
+	"\x0euploaded_files\x18\x03 \x01(\x04R\ruploadedFiles\"\xca\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1503,8 +1609,20 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\x06digest\x18\x0f \x01(\tR\x06digest\x12\x14\n" +
 	"\x05bytes\x18\x10 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05files\x18\x11 \x01(\x04R\x05files\x12(\n" +
-	"\ruses_archives\x18\x12 \x01(\bH\x00R\fusesArchives\x88\x01\x01B\x10\n" +
-	"\x0e_uses_archives\"E\n" +
+	"\ruses_archives\x18\x12 \x01(\bH\x00R\fusesArchives\x88\x01\x01\x12:\n" +
+	"\n" +
+	"increments\x18\x13 \x01(\v2\x15.reckon.v1.IncrementsH\x01R\n" +
+	"increments\x88\x01\x01B\x10\n" +
+	"\x0e_uses_archivesB\r\n" +
+	"\v_increments\"\xae\x01\n" +
+	"\n" +
+	"Increments\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x17\n" +
+	"\alast_id\x18\x03 \x01(\tR\x06lastId\x12\x1a\n" +
+	"\bposition\x18\x04 \x01(\x04R\bposition\x12\"\n" +
+	"\rlast_event_us\x18\x05 \x01(\x04R\vlastEventUs\x12\x1b\n" +
+	"\tis_broken\x18\x06 \x01(\bR\bisBroken\"E\n" +
 	"\x12ListBackupsRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1d\n" +
 	"\n" +
@@ -1534,12 +1652,13 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\tbackup_id\x18\x02 \x01(\tR\bbackupId\"`\n" +
 	"\x14DeleteBackupResponse\x12#\n" +
 	"\rremoved_files\x18\x01 \x01(\x04R\fremovedFiles\x12#\n" +
-	"\rremoved_bytes\x18\x02 \x01(\x04R\fremovedBytes\"\x83\x01\n" +
+	"\rremoved_bytes\x18\x02 \x01(\x04R\fremovedBytes\"\xa0\x01\n" +
 	"\x13PruneBackupsRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1b\n" +
 	"\tkeep_last\x18\x02 \x01(\x04R\bkeepLast\x12$\n" +
 	"\x0ekeep_within_ms\x18\x03 \x01(\x04R\fkeepWithinMs\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\x8e\x01\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x1b\n" +
+	"\twindow_ms\x18\x05 \x01(\x04R\bwindowMs\"\x8e\x01\n" +
 	"\x14PruneBackupsResponse\x12\x18\n" +
 	"\aremoved\x18\x01 \x03(\tR\aremoved\x12\x12\n" +
 	"\x04kept\x18\x02 \x01(\x04R\x04kept\x12#\n" +
@@ -1600,7 +1719,7 @@ func file_reckon_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_reckon_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_reckon_v1_backup_proto_goTypes = []any{
 	(Verification)(0),            // 0: reckon.v1.Verification
 	(*CreateBackupRequest)(nil),  // 1: reckon.v1.CreateBackupRequest
@@ -1608,52 +1727,54 @@ var file_reckon_v1_backup_proto_goTypes = []any{
 	(*BackupProgress)(nil),       // 3: reckon.v1.BackupProgress
 	(*CreatedBackup)(nil),        // 4: reckon.v1.CreatedBackup
 	(*Backup)(nil),               // 5: reckon.v1.Backup
-	(*ListBackupsRequest)(nil),   // 6: reckon.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),  // 7: reckon.v1.ListBackupsResponse
-	(*VerifyBackupRequest)(nil),  // 8: reckon.v1.VerifyBackupRequest
-	(*VerifyBackupResponse)(nil), // 9: reckon.v1.VerifyBackupResponse
-	(*DeleteBackupRequest)(nil),  // 10: reckon.v1.DeleteBackupRequest
-	(*DeleteBackupResponse)(nil), // 11: reckon.v1.DeleteBackupResponse
-	(*PruneBackupsRequest)(nil),  // 12: reckon.v1.PruneBackupsRequest
-	(*PruneBackupsResponse)(nil), // 13: reckon.v1.PruneBackupsResponse
-	(*TakeOverRequest)(nil),      // 14: reckon.v1.TakeOverRequest
-	(*TakeOverResponse)(nil),     // 15: reckon.v1.TakeOverResponse
-	(*RestoreRequest)(nil),       // 16: reckon.v1.RestoreRequest
-	(*RestoreResponse)(nil),      // 17: reckon.v1.RestoreResponse
-	(*RestoredStore)(nil),        // 18: reckon.v1.RestoredStore
-	nil,                          // 19: reckon.v1.ListBackupsResponse.UnreadableEntry
+	(*Increments)(nil),           // 6: reckon.v1.Increments
+	(*ListBackupsRequest)(nil),   // 7: reckon.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),  // 8: reckon.v1.ListBackupsResponse
+	(*VerifyBackupRequest)(nil),  // 9: reckon.v1.VerifyBackupRequest
+	(*VerifyBackupResponse)(nil), // 10: reckon.v1.VerifyBackupResponse
+	(*DeleteBackupRequest)(nil),  // 11: reckon.v1.DeleteBackupRequest
+	(*DeleteBackupResponse)(nil), // 12: reckon.v1.DeleteBackupResponse
+	(*PruneBackupsRequest)(nil),  // 13: reckon.v1.PruneBackupsRequest
+	(*PruneBackupsResponse)(nil), // 14: reckon.v1.PruneBackupsResponse
+	(*TakeOverRequest)(nil),      // 15: reckon.v1.TakeOverRequest
+	(*TakeOverResponse)(nil),     // 16: reckon.v1.TakeOverResponse
+	(*RestoreRequest)(nil),       // 17: reckon.v1.RestoreRequest
+	(*RestoreResponse)(nil),      // 18: reckon.v1.RestoreResponse
+	(*RestoredStore)(nil),        // 19: reckon.v1.RestoredStore
+	nil,                          // 20: reckon.v1.ListBackupsResponse.UnreadableEntry
 }
 var file_reckon_v1_backup_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.CreateBackupRequest.verification:type_name -> reckon.v1.Verification
 	3,  // 1: reckon.v1.CreateBackupResponse.progress:type_name -> reckon.v1.BackupProgress
 	4,  // 2: reckon.v1.CreateBackupResponse.created:type_name -> reckon.v1.CreatedBackup
 	5,  // 3: reckon.v1.CreatedBackup.backup:type_name -> reckon.v1.Backup
-	5,  // 4: reckon.v1.ListBackupsResponse.backups:type_name -> reckon.v1.Backup
-	19, // 5: reckon.v1.ListBackupsResponse.unreadable:type_name -> reckon.v1.ListBackupsResponse.UnreadableEntry
-	0,  // 6: reckon.v1.VerifyBackupRequest.verification:type_name -> reckon.v1.Verification
-	3,  // 7: reckon.v1.VerifyBackupResponse.progress:type_name -> reckon.v1.BackupProgress
-	5,  // 8: reckon.v1.VerifyBackupResponse.verified:type_name -> reckon.v1.Backup
-	3,  // 9: reckon.v1.RestoreResponse.progress:type_name -> reckon.v1.BackupProgress
-	18, // 10: reckon.v1.RestoreResponse.restored:type_name -> reckon.v1.RestoredStore
-	1,  // 11: reckon.v1.Backups.Create:input_type -> reckon.v1.CreateBackupRequest
-	6,  // 12: reckon.v1.Backups.List:input_type -> reckon.v1.ListBackupsRequest
-	8,  // 13: reckon.v1.Backups.Verify:input_type -> reckon.v1.VerifyBackupRequest
-	10, // 14: reckon.v1.Backups.Delete:input_type -> reckon.v1.DeleteBackupRequest
-	12, // 15: reckon.v1.Backups.Prune:input_type -> reckon.v1.PruneBackupsRequest
-	14, // 16: reckon.v1.Backups.TakeOver:input_type -> reckon.v1.TakeOverRequest
-	16, // 17: reckon.v1.Backups.Restore:input_type -> reckon.v1.RestoreRequest
-	2,  // 18: reckon.v1.Backups.Create:output_type -> reckon.v1.CreateBackupResponse
-	7,  // 19: reckon.v1.Backups.List:output_type -> reckon.v1.ListBackupsResponse
-	9,  // 20: reckon.v1.Backups.Verify:output_type -> reckon.v1.VerifyBackupResponse
-	11, // 21: reckon.v1.Backups.Delete:output_type -> reckon.v1.DeleteBackupResponse
-	13, // 22: reckon.v1.Backups.Prune:output_type -> reckon.v1.PruneBackupsResponse
-	15, // 23: reckon.v1.Backups.TakeOver:output_type -> reckon.v1.TakeOverResponse
-	17, // 24: reckon.v1.Backups.Restore:output_type -> reckon.v1.RestoreResponse
-	18, // [18:25] is the sub-list for method output_type
-	11, // [11:18] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	6,  // 4: reckon.v1.Backup.increments:type_name -> reckon.v1.Increments
+	5,  // 5: reckon.v1.ListBackupsResponse.backups:type_name -> reckon.v1.Backup
+	20, // 6: reckon.v1.ListBackupsResponse.unreadable:type_name -> reckon.v1.ListBackupsResponse.UnreadableEntry
+	0,  // 7: reckon.v1.VerifyBackupRequest.verification:type_name -> reckon.v1.Verification
+	3,  // 8: reckon.v1.VerifyBackupResponse.progress:type_name -> reckon.v1.BackupProgress
+	5,  // 9: reckon.v1.VerifyBackupResponse.verified:type_name -> reckon.v1.Backup
+	3,  // 10: reckon.v1.RestoreResponse.progress:type_name -> reckon.v1.BackupProgress
+	19, // 11: reckon.v1.RestoreResponse.restored:type_name -> reckon.v1.RestoredStore
+	1,  // 12: reckon.v1.Backups.Create:input_type -> reckon.v1.CreateBackupRequest
+	7,  // 13: reckon.v1.Backups.List:input_type -> reckon.v1.ListBackupsRequest
+	9,  // 14: reckon.v1.Backups.Verify:input_type -> reckon.v1.VerifyBackupRequest
+	11, // 15: reckon.v1.Backups.Delete:input_type -> reckon.v1.DeleteBackupRequest
+	13, // 16: reckon.v1.Backups.Prune:input_type -> reckon.v1.PruneBackupsRequest
+	15, // 17: reckon.v1.Backups.TakeOver:input_type -> reckon.v1.TakeOverRequest
+	17, // 18: reckon.v1.Backups.Restore:input_type -> reckon.v1.RestoreRequest
+	2,  // 19: reckon.v1.Backups.Create:output_type -> reckon.v1.CreateBackupResponse
+	8,  // 20: reckon.v1.Backups.List:output_type -> reckon.v1.ListBackupsResponse
+	10, // 21: reckon.v1.Backups.Verify:output_type -> reckon.v1.VerifyBackupResponse
+	12, // 22: reckon.v1.Backups.Delete:output_type -> reckon.v1.DeleteBackupResponse
+	14, // 23: reckon.v1.Backups.Prune:output_type -> reckon.v1.PruneBackupsResponse
+	16, // 24: reckon.v1.Backups.TakeOver:output_type -> reckon.v1.TakeOverResponse
+	18, // 25: reckon.v1.Backups.Restore:output_type -> reckon.v1.RestoreResponse
+	19, // [19:26] is the sub-list for method output_type
+	12, // [12:19] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_backup_proto_init() }
@@ -1667,16 +1788,16 @@ func file_reckon_v1_backup_proto_init() {
 		(*CreateBackupResponse_Created)(nil),
 	}
 	file_reckon_v1_backup_proto_msgTypes[4].OneofWrappers = []any{}
-	file_reckon_v1_backup_proto_msgTypes[8].OneofWrappers = []any{
+	file_reckon_v1_backup_proto_msgTypes[9].OneofWrappers = []any{
 		(*VerifyBackupResponse_Progress)(nil),
 		(*VerifyBackupResponse_Verified)(nil),
 	}
-	file_reckon_v1_backup_proto_msgTypes[15].OneofWrappers = []any{
+	file_reckon_v1_backup_proto_msgTypes[16].OneofWrappers = []any{
 		(*RestoreRequest_Position)(nil),
 		(*RestoreRequest_TimeUs)(nil),
 		(*RestoreRequest_BackupId)(nil),
 	}
-	file_reckon_v1_backup_proto_msgTypes[16].OneofWrappers = []any{
+	file_reckon_v1_backup_proto_msgTypes[17].OneofWrappers = []any{
 		(*RestoreResponse_Progress)(nil),
 		(*RestoreResponse_Restored)(nil),
 	}
@@ -1686,7 +1807,7 @@ func file_reckon_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_backup_proto_rawDesc), len(file_reckon_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

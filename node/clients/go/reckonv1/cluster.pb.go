@@ -669,9 +669,11 @@ type StatusResponse struct {
 	// Absent: the node has no security folder, or its version does not support one.
 	Security *SecurityStatus `protobuf:"bytes,41,opt,name=security,proto3,oneof" json:"security,omitempty"`
 	// Set while this member cannot advance. Nodes before version 0.2.4 never set it.
-	Stall         *Stall `protobuf:"bytes,42,opt,name=stall,proto3,oneof" json:"stall,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Stall *Stall `protobuf:"bytes,42,opt,name=stall,proto3,oneof" json:"stall,omitempty"`
+	// Set on the leader of a store with a continuous backup.
+	ContinuousBackup *ContinuousBackupStatus `protobuf:"bytes,43,opt,name=continuous_backup,json=continuousBackup,proto3,oneof" json:"continuous_backup,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -977,6 +979,121 @@ func (x *StatusResponse) GetStall() *Stall {
 	return nil
 }
 
+func (x *StatusResponse) GetContinuousBackup() *ContinuousBackupStatus {
+	if x != nil {
+		return x.ContinuousBackup
+	}
+	return nil
+}
+
+type ContinuousBackupStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The time between two increments. It exceeds the configured one if the small state is large.
+	IntervalMs uint64 `protobuf:"varint,1,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	// The age of the oldest change that the location lacks. It counts at most from the election of this leader.
+	LagMs uint64 `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	// The newest point that can be restored: its seal, and the position below which it has all events. Both are 0 until
+	// this leader has found or written one.
+	Seal     uint64 `protobuf:"varint,3,opt,name=seal,proto3" json:"seal,omitempty"`
+	Position uint64 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
+	// The times of the last events of the oldest and the newest point of this epoch, in microseconds since 1970 UTC.
+	// 0: the point has no events.
+	OldestUs uint64 `protobuf:"varint,5,opt,name=oldest_us,json=oldestUs,proto3" json:"oldest_us,omitempty"`
+	NewestUs uint64 `protobuf:"varint,6,opt,name=newest_us,json=newestUs,proto3" json:"newest_us,omitempty"`
+	// The leader is making a backup, because the location has no point that it can continue.
+	MakesBackup bool `protobuf:"varint,7,opt,name=makes_backup,json=makesBackup,proto3" json:"makes_backup,omitempty"`
+	// Why the last attempt failed. Empty: it succeeded.
+	Error         string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ContinuousBackupStatus) Reset() {
+	*x = ContinuousBackupStatus{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ContinuousBackupStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ContinuousBackupStatus) ProtoMessage() {}
+
+func (x *ContinuousBackupStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ContinuousBackupStatus.ProtoReflect.Descriptor instead.
+func (*ContinuousBackupStatus) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ContinuousBackupStatus) GetIntervalMs() uint64 {
+	if x != nil {
+		return x.IntervalMs
+	}
+	return 0
+}
+
+func (x *ContinuousBackupStatus) GetLagMs() uint64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *ContinuousBackupStatus) GetSeal() uint64 {
+	if x != nil {
+		return x.Seal
+	}
+	return 0
+}
+
+func (x *ContinuousBackupStatus) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *ContinuousBackupStatus) GetOldestUs() uint64 {
+	if x != nil {
+		return x.OldestUs
+	}
+	return 0
+}
+
+func (x *ContinuousBackupStatus) GetNewestUs() uint64 {
+	if x != nil {
+		return x.NewestUs
+	}
+	return 0
+}
+
+func (x *ContinuousBackupStatus) GetMakesBackup() bool {
+	if x != nil {
+		return x.MakesBackup
+	}
+	return false
+}
+
+func (x *ContinuousBackupStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // Why a member cannot advance.
 type Stall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -989,7 +1106,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1118,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1131,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Stall) GetCause() StallCause {
@@ -1041,7 +1158,7 @@ type ReportMajorityRequest struct {
 
 func (x *ReportMajorityRequest) Reset() {
 	*x = ReportMajorityRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1170,7 @@ func (x *ReportMajorityRequest) String() string {
 func (*ReportMajorityRequest) ProtoMessage() {}
 
 func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1183,7 @@ func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMajorityRequest.ProtoReflect.Descriptor instead.
 func (*ReportMajorityRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReportMajorityRequest) GetServes() bool {
@@ -1084,7 +1201,7 @@ type ReportMajorityResponse struct {
 
 func (x *ReportMajorityResponse) Reset() {
 	*x = ReportMajorityResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1213,7 @@ func (x *ReportMajorityResponse) String() string {
 func (*ReportMajorityResponse) ProtoMessage() {}
 
 func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1226,7 @@ func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMajorityResponse.ProtoReflect.Descriptor instead.
 func (*ReportMajorityResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 // The security files that a node uses, and its clients without TLS or credentials.
@@ -1131,7 +1248,7 @@ type SecurityStatus struct {
 
 func (x *SecurityStatus) Reset() {
 	*x = SecurityStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1260,7 @@ func (x *SecurityStatus) String() string {
 func (*SecurityStatus) ProtoMessage() {}
 
 func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1273,7 @@ func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecurityStatus.ProtoReflect.Descriptor instead.
 func (*SecurityStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SecurityStatus) GetDigest() string {
@@ -1207,7 +1324,7 @@ type AppendRoom struct {
 
 func (x *AppendRoom) Reset() {
 	*x = AppendRoom{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1336,7 @@ func (x *AppendRoom) String() string {
 func (*AppendRoom) ProtoMessage() {}
 
 func (x *AppendRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1349,7 @@ func (x *AppendRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendRoom.ProtoReflect.Descriptor instead.
 func (*AppendRoom) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AppendRoom) GetFull() string {
@@ -1271,7 +1388,7 @@ type FenceStatus struct {
 
 func (x *FenceStatus) Reset() {
 	*x = FenceStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1400,7 @@ func (x *FenceStatus) String() string {
 func (*FenceStatus) ProtoMessage() {}
 
 func (x *FenceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1413,7 @@ func (x *FenceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceStatus.ProtoReflect.Descriptor instead.
 func (*FenceStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FenceStatus) GetNonce() string {
@@ -1368,7 +1485,7 @@ type RecoveryStatus struct {
 
 func (x *RecoveryStatus) Reset() {
 	*x = RecoveryStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1497,7 @@ func (x *RecoveryStatus) String() string {
 func (*RecoveryStatus) ProtoMessage() {}
 
 func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1510,7 @@ func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryStatus.ProtoReflect.Descriptor instead.
 func (*RecoveryStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RecoveryStatus) GetNonce() string {
@@ -1453,7 +1570,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1582,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1595,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Seal) GetSeal() uint64 {
@@ -1510,7 +1627,7 @@ type DiscoverRequest struct {
 
 func (x *DiscoverRequest) Reset() {
 	*x = DiscoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1639,7 @@ func (x *DiscoverRequest) String() string {
 func (*DiscoverRequest) ProtoMessage() {}
 
 func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1652,7 @@ func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverRequest.ProtoReflect.Descriptor instead.
 func (*DiscoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 type DiscoverResponse struct {
@@ -1550,7 +1667,7 @@ type DiscoverResponse struct {
 
 func (x *DiscoverResponse) Reset() {
 	*x = DiscoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1679,7 @@ func (x *DiscoverResponse) String() string {
 func (*DiscoverResponse) ProtoMessage() {}
 
 func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1692,7 @@ func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverResponse.ProtoReflect.Descriptor instead.
 func (*DiscoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DiscoverResponse) GetMode() string {
@@ -1600,7 +1717,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1729,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1742,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 type Membership struct {
@@ -1643,7 +1760,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +1772,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +1785,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Membership) GetLogTerm() uint64 {
@@ -1722,7 +1839,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1851,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +1864,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Member) GetNodeId() uint64 {
@@ -1839,7 +1956,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1968,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1981,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MembersResponse) GetMembership() *Membership {
@@ -1907,7 +2024,7 @@ type MembershipToken struct {
 
 func (x *MembershipToken) Reset() {
 	*x = MembershipToken{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1919,7 +2036,7 @@ func (x *MembershipToken) String() string {
 func (*MembershipToken) ProtoMessage() {}
 
 func (x *MembershipToken) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1932,7 +2049,7 @@ func (x *MembershipToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipToken.ProtoReflect.Descriptor instead.
 func (*MembershipToken) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MembershipToken) GetLogTerm() uint64 {
@@ -1968,7 +2085,7 @@ type AddLearnerRequest struct {
 
 func (x *AddLearnerRequest) Reset() {
 	*x = AddLearnerRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2097,7 @@ func (x *AddLearnerRequest) String() string {
 func (*AddLearnerRequest) ProtoMessage() {}
 
 func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2110,7 @@ func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddLearnerRequest.ProtoReflect.Descriptor instead.
 func (*AddLearnerRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AddLearnerRequest) GetNodeId() uint64 {
@@ -2062,7 +2179,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2191,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2204,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PromoteRequest) GetNodeId() uint64 {
@@ -2114,7 +2231,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2126,7 +2243,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2139,7 +2256,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveRequest) GetNodeId() uint64 {
@@ -2165,7 +2282,7 @@ type MembershipResponse struct {
 
 func (x *MembershipResponse) Reset() {
 	*x = MembershipResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2177,7 +2294,7 @@ func (x *MembershipResponse) String() string {
 func (*MembershipResponse) ProtoMessage() {}
 
 func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2190,7 +2307,7 @@ func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipResponse.ProtoReflect.Descriptor instead.
 func (*MembershipResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MembershipResponse) GetMembership() *Membership {
@@ -2210,7 +2327,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2339,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2352,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TransferLeaderRequest) GetToNodeId() uint64 {
@@ -2255,7 +2372,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2384,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2397,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TransferLeaderResponse) GetLeaderId() uint64 {
@@ -2309,7 +2426,7 @@ type SetLogLevelRequest struct {
 
 func (x *SetLogLevelRequest) Reset() {
 	*x = SetLogLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2438,7 @@ func (x *SetLogLevelRequest) String() string {
 func (*SetLogLevelRequest) ProtoMessage() {}
 
 func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2451,7 @@ func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetLogLevelRequest) GetLevel() string {
@@ -2361,7 +2478,7 @@ type SetLogLevelResponse struct {
 
 func (x *SetLogLevelResponse) Reset() {
 	*x = SetLogLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2373,7 +2490,7 @@ func (x *SetLogLevelResponse) String() string {
 func (*SetLogLevelResponse) ProtoMessage() {}
 
 func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2503,7 @@ func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelResponse.ProtoReflect.Descriptor instead.
 func (*SetLogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetLogLevelResponse) GetLevel() string {
@@ -2404,7 +2521,7 @@ type RaiseFeatureLevelRequest struct {
 
 func (x *RaiseFeatureLevelRequest) Reset() {
 	*x = RaiseFeatureLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2416,7 +2533,7 @@ func (x *RaiseFeatureLevelRequest) String() string {
 func (*RaiseFeatureLevelRequest) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2429,7 +2546,7 @@ func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 type RaiseFeatureLevelResponse struct {
@@ -2442,7 +2559,7 @@ type RaiseFeatureLevelResponse struct {
 
 func (x *RaiseFeatureLevelResponse) Reset() {
 	*x = RaiseFeatureLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2454,7 +2571,7 @@ func (x *RaiseFeatureLevelResponse) String() string {
 func (*RaiseFeatureLevelResponse) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2467,7 +2584,7 @@ func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RaiseFeatureLevelResponse) GetFeatureLevel() uint32 {
@@ -2488,7 +2605,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2617,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2630,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CheckpointRequest) GetWait() bool {
@@ -2535,7 +2652,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2664,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2677,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CheckpointResponse) GetSeal() uint64 {
@@ -2593,7 +2710,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2605,7 +2722,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2618,7 +2735,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FenceRequest) GetVolumeId() string {
@@ -2657,7 +2774,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2786,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2799,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 type RecoverRequest struct {
@@ -2700,7 +2817,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2829,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2842,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RecoverRequest) GetVolumeId() string {
@@ -2766,7 +2883,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2895,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +2908,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RecoverResponse) GetEpoch() uint64 {
@@ -2813,7 +2930,7 @@ type SetAsideRequest struct {
 
 func (x *SetAsideRequest) Reset() {
 	*x = SetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +2942,7 @@ func (x *SetAsideRequest) String() string {
 func (*SetAsideRequest) ProtoMessage() {}
 
 func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +2955,7 @@ func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideRequest.ProtoReflect.Descriptor instead.
 func (*SetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetAsideRequest) GetVolumeId() string {
@@ -2865,7 +2982,7 @@ type SetAsideResponse struct {
 
 func (x *SetAsideResponse) Reset() {
 	*x = SetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +2994,7 @@ func (x *SetAsideResponse) String() string {
 func (*SetAsideResponse) ProtoMessage() {}
 
 func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +3007,7 @@ func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideResponse.ProtoReflect.Descriptor instead.
 func (*SetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetAsideResponse) GetFolder() string {
@@ -2908,7 +3025,7 @@ type ListSetAsideRequest struct {
 
 func (x *ListSetAsideRequest) Reset() {
 	*x = ListSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3037,7 @@ func (x *ListSetAsideRequest) String() string {
 func (*ListSetAsideRequest) ProtoMessage() {}
 
 func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3050,7 @@ func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*ListSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 type ListSetAsideResponse struct {
@@ -2947,7 +3064,7 @@ type ListSetAsideResponse struct {
 
 func (x *ListSetAsideResponse) Reset() {
 	*x = ListSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3076,7 @@ func (x *ListSetAsideResponse) String() string {
 func (*ListSetAsideResponse) ProtoMessage() {}
 
 func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3089,7 @@ func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*ListSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListSetAsideResponse) GetVolumeId() string {
@@ -3000,7 +3117,7 @@ type SetAsideFolder struct {
 
 func (x *SetAsideFolder) Reset() {
 	*x = SetAsideFolder{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3129,7 @@ func (x *SetAsideFolder) String() string {
 func (*SetAsideFolder) ProtoMessage() {}
 
 func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3142,7 @@ func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideFolder.ProtoReflect.Descriptor instead.
 func (*SetAsideFolder) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetAsideFolder) GetName() string {
@@ -3053,7 +3170,7 @@ type DeleteSetAsideRequest struct {
 
 func (x *DeleteSetAsideRequest) Reset() {
 	*x = DeleteSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3182,7 @@ func (x *DeleteSetAsideRequest) String() string {
 func (*DeleteSetAsideRequest) ProtoMessage() {}
 
 func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3195,7 @@ func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeleteSetAsideRequest) GetVolumeId() string {
@@ -3105,7 +3222,7 @@ type DeleteSetAsideResponse struct {
 
 func (x *DeleteSetAsideResponse) Reset() {
 	*x = DeleteSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3234,7 @@ func (x *DeleteSetAsideResponse) String() string {
 func (*DeleteSetAsideResponse) ProtoMessage() {}
 
 func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3247,7 @@ func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeleteSetAsideResponse) GetBytes() uint64 {
@@ -3154,7 +3271,7 @@ type HoldsRequest struct {
 
 func (x *HoldsRequest) Reset() {
 	*x = HoldsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3283,7 @@ func (x *HoldsRequest) String() string {
 func (*HoldsRequest) ProtoMessage() {}
 
 func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3296,7 @@ func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsRequest.ProtoReflect.Descriptor instead.
 func (*HoldsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *HoldsRequest) GetClusterId() string {
@@ -3220,7 +3337,7 @@ type HoldsResponse struct {
 
 func (x *HoldsResponse) Reset() {
 	*x = HoldsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3232,7 +3349,7 @@ func (x *HoldsResponse) String() string {
 func (*HoldsResponse) ProtoMessage() {}
 
 func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3245,7 +3362,7 @@ func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsResponse.ProtoReflect.Descriptor instead.
 func (*HoldsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *HoldsResponse) GetHolds() bool {
@@ -3263,7 +3380,7 @@ type HoldingsRequest struct {
 
 func (x *HoldingsRequest) Reset() {
 	*x = HoldingsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3275,7 +3392,7 @@ func (x *HoldingsRequest) String() string {
 func (*HoldingsRequest) ProtoMessage() {}
 
 func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3288,7 +3405,7 @@ func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsRequest.ProtoReflect.Descriptor instead.
 func (*HoldingsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 type HoldingsResponse struct {
@@ -3305,7 +3422,7 @@ type HoldingsResponse struct {
 
 func (x *HoldingsResponse) Reset() {
 	*x = HoldingsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3434,7 @@ func (x *HoldingsResponse) String() string {
 func (*HoldingsResponse) ProtoMessage() {}
 
 func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3447,7 @@ func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsResponse.ProtoReflect.Descriptor instead.
 func (*HoldingsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HoldingsResponse) GetLastLogTerm() uint64 {
@@ -3395,7 +3512,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x16AllocateNodeIdResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
-	"\rStatusRequest\"\xff\v\n" +
+	"\rStatusRequest\"\xea\f\n" +
 	"\x0eStatusResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -3441,7 +3558,8 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\vappend_room\x18( \x01(\v2\x15.reckon.v1.AppendRoomH\x02R\n" +
 	"appendRoom\x88\x01\x01\x12:\n" +
 	"\bsecurity\x18) \x01(\v2\x19.reckon.v1.SecurityStatusH\x03R\bsecurity\x88\x01\x01\x12+\n" +
-	"\x05stall\x18* \x01(\v2\x10.reckon.v1.StallH\x04R\x05stall\x88\x01\x01\x1a8\n" +
+	"\x05stall\x18* \x01(\v2\x10.reckon.v1.StallH\x04R\x05stall\x88\x01\x01\x12S\n" +
+	"\x11continuous_backup\x18+ \x01(\v2!.reckon.v1.ContinuousBackupStatusH\x05R\x10continuousBackup\x88\x01\x01\x1a8\n" +
 	"\n" +
 	"BytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3450,7 +3568,18 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\t_recoveryB\x0e\n" +
 	"\f_append_roomB\v\n" +
 	"\t_securityB\b\n" +
-	"\x06_stall\"N\n" +
+	"\x06_stallB\x14\n" +
+	"\x12_continuous_backup\"\xf3\x01\n" +
+	"\x16ContinuousBackupStatus\x12\x1f\n" +
+	"\vinterval_ms\x18\x01 \x01(\x04R\n" +
+	"intervalMs\x12\x15\n" +
+	"\x06lag_ms\x18\x02 \x01(\x04R\x05lagMs\x12\x12\n" +
+	"\x04seal\x18\x03 \x01(\x04R\x04seal\x12\x1a\n" +
+	"\bposition\x18\x04 \x01(\x04R\bposition\x12\x1b\n" +
+	"\toldest_us\x18\x05 \x01(\x04R\boldestUs\x12\x1b\n" +
+	"\tnewest_us\x18\x06 \x01(\x04R\bnewestUs\x12!\n" +
+	"\fmakes_backup\x18\a \x01(\bR\vmakesBackup\x12\x14\n" +
+	"\x05error\x18\b \x01(\tR\x05error\"N\n" +
 	"\x05Stall\x12+\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x15.reckon.v1.StallCauseR\x05cause\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"/\n" +
@@ -3668,7 +3797,7 @@ func file_reckon_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_reckon_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                         // 0: reckon.v1.Role
 	(StallCause)(0),                   // 1: reckon.v1.StallCause
@@ -3682,125 +3811,127 @@ var file_reckon_v1_cluster_proto_goTypes = []any{
 	(*AllocateNodeIdResponse)(nil),    // 9: reckon.v1.AllocateNodeIdResponse
 	(*StatusRequest)(nil),             // 10: reckon.v1.StatusRequest
 	(*StatusResponse)(nil),            // 11: reckon.v1.StatusResponse
-	(*Stall)(nil),                     // 12: reckon.v1.Stall
-	(*ReportMajorityRequest)(nil),     // 13: reckon.v1.ReportMajorityRequest
-	(*ReportMajorityResponse)(nil),    // 14: reckon.v1.ReportMajorityResponse
-	(*SecurityStatus)(nil),            // 15: reckon.v1.SecurityStatus
-	(*AppendRoom)(nil),                // 16: reckon.v1.AppendRoom
-	(*FenceStatus)(nil),               // 17: reckon.v1.FenceStatus
-	(*RecoveryStatus)(nil),            // 18: reckon.v1.RecoveryStatus
-	(*Seal)(nil),                      // 19: reckon.v1.Seal
-	(*DiscoverRequest)(nil),           // 20: reckon.v1.DiscoverRequest
-	(*DiscoverResponse)(nil),          // 21: reckon.v1.DiscoverResponse
-	(*MembersRequest)(nil),            // 22: reckon.v1.MembersRequest
-	(*Membership)(nil),                // 23: reckon.v1.Membership
-	(*Member)(nil),                    // 24: reckon.v1.Member
-	(*MembersResponse)(nil),           // 25: reckon.v1.MembersResponse
-	(*MembershipToken)(nil),           // 26: reckon.v1.MembershipToken
-	(*AddLearnerRequest)(nil),         // 27: reckon.v1.AddLearnerRequest
-	(*PromoteRequest)(nil),            // 28: reckon.v1.PromoteRequest
-	(*RemoveRequest)(nil),             // 29: reckon.v1.RemoveRequest
-	(*MembershipResponse)(nil),        // 30: reckon.v1.MembershipResponse
-	(*TransferLeaderRequest)(nil),     // 31: reckon.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),    // 32: reckon.v1.TransferLeaderResponse
-	(*SetLogLevelRequest)(nil),        // 33: reckon.v1.SetLogLevelRequest
-	(*SetLogLevelResponse)(nil),       // 34: reckon.v1.SetLogLevelResponse
-	(*RaiseFeatureLevelRequest)(nil),  // 35: reckon.v1.RaiseFeatureLevelRequest
-	(*RaiseFeatureLevelResponse)(nil), // 36: reckon.v1.RaiseFeatureLevelResponse
-	(*CheckpointRequest)(nil),         // 37: reckon.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),        // 38: reckon.v1.CheckpointResponse
-	(*FenceRequest)(nil),              // 39: reckon.v1.FenceRequest
-	(*FenceResponse)(nil),             // 40: reckon.v1.FenceResponse
-	(*RecoverRequest)(nil),            // 41: reckon.v1.RecoverRequest
-	(*RecoverResponse)(nil),           // 42: reckon.v1.RecoverResponse
-	(*SetAsideRequest)(nil),           // 43: reckon.v1.SetAsideRequest
-	(*SetAsideResponse)(nil),          // 44: reckon.v1.SetAsideResponse
-	(*ListSetAsideRequest)(nil),       // 45: reckon.v1.ListSetAsideRequest
-	(*ListSetAsideResponse)(nil),      // 46: reckon.v1.ListSetAsideResponse
-	(*SetAsideFolder)(nil),            // 47: reckon.v1.SetAsideFolder
-	(*DeleteSetAsideRequest)(nil),     // 48: reckon.v1.DeleteSetAsideRequest
-	(*DeleteSetAsideResponse)(nil),    // 49: reckon.v1.DeleteSetAsideResponse
-	(*HoldsRequest)(nil),              // 50: reckon.v1.HoldsRequest
-	(*HoldsResponse)(nil),             // 51: reckon.v1.HoldsResponse
-	(*HoldingsRequest)(nil),           // 52: reckon.v1.HoldingsRequest
-	(*HoldingsResponse)(nil),          // 53: reckon.v1.HoldingsResponse
-	nil,                               // 54: reckon.v1.StatusResponse.BytesEntry
-	(*MemoryStatsRequest)(nil),        // 55: reckon.v1.MemoryStatsRequest
-	(*CheckMemoryRequest)(nil),        // 56: reckon.v1.CheckMemoryRequest
-	(*MemoryStatsResponse)(nil),       // 57: reckon.v1.MemoryStatsResponse
-	(*CheckMemoryResponse)(nil),       // 58: reckon.v1.CheckMemoryResponse
+	(*ContinuousBackupStatus)(nil),    // 12: reckon.v1.ContinuousBackupStatus
+	(*Stall)(nil),                     // 13: reckon.v1.Stall
+	(*ReportMajorityRequest)(nil),     // 14: reckon.v1.ReportMajorityRequest
+	(*ReportMajorityResponse)(nil),    // 15: reckon.v1.ReportMajorityResponse
+	(*SecurityStatus)(nil),            // 16: reckon.v1.SecurityStatus
+	(*AppendRoom)(nil),                // 17: reckon.v1.AppendRoom
+	(*FenceStatus)(nil),               // 18: reckon.v1.FenceStatus
+	(*RecoveryStatus)(nil),            // 19: reckon.v1.RecoveryStatus
+	(*Seal)(nil),                      // 20: reckon.v1.Seal
+	(*DiscoverRequest)(nil),           // 21: reckon.v1.DiscoverRequest
+	(*DiscoverResponse)(nil),          // 22: reckon.v1.DiscoverResponse
+	(*MembersRequest)(nil),            // 23: reckon.v1.MembersRequest
+	(*Membership)(nil),                // 24: reckon.v1.Membership
+	(*Member)(nil),                    // 25: reckon.v1.Member
+	(*MembersResponse)(nil),           // 26: reckon.v1.MembersResponse
+	(*MembershipToken)(nil),           // 27: reckon.v1.MembershipToken
+	(*AddLearnerRequest)(nil),         // 28: reckon.v1.AddLearnerRequest
+	(*PromoteRequest)(nil),            // 29: reckon.v1.PromoteRequest
+	(*RemoveRequest)(nil),             // 30: reckon.v1.RemoveRequest
+	(*MembershipResponse)(nil),        // 31: reckon.v1.MembershipResponse
+	(*TransferLeaderRequest)(nil),     // 32: reckon.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),    // 33: reckon.v1.TransferLeaderResponse
+	(*SetLogLevelRequest)(nil),        // 34: reckon.v1.SetLogLevelRequest
+	(*SetLogLevelResponse)(nil),       // 35: reckon.v1.SetLogLevelResponse
+	(*RaiseFeatureLevelRequest)(nil),  // 36: reckon.v1.RaiseFeatureLevelRequest
+	(*RaiseFeatureLevelResponse)(nil), // 37: reckon.v1.RaiseFeatureLevelResponse
+	(*CheckpointRequest)(nil),         // 38: reckon.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),        // 39: reckon.v1.CheckpointResponse
+	(*FenceRequest)(nil),              // 40: reckon.v1.FenceRequest
+	(*FenceResponse)(nil),             // 41: reckon.v1.FenceResponse
+	(*RecoverRequest)(nil),            // 42: reckon.v1.RecoverRequest
+	(*RecoverResponse)(nil),           // 43: reckon.v1.RecoverResponse
+	(*SetAsideRequest)(nil),           // 44: reckon.v1.SetAsideRequest
+	(*SetAsideResponse)(nil),          // 45: reckon.v1.SetAsideResponse
+	(*ListSetAsideRequest)(nil),       // 46: reckon.v1.ListSetAsideRequest
+	(*ListSetAsideResponse)(nil),      // 47: reckon.v1.ListSetAsideResponse
+	(*SetAsideFolder)(nil),            // 48: reckon.v1.SetAsideFolder
+	(*DeleteSetAsideRequest)(nil),     // 49: reckon.v1.DeleteSetAsideRequest
+	(*DeleteSetAsideResponse)(nil),    // 50: reckon.v1.DeleteSetAsideResponse
+	(*HoldsRequest)(nil),              // 51: reckon.v1.HoldsRequest
+	(*HoldsResponse)(nil),             // 52: reckon.v1.HoldsResponse
+	(*HoldingsRequest)(nil),           // 53: reckon.v1.HoldingsRequest
+	(*HoldingsResponse)(nil),          // 54: reckon.v1.HoldingsResponse
+	nil,                               // 55: reckon.v1.StatusResponse.BytesEntry
+	(*MemoryStatsRequest)(nil),        // 56: reckon.v1.MemoryStatsRequest
+	(*CheckMemoryRequest)(nil),        // 57: reckon.v1.CheckMemoryRequest
+	(*MemoryStatsResponse)(nil),       // 58: reckon.v1.MemoryStatsResponse
+	(*CheckMemoryResponse)(nil),       // 59: reckon.v1.CheckMemoryResponse
 }
 var file_reckon_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.StatusResponse.role:type_name -> reckon.v1.Role
-	23, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
-	54, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
-	19, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
-	17, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
-	18, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
-	16, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
-	15, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
-	12, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
-	1,  // 9: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
-	24, // 10: reckon.v1.Membership.members:type_name -> reckon.v1.Member
-	23, // 11: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
-	26, // 12: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
-	26, // 13: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
-	26, // 14: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
-	23, // 15: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
-	47, // 16: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
-	2,  // 17: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
-	4,  // 18: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
-	6,  // 19: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
-	8,  // 20: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
-	10, // 21: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
-	13, // 22: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
-	20, // 23: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
-	55, // 24: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
-	56, // 25: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
-	33, // 26: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
-	22, // 27: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
-	27, // 28: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
-	28, // 29: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
-	29, // 30: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
-	31, // 31: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
-	35, // 32: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
-	37, // 33: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
-	39, // 34: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
-	41, // 35: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
-	43, // 36: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
-	45, // 37: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
-	48, // 38: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
-	50, // 39: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
-	52, // 40: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
-	3,  // 41: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
-	5,  // 42: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
-	7,  // 43: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
-	9,  // 44: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
-	11, // 45: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
-	14, // 46: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
-	21, // 47: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
-	57, // 48: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
-	58, // 49: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
-	34, // 50: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
-	25, // 51: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
-	30, // 52: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
-	30, // 53: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
-	30, // 54: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
-	32, // 55: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
-	36, // 56: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
-	38, // 57: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
-	40, // 58: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
-	42, // 59: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
-	44, // 60: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
-	46, // 61: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
-	49, // 62: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
-	51, // 63: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
-	53, // 64: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
-	41, // [41:65] is the sub-list for method output_type
-	17, // [17:41] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	24, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
+	55, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
+	20, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
+	18, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
+	19, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
+	17, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
+	16, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
+	13, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
+	12, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
+	1,  // 10: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
+	25, // 11: reckon.v1.Membership.members:type_name -> reckon.v1.Member
+	24, // 12: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
+	27, // 13: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
+	27, // 14: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
+	27, // 15: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
+	24, // 16: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
+	48, // 17: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
+	2,  // 18: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
+	4,  // 19: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
+	6,  // 20: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
+	8,  // 21: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
+	10, // 22: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
+	14, // 23: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
+	21, // 24: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
+	56, // 25: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
+	57, // 26: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
+	34, // 27: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
+	23, // 28: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
+	28, // 29: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
+	29, // 30: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
+	30, // 31: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
+	32, // 32: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
+	36, // 33: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
+	38, // 34: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
+	40, // 35: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
+	42, // 36: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
+	44, // 37: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
+	46, // 38: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
+	49, // 39: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
+	51, // 40: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
+	53, // 41: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
+	3,  // 42: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
+	5,  // 43: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
+	7,  // 44: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
+	9,  // 45: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
+	11, // 46: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
+	15, // 47: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
+	22, // 48: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
+	58, // 49: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
+	59, // 50: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
+	35, // 51: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
+	26, // 52: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
+	31, // 53: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
+	31, // 54: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
+	31, // 55: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
+	33, // 56: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
+	37, // 57: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
+	39, // 58: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
+	41, // 59: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
+	43, // 60: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
+	45, // 61: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
+	47, // 62: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
+	50, // 63: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
+	52, // 64: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
+	54, // 65: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
+	42, // [42:66] is the sub-list for method output_type
+	18, // [18:42] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_cluster_proto_init() }
@@ -3811,14 +3942,14 @@ func file_reckon_v1_cluster_proto_init() {
 	file_reckon_v1_memory_proto_init()
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
-	file_reckon_v1_cluster_proto_msgTypes[22].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_cluster_proto_rawDesc), len(file_reckon_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2,15 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use futures::future::join_all;
-use futures::stream::{FuturesUnordered, StreamExt as _};
-use object_store::{ObjectStoreExt as _, PutPayload};
 use reckon_base::limits;
 use reckon_engine::engine::StateSummary;
 use reckon_engine::engine::keys::{Keys, split_keys};
-use reckon_engine::storage::{Checkpoint, Identity, Pin, SealedFile, Store};
-use ring::digest::Context;
+use reckon_engine::storage::{Checkpoint, Identity, Pin, Store};
 
 use crate::digest;
 use crate::error::BackupError;
@@ -19,6 +15,7 @@ use crate::keys::{KeySource, check_keys};
 use crate::lock::Lock;
 use crate::manifest::{FORMAT_VERSION, File, LastLog, Manifest};
 use crate::repository::Folder;
+use crate::upload::{Contents, upload};
 use crate::verify::{Thoroughness, verify_files};
 
 /// The state to back up, and the properties of its store.
@@ -67,13 +64,11 @@ async fn write(
     lock: &Lock,
     job: &mut Job,
 ) -> Result<Created, BackupError> {
-    let keys = Keys::of_state(&checkpoint.state).map_err(unreadable)?;
-    let (state, _table) = split_keys(&checkpoint.state).map_err(unreadable)?;
-    let checkpoint = &Checkpoint { state, key_runs: Vec::new(), ..checkpoint.clone() };
+    let (checkpoint, keys) = &without_keys(checkpoint)?;
     let encoded = checkpoint.encode();
-    let manifest = create_manifest(source, checkpoint, &encoded, &keys)?;
+    let manifest = create_manifest(source, checkpoint, &encoded, keys)?;
     if manifest.has_key_pages {
-        folder.write_pages(&source.keys, job).await?;
+        folder.write_pages(&source.keys, 0, job).await?;
     } else if manifest.needs_keys {
         let KeySource { reader, keyring, .. } = &source.keys;
         let needed = folder.write_single_table(&source.keys).await?;
@@ -92,16 +87,13 @@ async fn write(
             continue;
         }
         job.wait_for_memory().await?;
-        let own_file = || BackupError::OwnFile { file: meta.name.clone() };
-        let sealed = source.store.open_for_sending(meta)?.ok_or_else(own_file)?;
-        if upload(folder, &Contents::Sealed(sealed), file, job).await? != file.digest {
-            source.store.fence(&meta.name);
-            return Err(own_file());
-        }
+        let path = folder.file_path(&file.digest);
+        upload(folder, &path, &source.store, vec![Contents::Sealed(meta)], job).await?;
         uploaded.push(file.clone());
     }
     if is_missing(&manifest.checkpoint) {
-        upload(folder, &Contents::Encoded(encoded), &manifest.checkpoint, job).await?;
+        let path = folder.file_path(&manifest.checkpoint.digest);
+        upload(folder, &path, &source.store, vec![Contents::Encoded(encoded)], job).await?;
         uploaded.push(manifest.checkpoint.clone());
     } else {
         job.add_skipped(manifest.checkpoint.bytes);
@@ -158,11 +150,18 @@ async fn find_unusable_files<'a>(
     Ok(unusable)
 }
 
+/// A checkpoint without any wrapped key, and the summary of its keys.
+pub(super) fn without_keys(checkpoint: &Checkpoint) -> Result<(Checkpoint, Keys), BackupError> {
+    let keys = Keys::of_state(&checkpoint.state).map_err(unreadable)?;
+    let (state, _table) = split_keys(&checkpoint.state).map_err(unreadable)?;
+    Ok((Checkpoint { state, key_runs: Vec::new(), ..checkpoint.clone() }, keys))
+}
+
 fn unreadable(error: impl std::fmt::Display) -> BackupError {
     BackupError::damaged("the checkpoint of this node", error.to_string())
 }
 
-fn create_manifest(
+pub(super) fn create_manifest(
     source: &Source,
     checkpoint: &Checkpoint,
     encoded: &[u8],
@@ -196,90 +195,4 @@ fn create_manifest(
         },
         files: checkpoint.files().map(File::of).collect(),
     })
-}
-
-/// The source of a file in the backup.
-enum Contents {
-    Sealed(SealedFile),
-    /// An encoded checkpoint. It may be as large as a sealed file.
-    Encoded(Bytes),
-}
-
-/// Sends a file and returns the digest of the sent data. If the digest is wrong, the file is not kept in the
-/// repository.
-async fn upload(
-    folder: &Folder,
-    contents: &Contents,
-    file: &File,
-    job: &mut Job,
-) -> Result<String, BackupError> {
-    let path = folder.file_path(&file.digest);
-    let failed = || BackupError::repository(format!("{path} cannot be written"));
-    let mut digest = digest::begin();
-    if file.bytes <= limits::BACKUP_PART_BYTES {
-        let part = read(contents, 0, file.bytes, &mut digest)?;
-        let digest = digest::hex(&digest::finish(digest));
-        if digest == file.digest {
-            let bytes = part.content_length();
-            folder.objects.put(&path, part).await.map_err(failed())?;
-            job.add_transferred(bytes).await?;
-        }
-        return Ok(digest);
-    }
-    let mut upload = folder.objects.put_multipart(&path).await.map_err(failed())?;
-    let sent = async {
-        let part_bytes =
-            limits::BACKUP_PART_BYTES.max(file.bytes.div_ceil(limits::BACKUP_PARTS_MAX));
-        let mut parts = FuturesUnordered::new();
-        let mut offset = 0;
-        while offset < file.bytes {
-            let bytes = part_bytes.min(file.bytes - offset);
-            parts.push(upload.put_part(read(contents, offset, bytes, &mut digest)?));
-            offset += bytes;
-            if parts.len() >= limits::BACKUP_PARTS_IN_FLIGHT_MAX {
-                parts.next().await.transpose().map_err(failed())?;
-            }
-            job.add_transferred(usize::try_from(bytes).unwrap_or(usize::MAX)).await?;
-        }
-        while let Some(part) = parts.next().await {
-            part.map_err(failed())?;
-        }
-        Ok(digest::hex(&digest::finish(digest)))
-    };
-    let sent: Result<_, BackupError> = sent.await;
-    let whole = sent.as_ref().is_ok_and(|digest| *digest == file.digest);
-    if whole {
-        upload.complete().await.map_err(failed())?;
-    } else if let Err(error) = upload.abort().await {
-        // An object store removes incomplete uploads after some days, if it is configured to.
-        tracing::warn!(
-            %path,
-            error = %failed()(error),
-            "an incomplete upload could not be removed"
-        );
-    }
-    sent
-}
-
-/// Reads a part of a file. Runs on a thread that may wait for the disk.
-fn read(
-    contents: &Contents,
-    offset: u64,
-    bytes: u64,
-    digest: &mut Context,
-) -> Result<PutPayload, BackupError> {
-    let length = usize::try_from(bytes).unwrap_or(usize::MAX);
-    let part = match contents {
-        Contents::Sealed(sealed) => {
-            let mut part = vec![0; length];
-            sealed.read_at(offset, &mut part)?;
-            part.into()
-        }
-        Contents::Encoded(encoded) => {
-            let start = usize::try_from(offset).unwrap_or(usize::MAX);
-            encoded.slice(start..start + length)
-        }
-    };
-    digest.update(&part);
-    Ok(part.into())
 }

@@ -60,6 +60,12 @@ impl Job {
         Self { memory: Some(memory), ..self }
     }
 
+    /// The same job without a limit on its rate.
+    #[must_use]
+    pub fn unpaced(self) -> Self {
+        Self { pace: Pace::new(u64::MAX), ..self }
+    }
+
     /// Waits while memory is critical, in total about [`limits::MEMORY_PAUSE_MAX`]. Must not be called while a transfer
     /// is in progress, because it would time out.
     pub async fn wait_for_memory(&mut self) -> Result<(), BackupError> {

@@ -1,6 +1,6 @@
 //! The manifest of a backup. It lists the files of the backup by their digests.
 
-use reckon_engine::storage::FileMeta;
+use reckon_engine::storage::{Checkpoint, FileMeta};
 use serde::{Deserialize, Serialize};
 
 use crate::digest;
@@ -97,6 +97,22 @@ impl Manifest {
         self.has_key_pages.then_some(self.lineage())
     }
 
+    /// Fails unless a checkpoint has the state and the files of the manifest. `object` names it.
+    pub(crate) fn check_describes(
+        &self,
+        object: &str,
+        checkpoint: &Checkpoint,
+    ) -> Result<(), BackupError> {
+        let is_equal = checkpoint.files().map(File::of).eq(self.files.iter().cloned())
+            && checkpoint.end_position == self.position
+            && checkpoint.seal == self.seal;
+        if is_equal {
+            Ok(())
+        } else {
+            Err(BackupError::damaged(object, "it does not match the manifest"))
+        }
+    }
+
     /// The total size of all files.
     pub fn bytes(&self) -> u64 {
         self.objects().map(|file| file.bytes).sum()
@@ -106,12 +122,16 @@ impl Manifest {
     /// that they contain. An id ends with the first bytes of the manifest's digest.
     pub fn encode(&self) -> (String, Vec<u8>) {
         let object = serde_json::to_vec_pretty(self).expect("a manifest is plain data");
-        let Self { epoch, seal, created_us, .. } = self;
-        let check = name_digest(&object);
+        (format!("{}-{:016}-{}", self.id_prefix(), self.created_us, name_digest(&object)), object)
+    }
+
+    /// The beginning of the id of a backup or an increment with this state.
+    pub(crate) fn id_prefix(&self) -> String {
+        let Self { generation, epoch, seal, .. } = self;
         // A letter sorts after the ids of the first generation.
         let generation =
-            if self.generation == 0 { String::new() } else { format!("f{:04}-", self.generation) };
-        (format!("{generation}{epoch:06}-{seal:010}-{created_us:016}-{check}"), object)
+            if *generation == 0 { String::new() } else { format!("f{generation:04}-") };
+        format!("{generation}{epoch:06}-{seal:010}")
     }
 
     /// Decodes a manifest. Fails if its digest does not match the id.
@@ -121,7 +141,8 @@ impl Manifest {
             format_version: u32,
         }
 
-        let name = format!("the manifest {id}");
+        let kind = if is_increment(id) { "increment" } else { "manifest" };
+        let name = format!("the {kind} {id}");
         if !id.ends_with(&name_digest(object)) {
             return Err(BackupError::damaged(&name, "it does not match the digest in its name"));
         }
@@ -139,7 +160,12 @@ impl Manifest {
     }
 }
 
-/// The lineage and the seal of the backup with an id.
+/// Whether an id is that of an increment, which has two more numbers.
+pub fn is_increment(id: &str) -> bool {
+    id.split('-').skip(usize::from(id.starts_with('f'))).count() == 6
+}
+
+/// The lineage and the seal of the backup or increment with an id.
 pub fn state_of(id: &str) -> Option<(Lineage, u64)> {
     let first = (!id.starts_with('f')).then_some("0");
     let mut numbers = first
@@ -155,9 +181,9 @@ pub fn is_id(text: &str) -> bool {
     !text.is_empty() && text.len() <= ID_BYTES_MAX && text.bytes().all(plain)
 }
 
-const ID_BYTES_MAX: usize = 100;
+const ID_BYTES_MAX: usize = 128;
 
-fn name_digest(object: &[u8]) -> String {
+pub(crate) fn name_digest(object: &[u8]) -> String {
     digest::hex(&digest::of(object)[..NAME_DIGEST_BYTES])
 }
 

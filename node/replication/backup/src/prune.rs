@@ -1,8 +1,9 @@
 //! Removes backups, and the files that no other backup uses.
 //!
 //! The manifests are removed first, which ends the existence of the backups. Then all files that no remaining
-//! manifest lists are removed. After a crash in between, the next removal finds the remaining files. If a
-//! manifest cannot be read, no file is removed, since the files of that backup are unknown.
+//! manifest lists are removed, and the increments that follow no remaining backup. After a crash in between, the next
+//! removal finds the rest. If a manifest cannot be read, no file is removed, since the files of that backup are
+//! unknown.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +12,7 @@ use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{File, Manifest};
 use crate::repository::Folder;
+use crate::select::Selection;
 use crate::verify::{probe_files, verify_keys};
 
 /// The backups to keep. A backup is kept if one of the rules applies. The newest backup is always kept.
@@ -20,6 +22,14 @@ pub struct Keep {
     pub last: u64,
     /// The highest age of backups to keep, in microseconds.
     pub within_us: u64,
+    /// All points of this time stay, in microseconds. Increments before the last backup before it are removed. 0: none.
+    pub window_us: u64,
+}
+
+impl Keep {
+    fn window_start_us(self, now_us: u64) -> Option<u64> {
+        (self.window_us > 0).then(|| now_us.saturating_sub(self.window_us))
+    }
 }
 
 /// The result of a removal.
@@ -28,7 +38,7 @@ pub struct Removed {
     /// The ids of the removed backups, oldest first.
     pub ids: Vec<String>,
     pub kept: u64,
-    /// The number of removed files that no backup used any more.
+    /// The number of removed files that no backup used any more, and of removed increments.
     pub files: u64,
     pub bytes: u64,
 }
@@ -51,7 +61,7 @@ pub async fn prune(
     let lock = Lock::acquire(folder, volume_id, "prune", job).await?;
     let removed = async {
         let (ids, _) = choose(folder, keep, now_us, job).await?;
-        remove(folder, ids, &lock, job).await
+        remove(folder, ids, keep.window_start_us(now_us), &lock, job).await
     }
     .await;
     lock.release(removed).await
@@ -75,7 +85,8 @@ async fn choose(
             return Err(BackupError::damaged(id, why));
         }
         probe_files(folder, &newest.objects().cloned().collect::<Vec<_>>(), job).await?;
-        verify_keys(folder, newest, None, None, job).await?;
+        verify_keys(folder, &Selection::of_backup(id.clone(), newest.clone()), None, None, job)
+            .await?;
     }
     let kept = (backups.len() - ids.len()) as u64;
     Ok((ids, kept))
@@ -94,7 +105,7 @@ pub async fn delete(
         if !folder.ids().await?.iter().any(|known| known == id) {
             return Err(BackupError::NotFound(format!("there is no backup {id}")));
         }
-        remove(folder, vec![id.to_owned()], &lock, job).await
+        remove(folder, vec![id.to_owned()], None, &lock, job).await
     }
     .await;
     lock.release(removed).await
@@ -103,6 +114,7 @@ pub async fn delete(
 async fn remove(
     folder: &Folder,
     ids: Vec<String>,
+    window_start_us: Option<u64>,
     lock: &Lock,
     job: &Job,
 ) -> Result<Removed, BackupError> {
@@ -134,6 +146,17 @@ async fn remove(
         removed.files += 1;
         removed.bytes += bytes;
     }
+    lock.check().await?;
+    let bases =
+        &remaining[window_start_us.map_or(0, |start_us| first_of_window(&remaining, start_us))..];
+    let bases: Vec<_> = bases.iter().map(|(_, backup)| (backup.lineage(), backup.seal)).collect();
+    match folder.delete_increments_except_after(&bases, job).await {
+        Ok(increments) => {
+            removed.files += increments.len() as u64;
+            removed.bytes += increments.iter().map(|increment| increment.bytes).sum::<u64>();
+        }
+        Err(error) => _ = failure.get_or_insert(error),
+    }
     folder
         .delete_unused_keys(&remaining.iter().map(|(_, manifest)| manifest).collect::<Vec<_>>())
         .await?;
@@ -161,7 +184,8 @@ async fn read_manifests(
 /// The ids of the backups that are not to be kept. `backups` is in order, oldest first.
 fn expired(backups: &[(String, Manifest)], keep: Keep, now_us: u64) -> Vec<String> {
     let counted = usize::try_from(keep.last.max(1)).unwrap_or(usize::MAX);
-    let old = backups.len().saturating_sub(counted);
+    let in_window = keep.window_start_us(now_us).map(|start_us| first_of_window(backups, start_us));
+    let old = backups.len().saturating_sub(counted).min(in_window.unwrap_or(usize::MAX));
     let too_old = |manifest: &Manifest| now_us.saturating_sub(manifest.created_us) > keep.within_us;
     // In a folder that two stores have shared, the backup that was made last may have the lower seal.
     let last_made =
@@ -169,6 +193,12 @@ fn expired(backups: &[(String, Manifest)], keep: Keep, now_us: u64) -> Vec<Strin
     let removing =
         backups[..old].iter().filter(|(id, manifest)| too_old(manifest) && Some(id) != last_made);
     removing.map(|(id, _)| id.clone()).collect()
+}
+
+/// The index of the first backup that a point from `start_us` on needs.
+fn first_of_window(backups: &[(String, Manifest)], start_us: u64) -> usize {
+    let before = backups.iter().take_while(|(_, manifest)| manifest.created_us <= start_us);
+    before.count().saturating_sub(1)
 }
 
 #[cfg(test)]
@@ -206,7 +236,19 @@ mod tests {
     #[test]
     fn last_made_backup_stays_despite_its_seal() {
         let backups: Vec<_> = [10, 40, 20, 30].map(backup).into();
-        assert_eq!(expired(&backups, Keep { last: 1, within_us: 0 }, 50), ["10", "20"]);
+        assert_eq!(
+            expired(&backups, Keep { last: 1, within_us: 0, window_us: 0 }, 50),
+            ["10", "20"]
+        );
+    }
+
+    #[test]
+    fn window_keeps_the_last_backup_before_it() {
+        let backups: Vec<_> = [10, 20, 30, 40].map(backup).into();
+        for (window_us, removed) in [(5, 3), (20, 2), (21, 1), (45, 0)] {
+            let removing = expired(&backups, Keep { last: 0, within_us: 0, window_us }, 50);
+            assert_eq!(removing, ["10", "20", "30"][..removed], "a window of {window_us}");
+        }
     }
 
     #[test]
@@ -221,7 +263,7 @@ mod tests {
             (1, 30, vec!["10"]),
             (3, 15, vec!["10"]),
         ] {
-            let removing = expired(&backups, Keep { last, within_us }, 50);
+            let removing = expired(&backups, Keep { last, within_us, window_us: 0 }, 50);
             assert_eq!(removing, expected, "the last {last}, within {within_us}");
         }
     }

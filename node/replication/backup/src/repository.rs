@@ -6,6 +6,7 @@
 //! {prefix}/{cluster id}/manifests/{id}.json      one manifest for each backup; the backup exists once it does
 //! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
 //! {prefix}/{cluster id}/damaged/{digest}         marks a file that the next backup must write again
+//! {prefix}/{cluster id}/increments               the seals after the backups; see `increments`
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
 //! {prefix}/{cluster id}/keys, key-pages          the key tables; see `keys`
 //! ```
@@ -255,7 +256,7 @@ impl Folder {
         self.path.clone().join(LOCK)
     }
 
-    fn manifest_path(&self, id: &str) -> Path {
+    pub(super) fn manifest_path(&self, id: &str) -> Path {
         self.path.clone().join(MANIFESTS).join(format!("{id}{JSON}"))
     }
 

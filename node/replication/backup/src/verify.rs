@@ -5,13 +5,15 @@ use reckon_base::limits;
 use reckon_engine::encryption::Keyring;
 use reckon_engine::engine::StateReader;
 
-use crate::digest;
 use crate::error::BackupError;
+use crate::increments::Files;
 use crate::job::{Job, Phase};
 use crate::keys::check_keys;
 use crate::manifest::{File, Manifest};
+use crate::object::{Object, label};
 use crate::repository::Folder;
-use crate::restore::fetch_checkpoint;
+use crate::restore::{fetch_checkpoint, fetch_last_checkpoint};
+use crate::select::Selection;
 
 /// How thoroughly files are verified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -23,40 +25,45 @@ pub enum Thoroughness {
     Sizes,
 }
 
-/// Verifies a backup: its manifest, all its files, and that this node can restore each of its live keys. `store`: the
-/// store that was backed up, if this node is its member.
+/// Verifies a point: the files of its backup and its increments, and that this node can restore each of its live keys.
+/// `store`: the store that was backed up, if this node is its member.
 pub async fn verify(
     folder: &Folder,
-    id: &str,
+    selection: &Selection,
     thoroughness: Thoroughness,
     keyring: &Keyring,
     store: Option<&StateReader>,
     job: &mut Job,
 ) -> Result<Manifest, BackupError> {
-    folder.check_owner().await?;
-    let mut manifest = folder.manifest(id).await?;
+    let mut manifest = selection.manifest.clone();
     if manifest.uses_archives.is_none() {
         manifest.uses_archives = store.map(StateReader::uses_archives).transpose()?;
     }
-    let objects: Vec<File> = manifest.objects().cloned().collect();
+    let objects: Vec<File> = selection.backup.objects().cloned().collect();
     verify_files(folder, &objects, thoroughness, job).await?;
-    verify_keys(folder, &manifest, Some(keyring), store, job).await?;
+    if !selection.increments.is_empty() {
+        let checkpoint = fetch_checkpoint(folder, &selection.backup, job).await?;
+        job.begin_phase(Phase::Verifying, selection.bytes() - selection.backup.bytes());
+        selection.add_increments(folder, checkpoint, Files::Verify(thoroughness), job).await?;
+    }
+    verify_keys(folder, selection, Some(keyring), store, job).await?;
     Ok(manifest)
 }
 
-/// Verifies that the folder has the keys of a backup; see [`check_keys`].
+/// Verifies that the folder has the keys of a point; see [`check_keys`].
 pub(super) async fn verify_keys(
     folder: &Folder,
-    manifest: &Manifest,
+    selection: &Selection,
     keyring: Option<&Keyring>,
     store: Option<&StateReader>,
     job: &mut Job,
 ) -> Result<(), BackupError> {
+    let manifest = &selection.manifest;
     if !manifest.needs_keys {
         return Ok(());
     }
     job.begin_phase(Phase::Verifying, manifest.checkpoint.bytes);
-    let checkpoint = fetch_checkpoint(folder, manifest, job).await?;
+    let checkpoint = fetch_last_checkpoint(folder, selection, job).await?;
     check_keys(folder, manifest, &checkpoint.state, keyring, store, job).await
 }
 
@@ -82,7 +89,7 @@ pub async fn verify_files(
                 job.check()?;
                 continue;
             }
-            Some(_) => match read(folder, file, job, |_piece| ()).await {
+            Some(_) => match Object::of_file(folder, file).read(file, job, |_piece| ()).await {
                 Ok(()) => continue,
                 Err(damage @ BackupError::Damaged { .. }) => {
                     let mark = folder.damage_mark_path(&file.digest);
@@ -114,36 +121,4 @@ pub(super) async fn probe_files(
         try_join_all(files.iter().map(|file| folder.probe_file(file))).await?;
     }
     Ok(())
-}
-
-/// The description of a file in messages.
-pub fn label(file: &File) -> String {
-    format!("the file {} of the backup ({})", file.digest, file.name)
-}
-
-/// Reads a file in pieces. Fails if the data does not match its digest.
-pub async fn read(
-    folder: &Folder,
-    file: &File,
-    job: &mut Job,
-    mut take: impl FnMut(&[u8]),
-) -> Result<(), BackupError> {
-    let path = folder.file_path(&file.digest);
-    let mut digest = digest::begin();
-    let mut offset = 0;
-    while offset < file.bytes {
-        let end = file.bytes.min(offset + limits::BACKUP_PART_BYTES);
-        let piece = folder.get_range(&path, offset..end).await?;
-        if piece.is_empty() {
-            return Err(BackupError::damaged(&label(file), "the file ends too early"));
-        }
-        digest.update(&piece);
-        take(&piece);
-        offset += piece.len() as u64;
-        job.add_transferred(piece.len()).await?;
-    }
-    if digest::hex(&digest::finish(digest)) == file.digest {
-        return Ok(());
-    }
-    Err(BackupError::damaged(&label(file), "its contents do not match its digest"))
 }

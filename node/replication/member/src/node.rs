@@ -50,6 +50,8 @@ pub struct Options {
     pub replica_lag_max: Option<Duration>,
     /// Finds the addresses of other nodes.
     pub discovery: Arc<dyn Discovery>,
+    /// The location of the continuous backup, if there is one.
+    pub continuous_backup_url: Option<String>,
     pub member: member::Options,
     pub security: Security,
     /// When this process started, microseconds since 1970 UTC.
@@ -90,6 +92,7 @@ pub(crate) struct Shared {
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) expects: parking_lot::Mutex<Vec<String>>,
     keys: LocalKeys,
+    continuous_backup: watch::Sender<Option<v1::ContinuousBackupStatus>>,
 }
 
 /// The backup that a store is restored from. All its files are received.
@@ -150,6 +153,7 @@ impl Node {
                 draining: watch::Sender::new(false),
                 expects: parking_lot::Mutex::default(),
                 keys: LocalKeys::default(),
+                continuous_backup: watch::Sender::default(),
             }),
         };
         let Some(identity) = known else {
@@ -191,6 +195,11 @@ impl Node {
     /// This node's own state about encryption keys.
     pub fn keys(&self) -> &LocalKeys {
         &self.shared.keys
+    }
+
+    /// The state of the continuous backup, while this node leads.
+    pub fn continuous_backup(&self) -> &watch::Sender<Option<v1::ContinuousBackupStatus>> {
+        &self.shared.continuous_backup
     }
 
     /// The running member, if this node has an identity.

@@ -109,6 +109,7 @@ pub async fn drain(node: &Node, until: Instant, clients: impl Future<Output = ()
                 "the store was not sealed in time: the next start replays more of the log"
             );
         }
+        wait_for_last_increment(node).await;
         transfer_leadership(node, &member).await;
     }
     node.drain();
@@ -141,6 +142,18 @@ async fn seal(member: &Member) {
             }
         }
         Err(error) => tracing::warn!(%error, "the store was not sealed before the shutdown"),
+    }
+}
+
+/// After its restart, this member would know no earlier seal than its last one, and would have to make a backup.
+async fn wait_for_last_increment(node: &Node) {
+    let seal = node.store().checkpoint().map_or(0, |checkpoint| checkpoint.seal);
+    let mut status = node.continuous_backup().subscribe();
+    let settled = status.wait_for(|status| {
+        status.as_ref().is_none_or(|it| it.seal >= seal || it.makes_backup || !it.error.is_empty())
+    });
+    if tokio::time::timeout(limits::LAST_INCREMENT_TIMEOUT, settled).await.is_err() {
+        tracing::warn!(seal, "the continuous backup lacks the last seal before the shutdown");
     }
 }
 

@@ -26,6 +26,16 @@ pub struct Options {
     pub seal_bytes: u64,
     /// The longest time that an applied event stays unsealed.
     pub interval: Duration,
+    /// The configured time between two increments of a continuous backup, each of which needs a seal.
+    pub backup_interval: Option<Duration>,
+}
+
+impl Options {
+    /// The longest time between a change and its seal, with a small state of this size.
+    pub fn interval_for(&self, state_bytes: u64) -> Duration {
+        let of_backup = self.backup_interval.map(|it| limits::increment_interval(it, state_bytes));
+        of_backup.map_or(self.interval, |it| it.min(self.interval))
+    }
 }
 
 /// The part of the state that is not sealed yet.
@@ -67,8 +77,9 @@ pub async fn run(
     mut applied: watch::Receiver<Applied>,
     options: Options,
 ) {
+    let interval = || options.interval_for(intake.state_bytes());
     let mut sealed_at = Instant::now();
-    let mut due = sealed_at + options.interval;
+    let mut due = sealed_at + interval();
     let mut look_at = due;
     // Whether an append was refused since the last seal.
     let mut refused = false;
@@ -88,7 +99,7 @@ pub async fn run(
         // With a disk that needs longer for a seal than the interval, seals would pile up.
         let waited = now >= due && unsealed.has_changed && !unsealed.is_sealing;
         if now >= due {
-            due = now + options.interval;
+            due = now + interval();
         }
         refused &= leads && unsealed.has_changed;
         let needs_space = refused || (leads && proposer.refusal().is_some());
@@ -101,7 +112,7 @@ pub async fn run(
                 Ok(seal) => {
                     tracing::debug!(seal, ?unsealed, "a seal is committed");
                     sealed_at = Instant::now();
-                    due = sealed_at + options.interval;
+                    due = sealed_at + interval();
                     refused = false;
                 }
                 Err(error) => {

@@ -21,6 +21,8 @@ pub struct EngineSummary {
     pub activated: bool,
     pub level: FeatureLevel,
     pub overlay_bytes: u64,
+    /// The first seal that includes all applied commands. It may not be proposed yet.
+    pub covering_seal: u64,
 }
 
 impl EngineSummary {
@@ -33,6 +35,7 @@ impl EngineSummary {
             activated: engine.activated(),
             level: engine.level(),
             overlay_bytes: engine.overlay_bytes(),
+            covering_seal: engine.seals() + u64::from(engine.has_changed()),
         }
     }
 }

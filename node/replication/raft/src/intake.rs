@@ -190,6 +190,11 @@ impl Intake {
         self.state_bytes.store(bytes, Ordering::Relaxed);
     }
 
+    /// Size of the small state in the last seal, in bytes.
+    pub fn state_bytes(&self) -> u64 {
+        self.state_bytes.load(Ordering::Relaxed)
+    }
+
     /// Size of the disk at the last sample, in bytes; `None`: not sampled yet.
     pub fn disk_total(&self) -> Option<u64> {
         Some(self.disk_total.load(Ordering::Relaxed)).filter(|&bytes| bytes != UNKNOWN)
@@ -309,7 +314,7 @@ impl Intake {
     /// slowly than appends arrive.
     pub fn seal_threshold_bytes(&self, seal_bytes: u64) -> u64 {
         let seal_bytes = self.memory.highest().seal_bytes(seal_bytes);
-        let seal_bytes = seal_bytes.max(self.state_bytes.load(Ordering::Relaxed));
+        let seal_bytes = seal_bytes.max(self.state_bytes());
         let memory = self.options.unsealed_bytes_max / 2;
         // An append takes disk space in the log, and again when it is sealed.
         let disk = self.available().saturating_sub(self.options.append_reserve_bytes()) / 3;
@@ -333,7 +338,7 @@ impl Intake {
     }
 
     fn min_free_with_unsealed(&self, held: u64) -> u64 {
-        let state = Checkpoint::catalogue_bytes(self.state_bytes.load(Ordering::Relaxed));
+        let state = Checkpoint::catalogue_bytes(self.state_bytes());
         self.options.append_reserve_bytes().saturating_add(held).saturating_add(state)
     }
 

@@ -1,5 +1,5 @@
 //! The last seals of this member with the digests of its contents, for comparison with replicas that are a few seals
-//! ahead or behind. Pure.
+//! ahead or behind, and with the newest point of a continuous backup. Pure.
 //!
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
@@ -57,9 +57,18 @@ impl Seals {
         self.sealed(checkpoint);
     }
 
-    /// The last seals, oldest first.
+    /// The last [`limits::SEALS_REPORTED`] seals, oldest first.
     pub fn last(&self) -> Vec<Seal> {
-        self.0.lock().iter().copied().collect()
+        let seals = self.0.lock();
+        seals.iter().skip(seals.len().saturating_sub(limits::SEALS_REPORTED)).copied().collect()
+    }
+
+    /// The digests of the seals from `first` up to that of a checkpoint; `None` if one of them is not remembered.
+    pub fn digests(&self, first: u64, last: &Checkpoint) -> Option<Vec<[u8; 32]>> {
+        let seals = self.0.lock();
+        let earlier = seals.iter().filter(|it| (first..last.seal).contains(&it.seal));
+        let digests: Vec<_> = earlier.map(|it| it.digest).chain([last.digest]).collect();
+        (first + digests.len() as u64 == last.seal + 1).then_some(digests)
     }
 }
 
@@ -101,8 +110,10 @@ mod tests {
             seals.sealed(&checkpoint(seal));
         }
         let last = seals.last();
-        assert_eq!(last.len(), limits::SEALS_REMEMBERED);
-        assert_eq!((last[0].seal, last[0].position), (3, 30));
+        let end = limits::SEALS_REMEMBERED as u64 + 2;
+        assert_eq!((last.len(), last[15].seal, last[15].position), (16, end, end * 10));
+        assert_eq!(seals.digests(3, &checkpoint(4)), Some(vec![[3; 32], [4; 32]]));
+        assert_eq!(seals.digests(2, &checkpoint(4)), None);
     }
 
     #[test]

@@ -198,6 +198,21 @@ const BACKUP_BYTES: Definition = Definition::counter(
     &[],
     "Bytes that successful backups uploaded to repositories",
 );
+const BACKUP_LAG: Definition = Definition::gauge(
+    "reckon_backup_lag_seconds",
+    &[],
+    "Age of the oldest change that the continuous backup lacks; 0 on all nodes but the leader",
+);
+const BACKUP_INTERVAL: Definition = Definition::gauge(
+    "reckon_backup_interval_seconds",
+    &[],
+    "Time between two increments of the continuous backup; 0 on all nodes but the leader",
+);
+const INCREMENT_BYTES: Definition = Definition::counter(
+    "reckon_backup_increment_bytes_total",
+    &[],
+    "Bytes of the increments that this node uploaded",
+);
 const BACKUP_FAILURES: Definition = Definition::counter(
     "reckon_backup_failures_total",
     &["reason"],
@@ -241,6 +256,9 @@ const ALL: &[&Definition] = &[
     &BACKUP_DURATION,
     &BACKUP_BYTES,
     &BACKUP_FAILURES,
+    &BACKUP_LAG,
+    &BACKUP_INTERVAL,
+    &INCREMENT_BYTES,
     &TASK_RESTARTS,
 ];
 
@@ -338,6 +356,9 @@ struct Inner {
     backup_duration: Gauge,
     backup_bytes: IntCounter,
     backup_failures: CounterFamily<1>,
+    backup_lag: Gauge,
+    backup_interval: Gauge,
+    increment_bytes: IntCounter,
     task_restarts: CounterFamily<1>,
     aggregates: AggregateMetrics,
     changes: ChangeMetrics,
@@ -406,6 +427,9 @@ impl Metrics {
             backup_duration: BACKUP_DURATION.register(&registry),
             backup_bytes: BACKUP_BYTES.register(&registry),
             backup_failures: BACKUP_FAILURES.register(&registry),
+            backup_lag: BACKUP_LAG.register(&registry),
+            backup_interval: BACKUP_INTERVAL.register(&registry),
+            increment_bytes: INCREMENT_BYTES.register(&registry),
             task_restarts: TASK_RESTARTS.register(&registry),
             aggregates: AggregateMetrics::new(&registry),
             changes: ChangeMetrics::new(&registry),
@@ -515,6 +539,16 @@ impl Metrics {
         self.0.backup_last_success.set(Duration::from_micros(begun_us).as_secs_f64());
         self.0.backup_duration.set(took.as_secs_f64());
         self.0.backup_bytes.inc_by(uploaded_bytes);
+    }
+
+    /// Records the state of the continuous backup.
+    pub fn set_backup_lag(&self, lag: Duration, interval: Duration) {
+        self.0.backup_lag.set(lag.as_secs_f64());
+        self.0.backup_interval.set(interval.as_secs_f64());
+    }
+
+    pub fn count_increment(&self, bytes: u64) {
+        self.0.increment_bytes.inc_by(bytes);
     }
 
     /// Counts a failed backup.

@@ -2,6 +2,7 @@
 
 mod abilities;
 mod archives;
+mod continuous;
 mod cycle;
 mod folder;
 mod neighbours;

@@ -45,6 +45,13 @@ async fn backup_commands_restore_the_events() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn continuous_backup_commands_succeed() {
+    let (_store, mut page) = open_with_store("node/docs/continuous-backup.md").await;
+    page.change("s3://backups/orders", "\"file://$PWD/backups\"");
+    assert_contains(&page.run_rest().await, &["0 removed, 1 kept"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn benchmark_commands_succeed() {
     let (store, mut page) = open_with_store("node/docs/benchmarks.md").await;
     page.change("--seconds 10", "--operations 256");

@@ -19,3 +19,16 @@ tests:
           - {labels: '{store="short-overdue"}', value: 1}
           - {labels: '{store="long-overdue"}', value: 1}
           - {labels: '{store="older-node"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'reckon_backup_lag_seconds{store="current"}', values: 60+0x5}
+      - {series: 'reckon_backup_interval_seconds{store="current"}', values: 5+0x5}
+      - {series: 'reckon_backup_lag_seconds{store="behind"}', values: 61+60x5}
+      - {series: 'reckon_backup_interval_seconds{store="behind"}', values: 5+0x5}
+      - {series: 'reckon_backup_lag_seconds{store="none"}', values: 0+0x5}
+      - {series: 'reckon_backup_interval_seconds{store="none"}', values: 0+0x5}
+    promql_expr_test:
+      - expr: count by (store) (ALERTS{alertname="ReckonBackupLags", alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{store="behind"}', value: 1}

@@ -96,6 +96,7 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         superseded_by: None,
         format_version: status.format_version,
         disk: disk_view(status),
+        continuous_backup: status.continuous_backup.clone(),
     }
 }
 
@@ -245,6 +246,7 @@ pub(super) fn desired(store: &EventStore, node_image: &str, missing: MissingForB
             url: backup.url.clone(),
             schedule: backup.schedule.clone(),
             keep: backup.keep.clone(),
+            window: backup.continuous.as_ref().map(|continuous| continuous.window.into()),
             suspend: backup.suspend,
             missing_secret: missing.secret,
             missing_claim: missing.claim,

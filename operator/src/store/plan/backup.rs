@@ -5,8 +5,11 @@
 
 use cronexpr::{FallbackTimezoneOption, MakeTimestamp, ParseOptions, parse_crontab_with};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use reckon_crds::{BackupFailure, BackupMade, BackupStatus, Consistency, parse_duration};
+use reckon_crds::{
+    BackupFailure, BackupMade, BackupStatus, Consistency, ContinuousBackupStatus, parse_duration,
+};
 
+use super::continuous_backup;
 use super::verdict::{Finding, reason};
 use super::whole_seconds;
 use super::{
@@ -28,6 +31,7 @@ pub struct Backups {
     pub finding: Finding,
     /// The time of the next backup; absent if none is scheduled, and before the first one.
     pub next_at: Option<Timestamp>,
+    pub continuous: Option<ContinuousBackupStatus>,
 }
 
 /// Adds the next backup action to a plan, and sets the state of the backups.
@@ -131,7 +135,9 @@ impl BackupPlanner<'_> {
         let split = split.is_some_and(|checked| checked.result == Consistency::SplitBrain);
         let is_incomplete =
             self.wanted.missing_secret.is_some() || self.wanted.missing_claim.is_some();
-        let is_blocked = self.wanted.suspend || is_incomplete;
+        // The leader has the lock of the location then.
+        let is_taken = continuous_backup::reported(observed).is_some_and(|it| it.makes_backup);
+        let is_blocked = self.wanted.suspend || is_incomplete || is_taken;
         if is_blocked || split || observed.desired.mode != ManagementMode::Full {
             return None;
         }
@@ -148,7 +154,7 @@ impl BackupPlanner<'_> {
         Some(if self.needs_lookup() {
             Action::LookUpBackups { pod, url }
         } else {
-            Action::BackUp { pod, url, keep: self.wanted.keep.clone() }
+            Action::BackUp { pod, url, keep: self.wanted.keep.clone(), window: self.wanted.window }
         })
     }
 
@@ -217,6 +223,7 @@ impl BackupPlanner<'_> {
                 let status = BackupStatus {
                     url: Some(self.wanted.url.clone()),
                     last_success: made,
+                    continuous: before.continuous.clone(),
                     ..BackupStatus::default()
                 };
                 (status, if begun { BackupOutcome::Made } else { BackupOutcome::Found })
@@ -236,7 +243,16 @@ impl BackupPlanner<'_> {
     fn backups(&self) -> Backups {
         let due_at = self.due_at();
         let next_at = due_at.clone().ok().flatten().filter(|_| !self.wanted.suspend);
-        Backups { finding: self.finding(&due_at), next_at }
+        let mut backups = Backups { finding: self.finding(&due_at), next_at, continuous: None };
+        if self.wanted.window.is_some() {
+            backups.continuous =
+                continuous_backup::status(self.observed, self.status.continuous.clone());
+            let problem = continuous_backup::problem(self.observed, backups.continuous.is_some());
+            if let Some(problem) = problem.filter(|_| backups.finding.status != Some(false)) {
+                backups.finding = problem;
+            }
+        }
+        backups
     }
 
     fn finding(&self, due_at: &Result<Option<Timestamp>, String>) -> Finding {

@@ -10,6 +10,7 @@
 mod answers;
 mod archive;
 mod backup;
+mod continuous_backup;
 mod deletion;
 mod formation;
 mod hibernation;
@@ -50,8 +51,8 @@ pub use retention::Retention;
 pub use roles::Role;
 pub use verdict::{Finding, Outcome, Verdict, reason};
 pub use version::{
-    FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_KURRENTDB, follows_operator, has_nodes_below,
-    image_lacks_level, is_same_image,
+    FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_INCREMENTS, FEATURE_LEVEL_OF_KURRENTDB,
+    follows_operator, has_nodes_below, image_lacks_level, is_same_image,
 };
 pub use volumes::recent_growths;
 
@@ -156,7 +157,7 @@ pub enum Action {
     /// Starts to list the existing backups.
     LookUpBackups { pod: String, url: String },
     /// Records in the status that a backup runs, and starts it.
-    BackUp { pod: String, url: String, keep: Option<Keep> },
+    BackUp { pod: String, url: String, keep: Option<Keep>, window: Option<std::time::Duration> },
     /// Records the result of a backup job in the status.
     RecordBackup { status: BackupStatus, outcome: BackupOutcome },
     /// Stops a job whose result is not needed.

@@ -131,6 +131,8 @@ pub struct BackupWanted {
     /// The schedule as written in the specification. The schema checks it only roughly.
     pub schedule: String,
     pub keep: Option<Keep>,
+    /// The window of the continuous backup, if there is one.
+    pub window: Option<std::time::Duration>,
     pub suspend: bool,
     /// The name of the Secret with the credentials, if this Secret does not exist.
     pub missing_secret: Option<String>,
@@ -343,6 +345,8 @@ pub struct NodeView {
     pub format_version: u32,
     /// The file system of its data folder, if the node reports it.
     pub disk: Option<DiskView>,
+    /// Only a leader reports it.
+    pub continuous_backup: Option<reckon_api::v1::ContinuousBackupStatus>,
 }
 
 /// The fence of a member: a fenced member takes no part in Raft.

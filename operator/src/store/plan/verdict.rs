@@ -101,6 +101,10 @@ pub mod reason {
     pub const BACKUP_FAILED: &str = "BackupFailed";
     /// A backup is overdue: no node could make it.
     pub const BACKUP_OVERDUE: &str = "BackupOverdue";
+    /// The continuous backup lacks changes that are older than twelve intervals.
+    pub const CONTINUOUS_BACKUP_LAGS: &str = "ContinuousBackupLags";
+    /// The continuous backup has no point yet.
+    pub const CONTINUOUS_BACKUP_PENDING: &str = "ContinuousBackupPending";
     /// The backup schedule is invalid.
     pub const SCHEDULE_INVALID: &str = "ScheduleInvalid";
     /// The specification suspends backups.

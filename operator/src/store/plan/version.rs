@@ -19,6 +19,9 @@ pub const FEATURE_LEVEL_OF_DATA: u32 = 5;
 /// The feature level of the KurrentDB protocol, and of users with passwords.
 pub const FEATURE_LEVEL_OF_KURRENTDB: u32 = 7;
 
+/// The feature level of continuous backups.
+pub const FEATURE_LEVEL_OF_INCREMENTS: u32 = 8;
+
 /// What nodes support from a version on, until the next entry.
 #[derive(Debug)]
 struct Release {

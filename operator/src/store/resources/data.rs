@@ -1,4 +1,4 @@
-//! The parts of a pod for archives and master keys. A store that uses neither gets none of them.
+//! The parts of a pod for archives, continuous backups and master keys. A store gets only those that it uses.
 
 use k8s_openapi::api::core::v1::{
     EnvFromSource, EnvVar, PersistentVolumeClaimVolumeSource, PodSpec, SecretEnvSource,
@@ -9,7 +9,10 @@ use reckon_crds::{ARCHIVES_FOLDER, ArchiveSpec};
 use super::Inputs;
 use super::pod::node_mut;
 use super::stateful_set::{image, pending_restore};
-use crate::store::plan::{FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_KURRENTDB, image_lacks_level};
+use crate::store::plan::{
+    FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_INCREMENTS, FEATURE_LEVEL_OF_KURRENTDB,
+    image_lacks_level,
+};
 
 /// The setting `archive.url`. It is not in the configuration file: during an upgrade, pods of an older version read the
 /// same file, and they refuse unknown settings.
@@ -33,12 +36,16 @@ pub(super) fn complete_pod(inputs: Inputs<'_>, mut pod: PodSpec) -> PodSpec {
         add_archive(&mut pod, archive);
     }
     if spec.serves_kurrentdb() && !image_lacks_level(image(inputs), FEATURE_LEVEL_OF_KURRENTDB) {
-        let (name, value) = (KURRENTDB_VARIABLE.to_owned(), Some("true".to_owned()));
-        node_mut(&mut pod).env.get_or_insert_default().push(EnvVar {
-            name,
-            value,
-            value_from: None,
-        });
+        set_variable(&mut pod, KURRENTDB_VARIABLE, "true".to_owned());
+    }
+    if let Some(backup) = &spec.backup
+        && let Some(continuous) = &backup.continuous
+        && !inputs.lacks_backup_claim
+        && !image_lacks_level(image(inputs), FEATURE_LEVEL_OF_INCREMENTS)
+    {
+        let interval_ms = std::time::Duration::from(continuous.interval).as_millis();
+        set_variable(&mut pod, "RECKON_BACKUP_CONTINUOUS_URL", backup.url.clone());
+        set_variable(&mut pod, "RECKON_BACKUP_CONTINUOUS_INTERVAL_MS", interval_ms.to_string());
     }
     if let Some(encryption) = &spec.encryption {
         // A restore waits for the Secret. A store that exists starts without it, and serves its plain streams.
@@ -53,13 +60,14 @@ pub(super) fn complete_pod(inputs: Inputs<'_>, mut pod: PodSpec) -> PodSpec {
     pod
 }
 
+fn set_variable(pod: &mut PodSpec, name: &str, value: String) {
+    let variable = EnvVar { name: name.to_owned(), value: Some(value), value_from: None };
+    node_mut(pod).env.get_or_insert_default().push(variable);
+}
+
 fn add_archive(pod: &mut PodSpec, archive: &ArchiveSpec) {
+    set_variable(pod, ARCHIVE_URL_VARIABLE, archive.url.clone());
     let node = node_mut(pod);
-    node.env.get_or_insert_default().push(EnvVar {
-        name: ARCHIVE_URL_VARIABLE.to_owned(),
-        value: Some(archive.url.clone()),
-        value_from: None,
-    });
     if let Some(name) = &archive.credentials {
         let secret_ref = Some(SecretEnvSource { name: name.clone(), optional: Some(true) });
         // Later sources have precedence, so these credentials never replace those of backups.
@@ -108,6 +116,20 @@ mod tests {
             let (_, pod) = set(&store(json!({ "image": name, "archive": { "url": "s3://old" } })));
             assert_eq!(pod.to_string().contains(ARCHIVE_URL_VARIABLE), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn continuous_backup_needs_new_pods() {
+        let pod_with = |image: &str, continuous: Value| {
+            let backup = json!({ "url": "s3://b", "schedule": "@daily", "continuous": continuous });
+            set(&store(json!({ "image": image, "backup": backup }))).0["spec"]["template"].clone()
+        };
+        let default = pod_with("node:dev", json!({}));
+        let variable = json!({ "name": "RECKON_BACKUP_CONTINUOUS_INTERVAL_MS", "value": "5000" });
+        assert_eq!(last(&default["spec"]["containers"][0]["env"]), &variable);
+        assert_eq!(default, pod_with("node:dev", json!({ "window": "1d" })));
+        assert_ne!(default["metadata"], pod_with("node:dev", Value::Null)["metadata"]);
+        assert!(!pod_with("node:0.2.3", json!({})).to_string().contains("CONTINUOUS"));
     }
 
     #[test]

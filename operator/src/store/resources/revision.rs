@@ -64,6 +64,11 @@ pub(super) fn annotate(
     if let Some(archive) = &spec.archive {
         relevant["archive"] = json!(archive);
     }
+    if let Some(backup) = &spec.backup
+        && let Some(continuous) = &backup.continuous
+    {
+        relevant["continuousBackup"] = json!([backup.url, continuous.interval]);
+    }
     if let Some(encryption) = &spec.encryption {
         relevant["masterKeySecret"] = json!(encryption.master_key_secret);
     }

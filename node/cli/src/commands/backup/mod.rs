@@ -10,6 +10,7 @@ use reckon_api::client::{Step, Steps};
 use reckon_api::v1::restore_request;
 use reckon_api::{Client, v1};
 
+pub use self::show::PrintedContinuous;
 use self::show::{Printed, print_created, print_list, print_removed, print_restored};
 use crate::arguments::time::{Moment, duration};
 use crate::failure::Failure;
@@ -75,13 +76,13 @@ Examples:
         #[command(flatten)]
         store: StoreArgs,
     },
-    /// Verify a backup: read it back, and compare the digest of every file.
+    /// Verify a backup, or an increment with all that it needs: read it back, and compare the digest of every file.
     #[command(after_help = "\
 Examples:
   reckon backup verify --to s3://backups/orders
   reckon backup verify 000001-0000000042-1790000000000000-0123456789abcdef --to file:///backups")]
     Verify {
-        /// The id of the backup. Default: the newest one.
+        /// The id of the backup or increment. Default: the newest one.
         id: Option<String>,
         #[command(flatten)]
         location: Location,
@@ -101,8 +102,8 @@ Examples:
         #[command(flatten)]
         location: Location,
     },
-    /// Delete old backups of this store. Backups that match --keep-last or --keep-within are kept, and the newest one
-    /// always.
+    /// Delete old backups of this store. Backups that match --keep-last, --keep-within or --window are kept, and the
+    /// newest one always.
     #[command(after_help = "\
 Examples:
   reckon backup prune --to s3://backups/orders --keep-last 7
@@ -111,11 +112,15 @@ Examples:
         #[command(flatten)]
         location: Location,
         /// Keep this many of the newest backups.
-        #[arg(long, value_name = "N", required_unless_present = "keep_within")]
+        #[arg(long, value_name = "N", required_unless_present_any = ["keep_within", "window"])]
         keep_last: Option<u64>,
         /// Keep backups that are not older than this, such as 720h.
         #[arg(long, value_name = "TIME", value_parser = duration)]
         keep_within: Option<Duration>,
+        /// Keep every point of a continuous backup within this time, such as 7d, and delete earlier increments.
+        /// Default: increments stay as long as a backup before them does.
+        #[arg(long, value_name = "TIME", value_parser = duration)]
+        window: Option<Duration>,
         /// Show what would be deleted, without deleting it.
         #[arg(long)]
         dry_run: bool,
@@ -143,8 +148,8 @@ pub struct Restore {
     /// The cluster id of the store that was backed up. Default: the only store that has backups there.
     #[arg(long, value_name = "ID")]
     from_cluster_id: Option<String>,
-    /// The backup to restore: latest, position:N (the newest one with only positions below N), time:TIME (the newest
-    /// one without later events) or id:ID. A backup is always restored completely.
+    /// The backup or increment to restore: latest, position:N (the newest one with only positions below N), time:TIME
+    /// (the newest one without later events) or id:ID.
     #[arg(long, default_value = "latest", value_parser = point)]
     point: Point,
     /// The cluster id of the new store.
@@ -229,17 +234,20 @@ impl Backup {
                 };
                 print_removed(&pruned, None, false, output)
             }
-            Command::Prune { location, keep_last, keep_within, dry_run } => {
+            Command::Prune { location, keep_last, keep_within, window, dry_run } => {
                 if !dry_run {
                     output
                         .confirmation
                         .ask(&format!("delete old backups at `{}`", location.url))?;
                 }
-                let millis = keep_within.unwrap_or_default().as_millis();
+                let [keep_within_ms, window_ms] = [keep_within, window].map(|time| {
+                    u64::try_from(time.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
+                });
                 let request = v1::PruneBackupsRequest {
                     url: location.url,
                     keep_last: keep_last.unwrap_or_default(),
-                    keep_within_ms: u64::try_from(millis).unwrap_or(u64::MAX),
+                    keep_within_ms,
+                    window_ms,
                     dry_run,
                 };
                 let pruned = client.prune_backups(request).await?;

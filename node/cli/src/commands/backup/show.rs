@@ -27,6 +27,18 @@ pub struct Printed<'a> {
     files: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     uses_archives: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    increments: Option<PrintedIncrements<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct PrintedIncrements<'a> {
+    count: u64,
+    bytes: u64,
+    last_id: &'a str,
+    position: u64,
+    last_event_us: u64,
+    is_broken: bool,
 }
 
 impl<'a> From<&'a v1::Backup> for Printed<'a> {
@@ -50,6 +62,14 @@ impl<'a> From<&'a v1::Backup> for Printed<'a> {
             bytes: backup.bytes,
             files: backup.files,
             uses_archives: backup.uses_archives,
+            increments: backup.increments.as_ref().map(|chain| PrintedIncrements {
+                count: chain.count,
+                bytes: chain.bytes,
+                last_id: &chain.last_id,
+                position: chain.position,
+                last_event_us: chain.last_event_us,
+                is_broken: chain.is_broken,
+            }),
         }
     }
 }
@@ -104,11 +124,7 @@ pub fn print_list(listed: &v1::ListBackupsResponse, output: &mut Output) -> Resu
             output::time(backup.created_us),
             backup.position.to_string(),
             backup.events.to_string(),
-            if backup.last_event_us == 0 {
-                "-".to_owned()
-            } else {
-                output::time(backup.last_event_us)
-            },
+            last_event(backup.last_event_us),
             backup.bytes.to_string(),
             backup.node_name.clone(),
         ]
@@ -119,10 +135,75 @@ pub fn print_list(listed: &v1::ListBackupsResponse, output: &mut Output) -> Resu
         &["POSITION", "EVENTS", "BYTES"],
         rows,
     )?;
+    for backup in &listed.backups {
+        let Some(chain) = &backup.increments else { continue };
+        let end = if chain.is_broken {
+            "; the next one is missing, so later ones cannot be restored"
+        } else {
+            ""
+        };
+        output.line(&format!(
+            "{} continues with {} increments up to position {}, last event {}{end}",
+            backup.id,
+            chain.count,
+            chain.position,
+            last_event(chain.last_event_us)
+        ))?;
+    }
     for (id, error) in &listed.unreadable {
         output.line(&format!("{id} cannot be read: {}", output::escape_control(error)))?;
     }
     Ok(())
+}
+
+/// Rounds up, so that the text selects this point in a restore.
+fn last_event(time_us: u64) -> String {
+    if time_us == 0 { "-".to_owned() } else { output::time(time_us.saturating_add(999)) }
+}
+
+/// The continuous backup in the status of a leader.
+#[derive(Debug, Serialize)]
+pub struct PrintedContinuous<'a> {
+    interval_ms: u64,
+    lag_ms: u64,
+    seal: u64,
+    position: u64,
+    oldest_us: u64,
+    newest_us: u64,
+    makes_backup: bool,
+    error: &'a str,
+}
+
+impl<'a> From<&'a v1::ContinuousBackupStatus> for PrintedContinuous<'a> {
+    fn from(status: &'a v1::ContinuousBackupStatus) -> Self {
+        let v1::ContinuousBackupStatus {
+            interval_ms,
+            lag_ms,
+            seal,
+            position,
+            oldest_us,
+            newest_us,
+            makes_backup,
+            ref error,
+        } = *status;
+        Self { interval_ms, lag_ms, seal, position, oldest_us, newest_us, makes_backup, error }
+    }
+}
+
+impl PrintedContinuous<'_> {
+    pub fn line(&self) -> String {
+        let mut parts = vec![format!("continuous backup: lag {} ms", self.lag_ms)];
+        if self.seal > 0 {
+            let (position, newest) = (self.position, last_event(self.newest_us));
+            parts.push(format!("it has all events below position {position}, last event {newest}"));
+        }
+        if self.makes_backup {
+            parts.push("the leader makes a backup first".to_owned());
+        } else if !self.error.is_empty() {
+            parts.push(format!("the last attempt failed: {}", output::escape_control(self.error)));
+        }
+        parts.join("; ")
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -197,7 +278,7 @@ pub fn print_restored(restored: &v1::RestoredStore, output: &mut Output) -> Resu
         restored.cluster_id,
         restored.backup_id,
         restored.position,
-        output::time(restored.last_event_us)
+        last_event(restored.last_event_us)
     ))
 }
 
@@ -236,6 +317,12 @@ mod tests {
             written.text().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         assert_eq!(lines[0]["position"], 12);
         assert_eq!(lines[1]["error"], "it is damaged");
+    }
+
+    #[test]
+    fn printed_time_includes_the_last_event() {
+        assert_eq!(last_event(1_700_000_000_803_124), "2023-11-14T22:13:20.804Z");
+        assert_eq!(last_event(1_700_000_000_803_000), "2023-11-14T22:13:20.803Z");
     }
 
     #[test]

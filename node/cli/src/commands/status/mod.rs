@@ -14,6 +14,7 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
 use self::security::{PrintedSecurity, print_security};
+use crate::commands::backup::PrintedContinuous;
 use crate::failure::Failure;
 use crate::output::member_health::{self, PrintedMemberHealth};
 use crate::output::progress::ProgressLine;
@@ -197,6 +198,8 @@ struct PrintedNode<'a> {
     fence: Option<PrintedFence<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     stall: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    continuous_backup: Option<PrintedContinuous<'a>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -236,6 +239,7 @@ impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
             feature_level_max: newest_supported_level(status),
             security: status.security.as_ref().map(PrintedSecurity::from),
             stall: status.stall.as_ref().map(|stall| stall.message.as_str()),
+            continuous_backup: status.continuous_backup.as_ref().map(PrintedContinuous::from),
             fence: status
                 .fence
                 .as_ref()
@@ -326,6 +330,9 @@ fn print_status(
         if let Some(stall) = &node.stall {
             let why = output::escape_control(&stall.message);
             output.line(&format!("node {} cannot advance: {why}", node.node_id))?;
+        }
+        if let Some(backup) = &node.continuous_backup {
+            output.line(&PrintedContinuous::from(backup).line())?;
         }
         if let Some(fence) = &node.fence {
             let (since, why) = (output::time(fence.at_us), output::escape_control(&fence.reason));

@@ -89,7 +89,8 @@ impl Folder {
             self.single_table().delete_below(ALL).await?;
         }
         for lineage in self.list_lineages().await? {
-            if lineage < newest && !used.contains(&Some(lineage)) {
+            // The increments after a backup without keys may have some.
+            if lineage < newest && backups.iter().all(|backup| backup.lineage() != lineage) {
                 for page in self.list_pages(lineage).await?.into_keys() {
                     self.page(lineage, page).delete_below(ALL).await?;
                 }

@@ -19,13 +19,14 @@ use crate::repository::Folder;
 const PAGES: &str = "key-pages";
 
 impl Folder {
-    /// Writes each page that differs from the store. Afterwards the table has every live key of the store.
+    /// Writes each page from `first` on that differs from the store. Afterwards these have every live key of the store.
     pub(crate) async fn write_pages(
         &self,
         source: &KeySource,
+        first: u64,
         job: &Job,
     ) -> Result<(), BackupError> {
-        let writing = stream::iter(0..source.reader.keys().pages()).map(|page| async move {
+        let writing = stream::iter(first..source.reader.keys().pages()).map(|page| async move {
             job.check()?;
             self.write_page(source, page).await
         });
@@ -34,7 +35,7 @@ impl Folder {
 
     /// Writes the pages with an erasure or a rewrap after the revision `done`. Without it, the names of the pages say
     /// which ones are outdated.
-    pub(super) async fn update_pages(
+    pub(crate) async fn update_pages(
         &self,
         source: &KeySource,
         done: Option<u64>,

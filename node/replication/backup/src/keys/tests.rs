@@ -81,7 +81,7 @@ async fn back_up(folder: &Folder, source: &KeySource) -> Result<(), BackupError>
         return folder.write_single_table(source).await.map(drop);
     }
     folder
-        .write_pages(source, &Job::new(CancellationToken::new(), watch::Sender::default(), 0))
+        .write_pages(source, 0, &Job::new(CancellationToken::new(), watch::Sender::default(), 0))
         .await
 }
 

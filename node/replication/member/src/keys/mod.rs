@@ -93,7 +93,7 @@ pub fn used_masters(keys: &Keys) -> BTreeSet<MasterKeyId> {
 }
 
 /// Runs a supervised task until the node stops.
-fn spawn_task<F>(
+pub fn spawn_task<F>(
     name: &'static str,
     node: &Node,
     metrics: &Metrics,

@@ -38,6 +38,7 @@ impl Node {
             start_time_us: options.start_time_us,
             feature_level_max: options.member.level.newest.number(),
             security: options.security.status(),
+            continuous_backup: self.continuous_backup().borrow().clone(),
             ..v1::StatusResponse::default()
         };
         if let Some(member) = self.member() {

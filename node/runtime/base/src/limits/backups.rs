@@ -36,6 +36,33 @@ pub const BACKUP_SEAL_TIMEOUT: Duration = Duration::from_mins(1);
 /// Backup jobs that one node runs at once.
 pub const BACKUP_JOBS_MAX: usize = 1;
 
+/// Seals whose digests a member remembers, so that it can continue the increments after an outage: almost six hours.
+pub const SEALS_REMEMBERED: usize = 4_096;
+/// Seals whose own files the leader keeps while it uploads an earlier one. Later seals may be sent in merged files.
+pub const INCREMENTS_QUEUED_MAX: usize = 8;
+/// Increments whose beginnings are fetched at once.
+pub const INCREMENTS_IN_FLIGHT_MAX: usize = 32;
+/// Bytes of such a beginning. Most increments are smaller.
+pub const INCREMENT_FIRST_BYTES: u64 = 1024 * 1024;
+/// How often a member checks whether it leads, and measures the lag of its increments.
+pub const INCREMENT_LOOK_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause after a failed increment. It doubles with each further failure, up to the second value.
+pub const INCREMENT_RETRY_DELAYS: [Duration; 2] =
+    [Duration::from_millis(500), Duration::from_secs(8)];
+/// How often an idle leader checks that it owns the location, and that the backup before its increments exists.
+pub const INCREMENT_OWNER_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// How often the leader lists the increments since the last backup. If one is missing, it makes a backup.
+pub const INCREMENT_CHAIN_CHECK_INTERVAL: Duration = Duration::from_hours(1);
+/// The pause before the leader makes another backup, if it could not continue its last one.
+pub const INCREMENT_BACKUP_PAUSE: Duration = Duration::from_mins(5);
+/// Time that a stopping leader waits for the upload of its last seal.
+pub const LAST_INCREMENT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The time between two increments. Each seal writes the whole small state, so it has five seconds for each MiB.
+pub fn increment_interval(configured: Duration, state_bytes: u64) -> Duration {
+    configured.max(Duration::from_millis((state_bytes * 5_000) >> 20))
+}
+
 /// The time that a timeout adds for a transfer to or from an object store.
 pub const fn object_transfer_time(bytes: u64) -> Duration {
     Duration::from_secs(bytes / OBJECT_BYTES_PER_SECOND_MIN)

@@ -33,8 +33,8 @@ pub const CLOCK_AHEAD_MAX: Duration = Duration::from_secs(10);
 pub const HEALTH_NOTICES_MAX: usize = 64;
 /// Longest stored reason of a failed probe, in bytes. Longer ones are cut.
 pub const PROBE_ERROR_BYTES_MAX: usize = 512;
-/// Seals whose digests a member keeps. Replicas that are a few seals apart can still be compared.
-pub const SEALS_REMEMBERED: usize = 16;
+/// Seals whose digests a member reports. Replicas that are a few seals apart can still be compared.
+pub const SEALS_REPORTED: usize = 16;
 /// Concurrent requests to probe or check at once. Each sends a request to every member.
 pub const HEALTH_REQUESTS_MAX: usize = 16;
 /// Watches of health and consistency on one node.
@@ -43,4 +43,4 @@ pub const HEALTH_WATCHES_MAX: usize = 256;
 /// buffers. A refused client detects failures by itself.
 pub const HEALTH_CLIENTS_MAX: usize = 1_024;
 
-const _: () = assert!(SEALS_REMEMBERED >= 2);
+const _: () = assert!(SEALS_REPORTED >= 2);

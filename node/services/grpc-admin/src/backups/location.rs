@@ -1,7 +1,7 @@
 //! Checks that a backup location belongs to this store, and registers it with the leader, so that erasures reach it.
 
 use reckon_api::{Reason, v1};
-use reckon_backup::{Lineage, Repository, manifest};
+use reckon_backup::{Lineage, Repository};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::keys::KeyCommand;
@@ -39,8 +39,7 @@ impl BackupsService {
                 } else {
                     folder.generation_for(own).await?
                 };
-                let newest =
-                    folder.ids().await?.iter().filter_map(|id| manifest::state_of(id)).max();
+                let newest = folder.newest_state().await?;
                 let newer = folder.other_history("a backup that is newer than the store");
                 Ok((Lineage { generation: generation.unwrap_or_default(), epoch }, newest, newer))
             },

@@ -2,6 +2,7 @@
 //!
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
+mod continuous;
 pub(crate) mod location;
 mod repetition;
 
@@ -14,13 +15,14 @@ use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
 use reckon_backup as backup;
 use reckon_backup::{
-    BackupError, Created, Folder, Job, Keep, KeySource, Manifest, Phase, Point, Progress, Removed,
-    Repository, Source, Thoroughness, manifest,
+    BackupError, Chain, Created, Job, Keep, KeySource, Lineage, Manifest, Phase, Point, Progress,
+    Removed, Repository, Source, Thoroughness, manifest,
 };
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_engine::engine::{Command, Outcome};
 use reckon_engine::storage::{Origin, Pin};
+use reckon_member::keys::spawn_task;
 use reckon_member::node::{Node, NodeError, Restored};
 use reckon_raft::Member;
 use reckon_requests::answer::Pages;
@@ -53,9 +55,18 @@ pub struct BackupsService {
 serve!(Backups for BackupsService, control);
 
 impl BackupsService {
+    /// Also starts the continuous backup, if the node has one, on the current runtime.
     pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics, archiver: Archiver) -> Self {
         let jobs = Arc::new(Semaphore::new(limits::BACKUP_JOBS_MAX));
-        Self { node, forwarder, metrics, archiver, jobs, fetched_for: Arc::default() }
+        let service =
+            Self { node, forwarder, metrics, archiver, jobs, fetched_for: Arc::default() };
+        if let Some(url) = service.node.options().continuous_backup_url.clone() {
+            let own = service.clone();
+            spawn_task("continuous-backup", &service.node, &service.metrics, move |_, _| {
+                continuous::run(own.clone(), url.clone())
+            });
+        }
+        service
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
@@ -147,6 +158,20 @@ impl BackupsService {
         }
     }
 
+    /// The store of this node as the source of a backup that begins now.
+    fn source(&self, member: &Member, lineage: Lineage, thoroughness: Thoroughness) -> Source {
+        let keyring = self.node.environment().keyring.clone();
+        Source {
+            store: member.store().clone(),
+            identity: member.identity().clone(),
+            store_name: self.metrics.store_name().to_owned(),
+            node_name: self.node.options().name.clone(),
+            created_us: (self.node.environment().clock)(),
+            thoroughness,
+            keys: KeySource { reader: member.reader(), keyring, lineage },
+        }
+    }
+
     async fn create_backup(
         &self,
         request: v1::CreateBackupRequest,
@@ -165,16 +190,8 @@ impl BackupsService {
             if member.reader().keys().has_keys() {
                 register_location(&self.node, &member, &request.url).await?;
             }
-            let keyring = self.node.environment().keyring.clone();
-            let source = Source {
-                store: member.store().clone(),
-                identity: member.identity().clone(),
-                store_name: self.metrics.store_name().to_owned(),
-                node_name: self.node.options().name.clone(),
-                created_us,
-                thoroughness: thoroughness(request.verification()),
-                keys: KeySource { reader: member.reader(), keyring, lineage },
-            };
+            let source = self.source(&member, lineage, thoroughness(request.verification()));
+            let source = Source { created_us, ..source };
             self.run_job(request.url, told, |repository, mut job| async move {
                 let folder = repository.folder(&source.identity.cluster_id);
                 backup::create(&folder, &source, pin, &mut job).await
@@ -206,7 +223,7 @@ impl BackupsService {
         &self,
         request: v1::VerifyBackupRequest,
         told: watch::Sender<Progress>,
-    ) -> Result<(String, Manifest), Status> {
+    ) -> Result<v1::Backup, Status> {
         let thoroughness = thoroughness(request.verification());
         let cluster_id = self.cluster_id(request.cluster_id);
         let point = id_or_latest(request.backup_id)?;
@@ -223,15 +240,17 @@ impl BackupsService {
             (member.map(|it| it.reader()), self.node.environment().keyring.clone());
         self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = repository.folder_of(&cluster_id).await?;
-            let id = match point {
-                // Do not read the manifest here, because verification must also detect a damaged manifest.
-                Point::Id(id) => id,
-                _ => newest_backup(&folder).await?,
-            };
-            let manifest =
-                backup::verify(&folder, &id, thoroughness, &keyring, store.as_ref(), &mut job)
-                    .await?;
-            Ok((id, manifest))
+            let selection = backup::choose(&folder, &point).await?;
+            let manifest = backup::verify(
+                &folder,
+                &selection,
+                thoroughness,
+                &keyring,
+                store.as_ref(),
+                &mut job,
+            )
+            .await?;
+            Ok(v1::Backup { bytes: selection.bytes(), ..describe_backup(selection.id, &manifest) })
         })
         .await
     }
@@ -276,10 +295,14 @@ impl BackupsService {
             {
                 return Err(BackupError::SameStore(new_cluster_id));
             }
-            let (id, manifest) = backup::choose(&folder, &point).await?;
-            tracing::info!(id, position = manifest.position, "restoring a backup");
-            let checkpoint = backup::fetch(&folder, &manifest, &store, &keyring, &mut job).await?;
-            Ok((id, manifest, checkpoint))
+            let selection = backup::choose(&folder, &point).await?;
+            tracing::info!(
+                id = selection.id,
+                position = selection.manifest.position,
+                "restoring a backup"
+            );
+            let checkpoint = backup::fetch(&folder, &selection, &store, &keyring, &mut job).await?;
+            Ok((selection.id, selection.manifest, checkpoint))
         });
         let (backup_id, manifest, checkpoint) = fetched.await?;
         *self.fetched_for.lock() = asked;
@@ -363,12 +386,17 @@ impl BackupsService {
                 ..v1::ListBackupsResponse::default()
             };
             let mut failure = None;
-            for id in folder.ids().await? {
+            let ids = folder.ids().await?;
+            for (id, chain) in ids.iter().zip(folder.chains_after(&ids).await?) {
                 job.check()?;
-                match folder.manifest(&id).await {
-                    Ok(manifest) => listed.backups.push(describe_backup(id, &manifest)),
+                match folder.manifest(id).await {
+                    Ok(manifest) => {
+                        let backup = describe_backup(id.clone(), &manifest);
+                        let increments = describe_chain(&backup, &chain);
+                        listed.backups.push(v1::Backup { increments, ..backup });
+                    }
                     Err(error) => {
-                        listed.unreadable.insert(id, error.to_string());
+                        listed.unreadable.insert(id.clone(), error.to_string());
                         failure = failure.or(error.retryable().then_some(error));
                     }
                 }
@@ -391,7 +419,7 @@ impl BackupsService {
             async move { service.verify_backup(request, tell).await },
             told,
             move |progress| answer(Message::Progress(progress)),
-            move |(id, manifest)| answer(Message::Verified(describe_backup(id, &manifest))),
+            move |verified| answer(Message::Verified(verified)),
         ))
     }
 
@@ -416,12 +444,16 @@ impl BackupsService {
         &self,
         request: Request<v1::PruneBackupsRequest>,
     ) -> Result<v1::PruneBackupsResponse, Status> {
-        let v1::PruneBackupsRequest { url, keep_last, keep_within_ms, dry_run } =
+        let v1::PruneBackupsRequest { url, keep_last, keep_within_ms, dry_run, window_ms } =
             request.into_inner();
-        if keep_last == 0 && keep_within_ms == 0 {
-            return Err(invalid("keep_last", "and keep_within_ms are 0; set at least one of them"));
+        if keep_last == 0 && keep_within_ms == 0 && window_ms == 0 {
+            return Err(invalid(
+                "keep_last",
+                "and keep_within_ms and window_ms are 0; set at least one of them",
+            ));
         }
-        let keep = Keep { last: keep_last, within_us: keep_within_ms.saturating_mul(1_000) };
+        let [within_us, window_us] = [keep_within_ms, window_ms].map(|ms| ms.saturating_mul(1_000));
+        let keep = Keep { last: keep_last, within_us, window_us };
         let member = self.member()?;
         self.own_lineage(&member, &url, false).await?;
         let (cluster_id, volume_id) = (member.identity().cluster_id.clone(), self.node.volume_id());
@@ -513,11 +545,6 @@ const fn thoroughness(verification: v1::Verification) -> Thoroughness {
     }
 }
 
-async fn newest_backup(folder: &Folder) -> Result<String, BackupError> {
-    let none = || BackupError::NotFound("the repository has no backups of this store".to_owned());
-    folder.ids().await?.pop().ok_or_else(none)
-}
-
 fn describe_backup(id: String, manifest: &Manifest) -> v1::Backup {
     v1::Backup {
         id,
@@ -538,7 +565,20 @@ fn describe_backup(id: String, manifest: &Manifest) -> v1::Backup {
         bytes: manifest.bytes(),
         files: manifest.objects().count() as u64,
         uses_archives: manifest.uses_archives,
+        increments: None,
     }
+}
+
+fn describe_chain(backup: &v1::Backup, chain: &Chain) -> Option<v1::Increments> {
+    let last = chain.increments.last();
+    (last.is_some() || chain.is_broken).then(|| v1::Increments {
+        count: chain.increments.len() as u64,
+        bytes: chain.increments.iter().map(|increment| increment.bytes).sum(),
+        last_id: last.map_or(&backup.id, |last| &last.id).clone(),
+        position: last.map_or(backup.position, |last| last.position),
+        last_event_us: last.map_or(backup.last_event_us, |last| last.last_event_us),
+        is_broken: chain.is_broken,
+    })
 }
 
 fn id_or_latest(id: String) -> Result<Point, Status> {

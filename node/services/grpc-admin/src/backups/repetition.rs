@@ -1,7 +1,7 @@
 //! Distinguishes the repetition of a restore from a request for another backup, which the node cannot fulfil any more.
 
 use reckon_api::{Reason, v1};
-use reckon_backup::{BackupError, Point, Repository, choose};
+use reckon_backup::{BackupError, Point, Repository, Selection, choose};
 use reckon_raft::Member;
 use tonic::Status;
 
@@ -42,7 +42,8 @@ impl Repetition {
         // The new store may have backups at the location too.
         let from =
             if self.from_cluster_id.is_empty() { from_cluster_id } else { &self.from_cluster_id };
-        let (chosen, manifest) = choose(&repository.folder_of(from).await?, &self.point).await?;
+        let Selection { id: chosen, manifest, .. } =
+            choose(&repository.folder_of(from).await?, &self.point).await?;
         let is_later =
             !matches!(self.point, Point::Id(_)) && manifest.created_us > self.restored_us;
         if from == from_cluster_id && (chosen == *backup_id || is_later) {

@@ -91,7 +91,7 @@ audited! {
     CreateBackupRequest { url: without_credentials }
     VerifyBackupRequest { url: without_credentials, backup_id }
     DeleteBackupRequest { url: without_credentials, backup_id }
-    PruneBackupsRequest { url: without_credentials, keep_last, keep_within_ms, dry_run }
+    PruneBackupsRequest { url: without_credentials, keep_last, keep_within_ms, dry_run, window_ms }
     TakeOverRequest { url: without_credentials }
     RestoreRequest { url: without_credentials, from_cluster_id, point: as_text }
 

@@ -59,6 +59,7 @@ impl World {
             url: "s3://backups/store".to_owned(),
             schedule: SCHEDULE.to_owned(),
             keep: None,
+            window: None,
             suspend: false,
             missing_secret: None,
             missing_claim: None,

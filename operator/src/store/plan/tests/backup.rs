@@ -19,6 +19,7 @@ fn hourly() -> Observed {
         url: URL.to_owned(),
         schedule: "0 * * * *".to_owned(),
         keep: None,
+        window: None,
         suspend: false,
         missing_secret: None,
         missing_claim: None,
@@ -329,4 +330,39 @@ fn existing_store_is_not_restored() {
     super::check(&observed, &[], reason::READY);
     observed.job = Some(restore_job(Some(Ok(None))));
     super::check(&observed, &["ForgetJob"], reason::READY);
+}
+
+/// Lets the leader report a continuous backup with an interval of 5 s.
+fn report_continuous(observed: &mut Observed, position: u64, lag_ms: u64, makes_backup: bool) {
+    let leader = observed.pods.iter_mut().filter_map(|pod| pod.node.as_mut()).find(|it| it.leader);
+    leader.unwrap().continuous_backup = Some(reckon_api::v1::ContinuousBackupStatus {
+        interval_ms: 5_000,
+        seal: position,
+        position,
+        lag_ms,
+        makes_backup,
+        ..Default::default()
+    });
+}
+
+#[test]
+fn continuous_backup_counts_while_it_is_recent() {
+    let (mut observed, next) = (hourly(), Some("2026-11-28T13:00:00Z"));
+    observed.desired.backup.as_mut().unwrap().window = Some(std::time::Duration::from_hours(1));
+    report_continuous(&mut observed, 0, 0, true);
+    check(&observed, &[], reason::CONTINUOUS_BACKUP_PENDING, None);
+    succeeded(&mut observed, "2026-11-28T12:00:10Z");
+    // The position and the lag of the leader, the seconds since the last report, and the position in the status.
+    for (position, lag_ms, seconds, reason, shown) in [
+        (7, 60_000, 0, reason::BACKED_UP, 7),
+        (9, 0, 9, reason::BACKED_UP, 7),
+        (9, 0, 1, reason::BACKED_UP, 9),
+        (0, 60_001, 70, reason::CONTINUOUS_BACKUP_LAGS, 9),
+    ] {
+        report_continuous(&mut observed, position, lag_ms, false);
+        observed.now += SignedDuration::from_secs(seconds);
+        let continuous = check(&observed, &[], reason, next).backup.unwrap().continuous;
+        assert_eq!(continuous.as_ref().map(|it| it.position), Some(shown));
+        status(&mut observed).continuous = continuous;
+    }
 }

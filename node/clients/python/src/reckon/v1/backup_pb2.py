@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16reckon/v1/backup.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"Q\n\x13\x43reateBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12-\n\x0cverification\x18\x02 \x01(\x0e\x32\x17.reckon.v1.Verification\"}\n\x14\x43reateBackupResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12+\n\x07\x63reated\x18\x02 \x01(\x0b\x32\x18.reckon.v1.CreatedBackupH\x00\x42\t\n\x07message\"H\n\x0e\x42\x61\x63kupProgress\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x13\n\x0b\x62ytes_total\x18\x02 \x01(\x04\x12\x12\n\nbytes_done\x18\x03 \x01(\x04\"b\n\rCreatedBackup\x12!\n\x06\x62\x61\x63kup\x18\x01 \x01(\x0b\x32\x11.reckon.v1.Backup\x12\x16\n\x0euploaded_bytes\x18\x02 \x01(\x04\x12\x16\n\x0euploaded_files\x18\x03 \x01(\x04\"\xdc\x02\n\x06\x42\x61\x63kup\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x12\n\nstore_name\x18\x03 \x01(\t\x12\r\n\x05\x65poch\x18\x04 \x01(\x04\x12\x0f\n\x07node_id\x18\x05 \x01(\x04\x12\x11\n\tnode_name\x18\x06 \x01(\t\x12\x0c\n\x04seal\x18\x07 \x01(\x04\x12\x10\n\x08position\x18\x08 \x01(\x04\x12\x0e\n\x06\x65vents\x18\t \x01(\x04\x12\x0f\n\x07streams\x18\n \x01(\x04\x12\x10\n\x08log_term\x18\x0b \x01(\x04\x12\x11\n\tlog_index\x18\x0c \x01(\x04\x12\x12\n\ncreated_us\x18\r \x01(\x04\x12\x15\n\rlast_event_us\x18\x0e \x01(\x04\x12\x0e\n\x06\x64igest\x18\x0f \x01(\t\x12\r\n\x05\x62ytes\x18\x10 \x01(\x04\x12\r\n\x05\x66iles\x18\x11 \x01(\x04\x12\x1a\n\ruses_archives\x18\x12 \x01(\x08H\x00\x88\x01\x01\x42\x10\n\x0e_uses_archives\"5\n\x12ListBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\"\xc4\x01\n\x13ListBackupsResponse\x12\"\n\x07\x62\x61\x63kups\x18\x01 \x03(\x0b\x32\x11.reckon.v1.Backup\x12\x42\n\nunreadable\x18\x02 \x03(\x0b\x32..reckon.v1.ListBackupsResponse.UnreadableEntry\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x1a\x31\n\x0fUnreadableEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"x\n\x13VerifyBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x11\n\tbackup_id\x18\x03 \x01(\t\x12-\n\x0cverification\x18\x04 \x01(\x0e\x32\x17.reckon.v1.Verification\"w\n\x14VerifyBackupResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12%\n\x08verified\x18\x02 \x01(\x0b\x32\x11.reckon.v1.BackupH\x00\x42\t\n\x07message\"5\n\x13\x44\x65leteBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x11\n\tbackup_id\x18\x02 \x01(\t\"D\n\x14\x44\x65leteBackupResponse\x12\x15\n\rremoved_files\x18\x01 \x01(\x04\x12\x15\n\rremoved_bytes\x18\x02 \x01(\x04\"^\n\x13PruneBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x11\n\tkeep_last\x18\x02 \x01(\x04\x12\x16\n\x0ekeep_within_ms\x18\x03 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x04 \x01(\x08\"c\n\x14PruneBackupsResponse\x12\x0f\n\x07removed\x18\x01 \x03(\t\x12\x0c\n\x04kept\x18\x02 \x01(\x04\x12\x15\n\rremoved_files\x18\x03 \x01(\x04\x12\x15\n\rremoved_bytes\x18\x04 \x01(\x04\"\x1e\n\x0fTakeOverRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\"\x12\n\x10TakeOverResponse\"\xb4\x01\n\x0eRestoreRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x17\n\x0f\x66rom_cluster_id\x18\x02 \x01(\t\x12\x12\n\x08position\x18\x03 \x01(\x04H\x00\x12\x11\n\x07time_us\x18\x04 \x01(\x04H\x00\x12\x13\n\tbackup_id\x18\x05 \x01(\tH\x00\x12\x12\n\ncluster_id\x18\x06 \x01(\t\x12\x11\n\tvolume_id\x18\x07 \x01(\t\x12\x10\n\x08\x61\x63tivate\x18\x08 \x01(\x08\x42\x07\n\x05point\"y\n\x0fRestoreResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12,\n\x08restored\x18\x02 \x01(\x0b\x32\x18.reckon.v1.RestoredStoreH\x00\x42\t\n\x07message\"\xaf\x01\n\rRestoredStore\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x17\n\x0f\x66rom_cluster_id\x18\x04 \x01(\t\x12\x11\n\tbackup_id\x18\x05 \x01(\t\x12\x10\n\x08position\x18\x06 \x01(\x04\x12\x15\n\rlast_event_us\x18\x07 \x01(\x04\x12\x15\n\ruses_archives\x18\x08 \x01(\x08*_\n\x0cVerification\x12\x1c\n\x18VERIFICATION_UNSPECIFIED\x10\x00\x12\x19\n\x15VERIFICATION_CONTENTS\x10\x01\x12\x16\n\x12VERIFICATION_SIZES\x10\x02\x32\xa1\x05\n\x07\x42\x61\x63kups\x12\x62\n\x06\x43reate\x12\x1e.reckon.v1.CreateBackupRequest\x1a\x1f.reckon.v1.CreateBackupResponse\"\x15\xb2\x85\x1c\rbackup/create\xb8\x85\x1c\x01\x30\x01\x12V\n\x04List\x12\x1d.reckon.v1.ListBackupsRequest\x1a\x1e.reckon.v1.ListBackupsResponse\"\x0f\xb2\x85\x1c\x0b\x62\x61\x63kup/read\x12`\n\x06Verify\x12\x1e.reckon.v1.VerifyBackupRequest\x1a\x1f.reckon.v1.VerifyBackupResponse\"\x13\xb2\x85\x1c\x0b\x62\x61\x63kup/read\xb8\x85\x1c\x01\x30\x01\x12`\n\x06\x44\x65lete\x12\x1e.reckon.v1.DeleteBackupRequest\x1a\x1f.reckon.v1.DeleteBackupResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12_\n\x05Prune\x12\x1e.reckon.v1.PruneBackupsRequest\x1a\x1f.reckon.v1.PruneBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Z\n\x08TakeOver\x12\x1a.reckon.v1.TakeOverRequest\x1a\x1b.reckon.v1.TakeOverResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Y\n\x07Restore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x30\x01\x42=\n\rdev.reckon.v1B\x0b\x42\x61\x63kupProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16reckon/v1/backup.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"Q\n\x13\x43reateBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12-\n\x0cverification\x18\x02 \x01(\x0e\x32\x17.reckon.v1.Verification\"}\n\x14\x43reateBackupResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12+\n\x07\x63reated\x18\x02 \x01(\x0b\x32\x18.reckon.v1.CreatedBackupH\x00\x42\t\n\x07message\"H\n\x0e\x42\x61\x63kupProgress\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x13\n\x0b\x62ytes_total\x18\x02 \x01(\x04\x12\x12\n\nbytes_done\x18\x03 \x01(\x04\"b\n\rCreatedBackup\x12!\n\x06\x62\x61\x63kup\x18\x01 \x01(\x0b\x32\x11.reckon.v1.Backup\x12\x16\n\x0euploaded_bytes\x18\x02 \x01(\x04\x12\x16\n\x0euploaded_files\x18\x03 \x01(\x04\"\x9b\x03\n\x06\x42\x61\x63kup\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x12\n\nstore_name\x18\x03 \x01(\t\x12\r\n\x05\x65poch\x18\x04 \x01(\x04\x12\x0f\n\x07node_id\x18\x05 \x01(\x04\x12\x11\n\tnode_name\x18\x06 \x01(\t\x12\x0c\n\x04seal\x18\x07 \x01(\x04\x12\x10\n\x08position\x18\x08 \x01(\x04\x12\x0e\n\x06\x65vents\x18\t \x01(\x04\x12\x0f\n\x07streams\x18\n \x01(\x04\x12\x10\n\x08log_term\x18\x0b \x01(\x04\x12\x11\n\tlog_index\x18\x0c \x01(\x04\x12\x12\n\ncreated_us\x18\r \x01(\x04\x12\x15\n\rlast_event_us\x18\x0e \x01(\x04\x12\x0e\n\x06\x64igest\x18\x0f \x01(\t\x12\r\n\x05\x62ytes\x18\x10 \x01(\x04\x12\r\n\x05\x66iles\x18\x11 \x01(\x04\x12\x1a\n\ruses_archives\x18\x12 \x01(\x08H\x00\x88\x01\x01\x12.\n\nincrements\x18\x13 \x01(\x0b\x32\x15.reckon.v1.IncrementsH\x01\x88\x01\x01\x42\x10\n\x0e_uses_archivesB\r\n\x0b_increments\"w\n\nIncrements\x12\r\n\x05\x63ount\x18\x01 \x01(\x04\x12\r\n\x05\x62ytes\x18\x02 \x01(\x04\x12\x0f\n\x07last_id\x18\x03 \x01(\t\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x15\n\rlast_event_us\x18\x05 \x01(\x04\x12\x11\n\tis_broken\x18\x06 \x01(\x08\"5\n\x12ListBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\"\xc4\x01\n\x13ListBackupsResponse\x12\"\n\x07\x62\x61\x63kups\x18\x01 \x03(\x0b\x32\x11.reckon.v1.Backup\x12\x42\n\nunreadable\x18\x02 \x03(\x0b\x32..reckon.v1.ListBackupsResponse.UnreadableEntry\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x1a\x31\n\x0fUnreadableEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"x\n\x13VerifyBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x11\n\tbackup_id\x18\x03 \x01(\t\x12-\n\x0cverification\x18\x04 \x01(\x0e\x32\x17.reckon.v1.Verification\"w\n\x14VerifyBackupResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12%\n\x08verified\x18\x02 \x01(\x0b\x32\x11.reckon.v1.BackupH\x00\x42\t\n\x07message\"5\n\x13\x44\x65leteBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x11\n\tbackup_id\x18\x02 \x01(\t\"D\n\x14\x44\x65leteBackupResponse\x12\x15\n\rremoved_files\x18\x01 \x01(\x04\x12\x15\n\rremoved_bytes\x18\x02 \x01(\x04\"q\n\x13PruneBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x11\n\tkeep_last\x18\x02 \x01(\x04\x12\x16\n\x0ekeep_within_ms\x18\x03 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x04 \x01(\x08\x12\x11\n\twindow_ms\x18\x05 \x01(\x04\"c\n\x14PruneBackupsResponse\x12\x0f\n\x07removed\x18\x01 \x03(\t\x12\x0c\n\x04kept\x18\x02 \x01(\x04\x12\x15\n\rremoved_files\x18\x03 \x01(\x04\x12\x15\n\rremoved_bytes\x18\x04 \x01(\x04\"\x1e\n\x0fTakeOverRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\"\x12\n\x10TakeOverResponse\"\xb4\x01\n\x0eRestoreRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x17\n\x0f\x66rom_cluster_id\x18\x02 \x01(\t\x12\x12\n\x08position\x18\x03 \x01(\x04H\x00\x12\x11\n\x07time_us\x18\x04 \x01(\x04H\x00\x12\x13\n\tbackup_id\x18\x05 \x01(\tH\x00\x12\x12\n\ncluster_id\x18\x06 \x01(\t\x12\x11\n\tvolume_id\x18\x07 \x01(\t\x12\x10\n\x08\x61\x63tivate\x18\x08 \x01(\x08\x42\x07\n\x05point\"y\n\x0fRestoreResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12,\n\x08restored\x18\x02 \x01(\x0b\x32\x18.reckon.v1.RestoredStoreH\x00\x42\t\n\x07message\"\xaf\x01\n\rRestoredStore\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x17\n\x0f\x66rom_cluster_id\x18\x04 \x01(\t\x12\x11\n\tbackup_id\x18\x05 \x01(\t\x12\x10\n\x08position\x18\x06 \x01(\x04\x12\x15\n\rlast_event_us\x18\x07 \x01(\x04\x12\x15\n\ruses_archives\x18\x08 \x01(\x08*_\n\x0cVerification\x12\x1c\n\x18VERIFICATION_UNSPECIFIED\x10\x00\x12\x19\n\x15VERIFICATION_CONTENTS\x10\x01\x12\x16\n\x12VERIFICATION_SIZES\x10\x02\x32\xa1\x05\n\x07\x42\x61\x63kups\x12\x62\n\x06\x43reate\x12\x1e.reckon.v1.CreateBackupRequest\x1a\x1f.reckon.v1.CreateBackupResponse\"\x15\xb2\x85\x1c\rbackup/create\xb8\x85\x1c\x01\x30\x01\x12V\n\x04List\x12\x1d.reckon.v1.ListBackupsRequest\x1a\x1e.reckon.v1.ListBackupsResponse\"\x0f\xb2\x85\x1c\x0b\x62\x61\x63kup/read\x12`\n\x06Verify\x12\x1e.reckon.v1.VerifyBackupRequest\x1a\x1f.reckon.v1.VerifyBackupResponse\"\x13\xb2\x85\x1c\x0b\x62\x61\x63kup/read\xb8\x85\x1c\x01\x30\x01\x12`\n\x06\x44\x65lete\x12\x1e.reckon.v1.DeleteBackupRequest\x1a\x1f.reckon.v1.DeleteBackupResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12_\n\x05Prune\x12\x1e.reckon.v1.PruneBackupsRequest\x1a\x1f.reckon.v1.PruneBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Z\n\x08TakeOver\x12\x1a.reckon.v1.TakeOverRequest\x1a\x1b.reckon.v1.TakeOverResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Y\n\x07Restore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x30\x01\x42=\n\rdev.reckon.v1B\x0b\x42\x61\x63kupProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -49,8 +49,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_BACKUPS'].methods_by_name['TakeOver']._serialized_options = b'\262\205\034\rbackup/delete\270\205\034\001'
   _globals['_BACKUPS'].methods_by_name['Restore']._loaded_options = None
   _globals['_BACKUPS'].methods_by_name['Restore']._serialized_options = b'\262\205\034\rcluster/admin\270\205\034\001'
-  _globals['_VERIFICATION']._serialized_start=2151
-  _globals['_VERIFICATION']._serialized_end=2246
+  _globals['_VERIFICATION']._serialized_start=2354
+  _globals['_VERIFICATION']._serialized_end=2449
   _globals['_CREATEBACKUPREQUEST']._serialized_start=61
   _globals['_CREATEBACKUPREQUEST']._serialized_end=142
   _globals['_CREATEBACKUPRESPONSE']._serialized_start=144
@@ -60,35 +60,37 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CREATEDBACKUP']._serialized_start=345
   _globals['_CREATEDBACKUP']._serialized_end=443
   _globals['_BACKUP']._serialized_start=446
-  _globals['_BACKUP']._serialized_end=794
-  _globals['_LISTBACKUPSREQUEST']._serialized_start=796
-  _globals['_LISTBACKUPSREQUEST']._serialized_end=849
-  _globals['_LISTBACKUPSRESPONSE']._serialized_start=852
-  _globals['_LISTBACKUPSRESPONSE']._serialized_end=1048
-  _globals['_LISTBACKUPSRESPONSE_UNREADABLEENTRY']._serialized_start=999
-  _globals['_LISTBACKUPSRESPONSE_UNREADABLEENTRY']._serialized_end=1048
-  _globals['_VERIFYBACKUPREQUEST']._serialized_start=1050
-  _globals['_VERIFYBACKUPREQUEST']._serialized_end=1170
-  _globals['_VERIFYBACKUPRESPONSE']._serialized_start=1172
-  _globals['_VERIFYBACKUPRESPONSE']._serialized_end=1291
-  _globals['_DELETEBACKUPREQUEST']._serialized_start=1293
-  _globals['_DELETEBACKUPREQUEST']._serialized_end=1346
-  _globals['_DELETEBACKUPRESPONSE']._serialized_start=1348
-  _globals['_DELETEBACKUPRESPONSE']._serialized_end=1416
-  _globals['_PRUNEBACKUPSREQUEST']._serialized_start=1418
-  _globals['_PRUNEBACKUPSREQUEST']._serialized_end=1512
-  _globals['_PRUNEBACKUPSRESPONSE']._serialized_start=1514
-  _globals['_PRUNEBACKUPSRESPONSE']._serialized_end=1613
-  _globals['_TAKEOVERREQUEST']._serialized_start=1615
-  _globals['_TAKEOVERREQUEST']._serialized_end=1645
-  _globals['_TAKEOVERRESPONSE']._serialized_start=1647
-  _globals['_TAKEOVERRESPONSE']._serialized_end=1665
-  _globals['_RESTOREREQUEST']._serialized_start=1668
-  _globals['_RESTOREREQUEST']._serialized_end=1848
-  _globals['_RESTORERESPONSE']._serialized_start=1850
-  _globals['_RESTORERESPONSE']._serialized_end=1971
-  _globals['_RESTOREDSTORE']._serialized_start=1974
-  _globals['_RESTOREDSTORE']._serialized_end=2149
-  _globals['_BACKUPS']._serialized_start=2249
-  _globals['_BACKUPS']._serialized_end=2922
+  _globals['_BACKUP']._serialized_end=857
+  _globals['_INCREMENTS']._serialized_start=859
+  _globals['_INCREMENTS']._serialized_end=978
+  _globals['_LISTBACKUPSREQUEST']._serialized_start=980
+  _globals['_LISTBACKUPSREQUEST']._serialized_end=1033
+  _globals['_LISTBACKUPSRESPONSE']._serialized_start=1036
+  _globals['_LISTBACKUPSRESPONSE']._serialized_end=1232
+  _globals['_LISTBACKUPSRESPONSE_UNREADABLEENTRY']._serialized_start=1183
+  _globals['_LISTBACKUPSRESPONSE_UNREADABLEENTRY']._serialized_end=1232
+  _globals['_VERIFYBACKUPREQUEST']._serialized_start=1234
+  _globals['_VERIFYBACKUPREQUEST']._serialized_end=1354
+  _globals['_VERIFYBACKUPRESPONSE']._serialized_start=1356
+  _globals['_VERIFYBACKUPRESPONSE']._serialized_end=1475
+  _globals['_DELETEBACKUPREQUEST']._serialized_start=1477
+  _globals['_DELETEBACKUPREQUEST']._serialized_end=1530
+  _globals['_DELETEBACKUPRESPONSE']._serialized_start=1532
+  _globals['_DELETEBACKUPRESPONSE']._serialized_end=1600
+  _globals['_PRUNEBACKUPSREQUEST']._serialized_start=1602
+  _globals['_PRUNEBACKUPSREQUEST']._serialized_end=1715
+  _globals['_PRUNEBACKUPSRESPONSE']._serialized_start=1717
+  _globals['_PRUNEBACKUPSRESPONSE']._serialized_end=1816
+  _globals['_TAKEOVERREQUEST']._serialized_start=1818
+  _globals['_TAKEOVERREQUEST']._serialized_end=1848
+  _globals['_TAKEOVERRESPONSE']._serialized_start=1850
+  _globals['_TAKEOVERRESPONSE']._serialized_end=1868
+  _globals['_RESTOREREQUEST']._serialized_start=1871
+  _globals['_RESTOREREQUEST']._serialized_end=2051
+  _globals['_RESTORERESPONSE']._serialized_start=2053
+  _globals['_RESTORERESPONSE']._serialized_end=2174
+  _globals['_RESTOREDSTORE']._serialized_start=2177
+  _globals['_RESTOREDSTORE']._serialized_end=2352
+  _globals['_BACKUPS']._serialized_start=2452
+  _globals['_BACKUPS']._serialized_end=3125
 # @@protoc_insertion_point(module_scope)

@@ -54,7 +54,7 @@ class CreatedBackup(_message.Message):
     def __init__(self, backup: _Optional[_Union[Backup, _Mapping]] = ..., uploaded_bytes: _Optional[int] = ..., uploaded_files: _Optional[int] = ...) -> None: ...
 
 class Backup(_message.Message):
-    __slots__ = ("id", "cluster_id", "store_name", "epoch", "node_id", "node_name", "seal", "position", "events", "streams", "log_term", "log_index", "created_us", "last_event_us", "digest", "bytes", "files", "uses_archives")
+    __slots__ = ("id", "cluster_id", "store_name", "epoch", "node_id", "node_name", "seal", "position", "events", "streams", "log_term", "log_index", "created_us", "last_event_us", "digest", "bytes", "files", "uses_archives", "increments")
     ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     STORE_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -73,6 +73,7 @@ class Backup(_message.Message):
     BYTES_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
     USES_ARCHIVES_FIELD_NUMBER: _ClassVar[int]
+    INCREMENTS_FIELD_NUMBER: _ClassVar[int]
     id: str
     cluster_id: str
     store_name: str
@@ -91,7 +92,24 @@ class Backup(_message.Message):
     bytes: int
     files: int
     uses_archives: bool
-    def __init__(self, id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., store_name: _Optional[str] = ..., epoch: _Optional[int] = ..., node_id: _Optional[int] = ..., node_name: _Optional[str] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., created_us: _Optional[int] = ..., last_event_us: _Optional[int] = ..., digest: _Optional[str] = ..., bytes: _Optional[int] = ..., files: _Optional[int] = ..., uses_archives: _Optional[bool] = ...) -> None: ...
+    increments: Increments
+    def __init__(self, id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., store_name: _Optional[str] = ..., epoch: _Optional[int] = ..., node_id: _Optional[int] = ..., node_name: _Optional[str] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., created_us: _Optional[int] = ..., last_event_us: _Optional[int] = ..., digest: _Optional[str] = ..., bytes: _Optional[int] = ..., files: _Optional[int] = ..., uses_archives: _Optional[bool] = ..., increments: _Optional[_Union[Increments, _Mapping]] = ...) -> None: ...
+
+class Increments(_message.Message):
+    __slots__ = ("count", "bytes", "last_id", "position", "last_event_us", "is_broken")
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    LAST_EVENT_US_FIELD_NUMBER: _ClassVar[int]
+    IS_BROKEN_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    bytes: int
+    last_id: str
+    position: int
+    last_event_us: int
+    is_broken: bool
+    def __init__(self, count: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., is_broken: _Optional[bool] = ...) -> None: ...
 
 class ListBackupsRequest(_message.Message):
     __slots__ = ("url", "cluster_id")
@@ -155,16 +173,18 @@ class DeleteBackupResponse(_message.Message):
     def __init__(self, removed_files: _Optional[int] = ..., removed_bytes: _Optional[int] = ...) -> None: ...
 
 class PruneBackupsRequest(_message.Message):
-    __slots__ = ("url", "keep_last", "keep_within_ms", "dry_run")
+    __slots__ = ("url", "keep_last", "keep_within_ms", "dry_run", "window_ms")
     URL_FIELD_NUMBER: _ClassVar[int]
     KEEP_LAST_FIELD_NUMBER: _ClassVar[int]
     KEEP_WITHIN_MS_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
     url: str
     keep_last: int
     keep_within_ms: int
     dry_run: bool
-    def __init__(self, url: _Optional[str] = ..., keep_last: _Optional[int] = ..., keep_within_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+    window_ms: int
+    def __init__(self, url: _Optional[str] = ..., keep_last: _Optional[int] = ..., keep_within_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., window_ms: _Optional[int] = ...) -> None: ...
 
 class PruneBackupsResponse(_message.Message):
     __slots__ = ("removed", "kept", "removed_files", "removed_bytes")

@@ -106,7 +106,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("volume_id", "node_id", "cluster_id", "epoch", "pod_uid", "pod_name", "version", "role", "term", "leader_id", "last_log_index", "committed_index", "applied_index", "events", "streams", "activated", "ready", "membership", "client_address", "peer_address", "bytes", "start_time_us", "seal", "sealed_position", "digest", "fenced_files", "seals", "format_version", "last_log_term", "next_position", "last_us", "fence", "recovery", "held_index", "feature_level", "feature_level_max", "append_room", "security", "stall")
+    __slots__ = ("volume_id", "node_id", "cluster_id", "epoch", "pod_uid", "pod_name", "version", "role", "term", "leader_id", "last_log_index", "committed_index", "applied_index", "events", "streams", "activated", "ready", "membership", "client_address", "peer_address", "bytes", "start_time_us", "seal", "sealed_position", "digest", "fenced_files", "seals", "format_version", "last_log_term", "next_position", "last_us", "fence", "recovery", "held_index", "feature_level", "feature_level_max", "append_room", "security", "stall", "continuous_backup")
     class BytesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -153,6 +153,7 @@ class StatusResponse(_message.Message):
     APPEND_ROOM_FIELD_NUMBER: _ClassVar[int]
     SECURITY_FIELD_NUMBER: _ClassVar[int]
     STALL_FIELD_NUMBER: _ClassVar[int]
+    CONTINUOUS_BACKUP_FIELD_NUMBER: _ClassVar[int]
     volume_id: str
     node_id: int
     cluster_id: str
@@ -192,7 +193,28 @@ class StatusResponse(_message.Message):
     append_room: AppendRoom
     security: SecurityStatus
     stall: Stall
-    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: _Optional[bool] = ..., ready: _Optional[bool] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ...) -> None: ...
+    continuous_backup: ContinuousBackupStatus
+    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: _Optional[bool] = ..., ready: _Optional[bool] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ..., continuous_backup: _Optional[_Union[ContinuousBackupStatus, _Mapping]] = ...) -> None: ...
+
+class ContinuousBackupStatus(_message.Message):
+    __slots__ = ("interval_ms", "lag_ms", "seal", "position", "oldest_us", "newest_us", "makes_backup", "error")
+    INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
+    LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    SEAL_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_US_FIELD_NUMBER: _ClassVar[int]
+    NEWEST_US_FIELD_NUMBER: _ClassVar[int]
+    MAKES_BACKUP_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    interval_ms: int
+    lag_ms: int
+    seal: int
+    position: int
+    oldest_us: int
+    newest_us: int
+    makes_backup: bool
+    error: str
+    def __init__(self, interval_ms: _Optional[int] = ..., lag_ms: _Optional[int] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., oldest_us: _Optional[int] = ..., newest_us: _Optional[int] = ..., makes_backup: _Optional[bool] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Stall(_message.Message):
     __slots__ = ("cause", "message")

@@ -11,7 +11,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/backup.proto.
  */
 export const file_reckon_v1_backup: GenFile = /*@__PURE__*/
-  fileDesc("ChZyZWNrb24vdjEvYmFja3VwLnByb3RvEglyZWNrb24udjEiUQoTQ3JlYXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSLQoMdmVyaWZpY2F0aW9uGAIgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ9ChRDcmVhdGVCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEisKB2NyZWF0ZWQYAiABKAsyGC5yZWNrb24udjEuQ3JlYXRlZEJhY2t1cEgAQgkKB21lc3NhZ2UiSAoOQmFja3VwUHJvZ3Jlc3MSDQoFcGhhc2UYASABKAkSEwoLYnl0ZXNfdG90YWwYAiABKAQSEgoKYnl0ZXNfZG9uZRgDIAEoBCJiCg1DcmVhdGVkQmFja3VwEiEKBmJhY2t1cBgBIAEoCzIRLnJlY2tvbi52MS5CYWNrdXASFgoOdXBsb2FkZWRfYnl0ZXMYAiABKAQSFgoOdXBsb2FkZWRfZmlsZXMYAyABKAQi3AIKBkJhY2t1cBIKCgJpZBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJEhIKCnN0b3JlX25hbWUYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHbm9kZV9pZBgFIAEoBBIRCglub2RlX25hbWUYBiABKAkSDAoEc2VhbBgHIAEoBBIQCghwb3NpdGlvbhgIIAEoBBIOCgZldmVudHMYCSABKAQSDwoHc3RyZWFtcxgKIAEoBBIQCghsb2dfdGVybRgLIAEoBBIRCglsb2dfaW5kZXgYDCABKAQSEgoKY3JlYXRlZF91cxgNIAEoBBIVCg1sYXN0X2V2ZW50X3VzGA4gASgEEg4KBmRpZ2VzdBgPIAEoCRINCgVieXRlcxgQIAEoBBINCgVmaWxlcxgRIAEoBBIaCg11c2VzX2FyY2hpdmVzGBIgASgISACIAQFCEAoOX3VzZXNfYXJjaGl2ZXMiNQoSTGlzdEJhY2t1cHNSZXF1ZXN0EgsKA3VybBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJIsQBChNMaXN0QmFja3Vwc1Jlc3BvbnNlEiIKB2JhY2t1cHMYASADKAsyES5yZWNrb24udjEuQmFja3VwEkIKCnVucmVhZGFibGUYAiADKAsyLi5yZWNrb24udjEuTGlzdEJhY2t1cHNSZXNwb25zZS5VbnJlYWRhYmxlRW50cnkSEgoKY2x1c3Rlcl9pZBgDIAEoCRoxCg9VbnJlYWRhYmxlRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJ4ChNWZXJpZnlCYWNrdXBSZXF1ZXN0EgsKA3VybBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJEhEKCWJhY2t1cF9pZBgDIAEoCRItCgx2ZXJpZmljYXRpb24YBCABKA4yFy5yZWNrb24udjEuVmVyaWZpY2F0aW9uIncKFFZlcmlmeUJhY2t1cFJlc3BvbnNlEi0KCHByb2dyZXNzGAEgASgLMhkucmVja29uLnYxLkJhY2t1cFByb2dyZXNzSAASJQoIdmVyaWZpZWQYAiABKAsyES5yZWNrb24udjEuQmFja3VwSABCCQoHbWVzc2FnZSI1ChNEZWxldGVCYWNrdXBSZXF1ZXN0EgsKA3VybBgBIAEoCRIRCgliYWNrdXBfaWQYAiABKAkiRAoURGVsZXRlQmFja3VwUmVzcG9uc2USFQoNcmVtb3ZlZF9maWxlcxgBIAEoBBIVCg1yZW1vdmVkX2J5dGVzGAIgASgEIl4KE1BydW5lQmFja3Vwc1JlcXVlc3QSCwoDdXJsGAEgASgJEhEKCWtlZXBfbGFzdBgCIAEoBBIWCg5rZWVwX3dpdGhpbl9tcxgDIAEoBBIPCgdkcnlfcnVuGAQgASgIImMKFFBydW5lQmFja3Vwc1Jlc3BvbnNlEg8KB3JlbW92ZWQYASADKAkSDAoEa2VwdBgCIAEoBBIVCg1yZW1vdmVkX2ZpbGVzGAMgASgEEhUKDXJlbW92ZWRfYnl0ZXMYBCABKAQiHgoPVGFrZU92ZXJSZXF1ZXN0EgsKA3VybBgBIAEoCSISChBUYWtlT3ZlclJlc3BvbnNlIrQBCg5SZXN0b3JlUmVxdWVzdBILCgN1cmwYASABKAkSFwoPZnJvbV9jbHVzdGVyX2lkGAIgASgJEhIKCHBvc2l0aW9uGAMgASgESAASEQoHdGltZV91cxgEIAEoBEgAEhMKCWJhY2t1cF9pZBgFIAEoCUgAEhIKCmNsdXN0ZXJfaWQYBiABKAkSEQoJdm9sdW1lX2lkGAcgASgJEhAKCGFjdGl2YXRlGAggASgIQgcKBXBvaW50InkKD1Jlc3RvcmVSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEiwKCHJlc3RvcmVkGAIgASgLMhgucmVja29uLnYxLlJlc3RvcmVkU3RvcmVIAEIJCgdtZXNzYWdlIq8BCg1SZXN0b3JlZFN0b3JlEg8KB25vZGVfaWQYASABKAQSEgoKY2x1c3Rlcl9pZBgCIAEoCRINCgVlcG9jaBgDIAEoBBIXCg9mcm9tX2NsdXN0ZXJfaWQYBCABKAkSEQoJYmFja3VwX2lkGAUgASgJEhAKCHBvc2l0aW9uGAYgASgEEhUKDWxhc3RfZXZlbnRfdXMYByABKAQSFQoNdXNlc19hcmNoaXZlcxgIIAEoCCpfCgxWZXJpZmljYXRpb24SHAoYVkVSSUZJQ0FUSU9OX1VOU1BFQ0lGSUVEEAASGQoVVkVSSUZJQ0FUSU9OX0NPTlRFTlRTEAESFgoSVkVSSUZJQ0FUSU9OX1NJWkVTEAIyoQUKB0JhY2t1cHMSYgoGQ3JlYXRlEh4ucmVja29uLnYxLkNyZWF0ZUJhY2t1cFJlcXVlc3QaHy5yZWNrb24udjEuQ3JlYXRlQmFja3VwUmVzcG9uc2UiFbKFHA1iYWNrdXAvY3JlYXRluIUcATABElYKBExpc3QSHS5yZWNrb24udjEuTGlzdEJhY2t1cHNSZXF1ZXN0Gh4ucmVja29uLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UiD7KFHAtiYWNrdXAvcmVhZBJgCgZWZXJpZnkSHi5yZWNrb24udjEuVmVyaWZ5QmFja3VwUmVxdWVzdBofLnJlY2tvbi52MS5WZXJpZnlCYWNrdXBSZXNwb25zZSITsoUcC2JhY2t1cC9yZWFkuIUcATABEmAKBkRlbGV0ZRIeLnJlY2tvbi52MS5EZWxldGVCYWNrdXBSZXF1ZXN0Gh8ucmVja29uLnYxLkRlbGV0ZUJhY2t1cFJlc3BvbnNlIhWyhRwNYmFja3VwL2RlbGV0ZbiFHAESXwoFUHJ1bmUSHi5yZWNrb24udjEuUHJ1bmVCYWNrdXBzUmVxdWVzdBofLnJlY2tvbi52MS5QcnVuZUJhY2t1cHNSZXNwb25zZSIVsoUcDWJhY2t1cC9kZWxldGW4hRwBEloKCFRha2VPdmVyEhoucmVja29uLnYxLlRha2VPdmVyUmVxdWVzdBobLnJlY2tvbi52MS5UYWtlT3ZlclJlc3BvbnNlIhWyhRwNYmFja3VwL2RlbGV0ZbiFHAESWQoHUmVzdG9yZRIZLnJlY2tvbi52MS5SZXN0b3JlUmVxdWVzdBoaLnJlY2tvbi52MS5SZXN0b3JlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcATABQj0KDWRldi5yZWNrb24udjFCC0JhY2t1cFByb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_rights]);
+  fileDesc("ChZyZWNrb24vdjEvYmFja3VwLnByb3RvEglyZWNrb24udjEiUQoTQ3JlYXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSLQoMdmVyaWZpY2F0aW9uGAIgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ9ChRDcmVhdGVCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEisKB2NyZWF0ZWQYAiABKAsyGC5yZWNrb24udjEuQ3JlYXRlZEJhY2t1cEgAQgkKB21lc3NhZ2UiSAoOQmFja3VwUHJvZ3Jlc3MSDQoFcGhhc2UYASABKAkSEwoLYnl0ZXNfdG90YWwYAiABKAQSEgoKYnl0ZXNfZG9uZRgDIAEoBCJiCg1DcmVhdGVkQmFja3VwEiEKBmJhY2t1cBgBIAEoCzIRLnJlY2tvbi52MS5CYWNrdXASFgoOdXBsb2FkZWRfYnl0ZXMYAiABKAQSFgoOdXBsb2FkZWRfZmlsZXMYAyABKAQimwMKBkJhY2t1cBIKCgJpZBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJEhIKCnN0b3JlX25hbWUYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHbm9kZV9pZBgFIAEoBBIRCglub2RlX25hbWUYBiABKAkSDAoEc2VhbBgHIAEoBBIQCghwb3NpdGlvbhgIIAEoBBIOCgZldmVudHMYCSABKAQSDwoHc3RyZWFtcxgKIAEoBBIQCghsb2dfdGVybRgLIAEoBBIRCglsb2dfaW5kZXgYDCABKAQSEgoKY3JlYXRlZF91cxgNIAEoBBIVCg1sYXN0X2V2ZW50X3VzGA4gASgEEg4KBmRpZ2VzdBgPIAEoCRINCgVieXRlcxgQIAEoBBINCgVmaWxlcxgRIAEoBBIaCg11c2VzX2FyY2hpdmVzGBIgASgISACIAQESLgoKaW5jcmVtZW50cxgTIAEoCzIVLnJlY2tvbi52MS5JbmNyZW1lbnRzSAGIAQFCEAoOX3VzZXNfYXJjaGl2ZXNCDQoLX2luY3JlbWVudHMidwoKSW5jcmVtZW50cxINCgVjb3VudBgBIAEoBBINCgVieXRlcxgCIAEoBBIPCgdsYXN0X2lkGAMgASgJEhAKCHBvc2l0aW9uGAQgASgEEhUKDWxhc3RfZXZlbnRfdXMYBSABKAQSEQoJaXNfYnJva2VuGAYgASgIIjUKEkxpc3RCYWNrdXBzUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCSLEAQoTTGlzdEJhY2t1cHNSZXNwb25zZRIiCgdiYWNrdXBzGAEgAygLMhEucmVja29uLnYxLkJhY2t1cBJCCgp1bnJlYWRhYmxlGAIgAygLMi4ucmVja29uLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UuVW5yZWFkYWJsZUVudHJ5EhIKCmNsdXN0ZXJfaWQYAyABKAkaMQoPVW5yZWFkYWJsZUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEieAoTVmVyaWZ5QmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCRIRCgliYWNrdXBfaWQYAyABKAkSLQoMdmVyaWZpY2F0aW9uGAQgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ3ChRWZXJpZnlCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEiUKCHZlcmlmaWVkGAIgASgLMhEucmVja29uLnYxLkJhY2t1cEgAQgkKB21lc3NhZ2UiNQoTRGVsZXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSEQoJYmFja3VwX2lkGAIgASgJIkQKFERlbGV0ZUJhY2t1cFJlc3BvbnNlEhUKDXJlbW92ZWRfZmlsZXMYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBCJxChNQcnVuZUJhY2t1cHNSZXF1ZXN0EgsKA3VybBgBIAEoCRIRCglrZWVwX2xhc3QYAiABKAQSFgoOa2VlcF93aXRoaW5fbXMYAyABKAQSDwoHZHJ5X3J1bhgEIAEoCBIRCgl3aW5kb3dfbXMYBSABKAQiYwoUUHJ1bmVCYWNrdXBzUmVzcG9uc2USDwoHcmVtb3ZlZBgBIAMoCRIMCgRrZXB0GAIgASgEEhUKDXJlbW92ZWRfZmlsZXMYAyABKAQSFQoNcmVtb3ZlZF9ieXRlcxgEIAEoBCIeCg9UYWtlT3ZlclJlcXVlc3QSCwoDdXJsGAEgASgJIhIKEFRha2VPdmVyUmVzcG9uc2UitAEKDlJlc3RvcmVSZXF1ZXN0EgsKA3VybBgBIAEoCRIXCg9mcm9tX2NsdXN0ZXJfaWQYAiABKAkSEgoIcG9zaXRpb24YAyABKARIABIRCgd0aW1lX3VzGAQgASgESAASEwoJYmFja3VwX2lkGAUgASgJSAASEgoKY2x1c3Rlcl9pZBgGIAEoCRIRCgl2b2x1bWVfaWQYByABKAkSEAoIYWN0aXZhdGUYCCABKAhCBwoFcG9pbnQieQoPUmVzdG9yZVJlc3BvbnNlEi0KCHByb2dyZXNzGAEgASgLMhkucmVja29uLnYxLkJhY2t1cFByb2dyZXNzSAASLAoIcmVzdG9yZWQYAiABKAsyGC5yZWNrb24udjEuUmVzdG9yZWRTdG9yZUgAQgkKB21lc3NhZ2UirwEKDVJlc3RvcmVkU3RvcmUSDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJEg0KBWVwb2NoGAMgASgEEhcKD2Zyb21fY2x1c3Rlcl9pZBgEIAEoCRIRCgliYWNrdXBfaWQYBSABKAkSEAoIcG9zaXRpb24YBiABKAQSFQoNbGFzdF9ldmVudF91cxgHIAEoBBIVCg11c2VzX2FyY2hpdmVzGAggASgIKl8KDFZlcmlmaWNhdGlvbhIcChhWRVJJRklDQVRJT05fVU5TUEVDSUZJRUQQABIZChVWRVJJRklDQVRJT05fQ09OVEVOVFMQARIWChJWRVJJRklDQVRJT05fU0laRVMQAjKhBQoHQmFja3VwcxJiCgZDcmVhdGUSHi5yZWNrb24udjEuQ3JlYXRlQmFja3VwUmVxdWVzdBofLnJlY2tvbi52MS5DcmVhdGVCYWNrdXBSZXNwb25zZSIVsoUcDWJhY2t1cC9jcmVhdGW4hRwBMAESVgoETGlzdBIdLnJlY2tvbi52MS5MaXN0QmFja3Vwc1JlcXVlc3QaHi5yZWNrb24udjEuTGlzdEJhY2t1cHNSZXNwb25zZSIPsoUcC2JhY2t1cC9yZWFkEmAKBlZlcmlmeRIeLnJlY2tvbi52MS5WZXJpZnlCYWNrdXBSZXF1ZXN0Gh8ucmVja29uLnYxLlZlcmlmeUJhY2t1cFJlc3BvbnNlIhOyhRwLYmFja3VwL3JlYWS4hRwBMAESYAoGRGVsZXRlEh4ucmVja29uLnYxLkRlbGV0ZUJhY2t1cFJlcXVlc3QaHy5yZWNrb24udjEuRGVsZXRlQmFja3VwUmVzcG9uc2UiFbKFHA1iYWNrdXAvZGVsZXRluIUcARJfCgVQcnVuZRIeLnJlY2tvbi52MS5QcnVuZUJhY2t1cHNSZXF1ZXN0Gh8ucmVja29uLnYxLlBydW5lQmFja3Vwc1Jlc3BvbnNlIhWyhRwNYmFja3VwL2RlbGV0ZbiFHAESWgoIVGFrZU92ZXISGi5yZWNrb24udjEuVGFrZU92ZXJSZXF1ZXN0GhsucmVja29uLnYxLlRha2VPdmVyUmVzcG9uc2UiFbKFHA1iYWNrdXAvZGVsZXRluIUcARJZCgdSZXN0b3JlEhkucmVja29uLnYxLlJlc3RvcmVSZXF1ZXN0GhoucmVja29uLnYxLlJlc3RvcmVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBMAFCPQoNZGV2LnJlY2tvbi52MUILQmFja3VwUHJvdG9QAVodcmVja29uLmRldi9yZWNrb24vdjE7cmVja29udjFiBnByb3RvMw", [file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.CreateBackupRequest
@@ -246,6 +246,13 @@ export type Backup = Message<"reckon.v1.Backup"> & {
    * @generated from field: optional bool uses_archives = 18;
    */
   usesArchives?: boolean | undefined;
+
+  /**
+   * Only in a list: the increments of a continuous backup that follow this backup, up to the next one.
+   *
+   * @generated from field: optional reckon.v1.Increments increments = 19;
+   */
+  increments?: Increments | undefined;
 };
 
 /**
@@ -254,6 +261,54 @@ export type Backup = Message<"reckon.v1.Backup"> & {
  */
 export const BackupSchema: GenMessage<Backup> = /*@__PURE__*/
   messageDesc(file_reckon_v1_backup, 4);
+
+/**
+ * A chain of increments. Each of them is a point that can be restored.
+ *
+ * @generated from message reckon.v1.Increments
+ */
+export type Increments = Message<"reckon.v1.Increments"> & {
+  /**
+   * @generated from field: uint64 count = 1;
+   */
+  count: bigint;
+
+  /**
+   * @generated from field: uint64 bytes = 2;
+   */
+  bytes: bigint;
+
+  /**
+   * The newest point of the chain, as in `Backup`. Without an increment, it is the backup itself.
+   *
+   * @generated from field: string last_id = 3;
+   */
+  lastId: string;
+
+  /**
+   * @generated from field: uint64 position = 4;
+   */
+  position: bigint;
+
+  /**
+   * @generated from field: uint64 last_event_us = 5;
+   */
+  lastEventUs: bigint;
+
+  /**
+   * The next increment is missing, so later ones cannot be restored.
+   *
+   * @generated from field: bool is_broken = 6;
+   */
+  isBroken: boolean;
+};
+
+/**
+ * Describes the message reckon.v1.Increments.
+ * Use `create(IncrementsSchema)` to create a new message.
+ */
+export const IncrementsSchema: GenMessage<Increments> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 5);
 
 /**
  * @generated from message reckon.v1.ListBackupsRequest
@@ -278,7 +333,7 @@ export type ListBackupsRequest = Message<"reckon.v1.ListBackupsRequest"> & {
  * Use `create(ListBackupsRequestSchema)` to create a new message.
  */
 export const ListBackupsRequestSchema: GenMessage<ListBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 5);
+  messageDesc(file_reckon_v1_backup, 6);
 
 /**
  * @generated from message reckon.v1.ListBackupsResponse
@@ -307,7 +362,7 @@ export type ListBackupsResponse = Message<"reckon.v1.ListBackupsResponse"> & {
  * Use `create(ListBackupsResponseSchema)` to create a new message.
  */
 export const ListBackupsResponseSchema: GenMessage<ListBackupsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 6);
+  messageDesc(file_reckon_v1_backup, 7);
 
 /**
  * @generated from message reckon.v1.VerifyBackupRequest
@@ -326,7 +381,7 @@ export type VerifyBackupRequest = Message<"reckon.v1.VerifyBackupRequest"> & {
   clusterId: string;
 
   /**
-   * Absent: the newest backup.
+   * A backup, or an increment with the backup and the increments before it. Absent: the newest point.
    *
    * @generated from field: string backup_id = 3;
    */
@@ -343,7 +398,7 @@ export type VerifyBackupRequest = Message<"reckon.v1.VerifyBackupRequest"> & {
  * Use `create(VerifyBackupRequestSchema)` to create a new message.
  */
 export const VerifyBackupRequestSchema: GenMessage<VerifyBackupRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 7);
+  messageDesc(file_reckon_v1_backup, 8);
 
 /**
  * @generated from message reckon.v1.VerifyBackupResponse
@@ -374,7 +429,7 @@ export type VerifyBackupResponse = Message<"reckon.v1.VerifyBackupResponse"> & {
  * Use `create(VerifyBackupResponseSchema)` to create a new message.
  */
 export const VerifyBackupResponseSchema: GenMessage<VerifyBackupResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 8);
+  messageDesc(file_reckon_v1_backup, 9);
 
 /**
  * @generated from message reckon.v1.DeleteBackupRequest
@@ -396,7 +451,7 @@ export type DeleteBackupRequest = Message<"reckon.v1.DeleteBackupRequest"> & {
  * Use `create(DeleteBackupRequestSchema)` to create a new message.
  */
 export const DeleteBackupRequestSchema: GenMessage<DeleteBackupRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 9);
+  messageDesc(file_reckon_v1_backup, 10);
 
 /**
  * @generated from message reckon.v1.DeleteBackupResponse
@@ -420,7 +475,7 @@ export type DeleteBackupResponse = Message<"reckon.v1.DeleteBackupResponse"> & {
  * Use `create(DeleteBackupResponseSchema)` to create a new message.
  */
 export const DeleteBackupResponseSchema: GenMessage<DeleteBackupResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 10);
+  messageDesc(file_reckon_v1_backup, 11);
 
 /**
  * @generated from message reckon.v1.PruneBackupsRequest
@@ -432,8 +487,8 @@ export type PruneBackupsRequest = Message<"reckon.v1.PruneBackupsRequest"> & {
   url: string;
 
   /**
-   * Keeps this many of the newest backups. At least one of `keep_last` and `keep_within_ms` is required. A backup is
-   * deleted only if neither field keeps it. The newest backup is always kept.
+   * Keeps this many of the newest backups. One of `keep_last`, `keep_within_ms` and `window_ms` is required. A backup
+   * is deleted only if no field keeps it. The newest backup is always kept.
    *
    * @generated from field: uint64 keep_last = 2;
    */
@@ -452,6 +507,14 @@ export type PruneBackupsRequest = Message<"reckon.v1.PruneBackupsRequest"> & {
    * @generated from field: bool dry_run = 4;
    */
   dryRun: boolean;
+
+  /**
+   * Keeps every point of a continuous backup within this time, in milliseconds: all backups and increments from the
+   * last backup before it. Earlier increments are deleted. 0: increments stay as long as a backup before them does.
+   *
+   * @generated from field: uint64 window_ms = 5;
+   */
+  windowMs: bigint;
 };
 
 /**
@@ -459,7 +522,7 @@ export type PruneBackupsRequest = Message<"reckon.v1.PruneBackupsRequest"> & {
  * Use `create(PruneBackupsRequestSchema)` to create a new message.
  */
 export const PruneBackupsRequestSchema: GenMessage<PruneBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 11);
+  messageDesc(file_reckon_v1_backup, 12);
 
 /**
  * @generated from message reckon.v1.PruneBackupsResponse
@@ -495,7 +558,7 @@ export type PruneBackupsResponse = Message<"reckon.v1.PruneBackupsResponse"> & {
  * Use `create(PruneBackupsResponseSchema)` to create a new message.
  */
 export const PruneBackupsResponseSchema: GenMessage<PruneBackupsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 12);
+  messageDesc(file_reckon_v1_backup, 13);
 
 /**
  * @generated from message reckon.v1.TakeOverRequest
@@ -514,7 +577,7 @@ export type TakeOverRequest = Message<"reckon.v1.TakeOverRequest"> & {
  * Use `create(TakeOverRequestSchema)` to create a new message.
  */
 export const TakeOverRequestSchema: GenMessage<TakeOverRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 13);
+  messageDesc(file_reckon_v1_backup, 14);
 
 /**
  * @generated from message reckon.v1.TakeOverResponse
@@ -527,7 +590,7 @@ export type TakeOverResponse = Message<"reckon.v1.TakeOverResponse"> & {
  * Use `create(TakeOverResponseSchema)` to create a new message.
  */
 export const TakeOverResponseSchema: GenMessage<TakeOverResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 14);
+  messageDesc(file_reckon_v1_backup, 15);
 
 /**
  * @generated from message reckon.v1.RestoreRequest
@@ -547,14 +610,14 @@ export type RestoreRequest = Message<"reckon.v1.RestoreRequest"> & {
   fromClusterId: string;
 
   /**
-   * Selects the backup. A backup can only be restored completely, so a state between two backups is not available. The
-   * answer says up to which position and time the new store has events. Absent: the newest backup.
+   * Selects a point: a backup, or an increment of a continuous backup. A state between two points is not available. The
+   * answer says up to which position and time the new store has events. Absent: the newest point.
    *
    * @generated from oneof reckon.v1.RestoreRequest.point
    */
   point: {
     /**
-     * The newest backup that has no event at this position or above.
+     * The newest point that has no event at this position or above.
      *
      * @generated from field: uint64 position = 3;
      */
@@ -562,7 +625,7 @@ export type RestoreRequest = Message<"reckon.v1.RestoreRequest"> & {
     case: "position";
   } | {
     /**
-     * The newest backup that has no event later than this time, in microseconds since 1970 UTC.
+     * The newest point that has no event later than this time, in microseconds since 1970 UTC.
      *
      * @generated from field: uint64 time_us = 4;
      */
@@ -606,7 +669,7 @@ export type RestoreRequest = Message<"reckon.v1.RestoreRequest"> & {
  * Use `create(RestoreRequestSchema)` to create a new message.
  */
 export const RestoreRequestSchema: GenMessage<RestoreRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 15);
+  messageDesc(file_reckon_v1_backup, 16);
 
 /**
  * @generated from message reckon.v1.RestoreResponse
@@ -637,7 +700,7 @@ export type RestoreResponse = Message<"reckon.v1.RestoreResponse"> & {
  * Use `create(RestoreResponseSchema)` to create a new message.
  */
 export const RestoreResponseSchema: GenMessage<RestoreResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 16);
+  messageDesc(file_reckon_v1_backup, 17);
 
 /**
  * @generated from message reckon.v1.RestoredStore
@@ -659,7 +722,7 @@ export type RestoredStore = Message<"reckon.v1.RestoredStore"> & {
   epoch: bigint;
 
   /**
-   * The store and the backup from which this store was restored.
+   * The store, and the backup or increment, from which this store was restored.
    *
    * @generated from field: string from_cluster_id = 4;
    */
@@ -697,7 +760,7 @@ export type RestoredStore = Message<"reckon.v1.RestoredStore"> & {
  * Use `create(RestoredStoreSchema)` to create a new message.
  */
 export const RestoredStoreSchema: GenMessage<RestoredStore> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 17);
+  messageDesc(file_reckon_v1_backup, 18);
 
 /**
  * How the files of a backup are checked.

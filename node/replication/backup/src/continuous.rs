@@ -1,0 +1,156 @@
+//! Continues the newest point of a folder with increments. They take no lock: an increment relies on no file of a
+//! backup, and a prune removes none after the newest backup.
+
+use futures::try_join;
+use reckon_engine::engine::Incarnation;
+use reckon_engine::engine::keys::{KEY_PAGE_KEYS, Keys};
+use reckon_engine::storage::{Checkpoint, Increment, Sealed, StoreError};
+
+use crate::create::{Source, create_manifest, without_keys};
+use crate::digest;
+use crate::error::BackupError;
+use crate::increments::Head;
+use crate::job::Job;
+use crate::manifest::{File, Manifest};
+use crate::repository::Folder;
+use crate::restore::fetch_last_checkpoint;
+use crate::select::{Point, choose};
+use crate::upload::{Contents, upload};
+
+/// The newest point of a folder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tail {
+    pub seal: u64,
+    /// The digest of the seal.
+    pub digest: [u8; 32],
+    pub position: u64,
+    pub last_event_us: u64,
+}
+
+/// Writes the increments of one store.
+#[derive(Debug)]
+pub struct Uploader {
+    folder: Folder,
+    source: Source,
+    /// The backup at which the chain begins.
+    backup_id: String,
+    tail: Tail,
+    /// The beginning of the ids with the seal of the tail, and the number of such increments.
+    at_tail: (String, usize),
+    /// The key table has these keys, with their erasures.
+    keys: Keys,
+    oldest_us: u64,
+}
+
+impl Uploader {
+    /// Continues the newest point of the source's lineage. The inner error says why the store needs a backup first. The
+    /// caller checks that the point is of its history.
+    pub async fn open(
+        folder: Folder,
+        source: Source,
+        job: &mut Job,
+    ) -> Result<Result<Self, String>, BackupError> {
+        let finding = async {
+            let selection = choose(&folder, &Point::Latest).await?;
+            selection.check_joints(&folder).await?;
+            Ok((fetch_last_checkpoint(&folder, &selection, job).await?, selection))
+        };
+        let (checkpoint, selection) = match finding.await {
+            Err(error @ (BackupError::NotFound(_) | BackupError::Damaged { .. })) => {
+                return Ok(Err(error.to_string()));
+            }
+            found => found?,
+        };
+        let manifest = &selection.manifest;
+        if manifest.lineage() != source.keys.lineage
+            || manifest.needs_keys != manifest.has_key_pages
+        {
+            return Ok(Err(
+                "the newest backup is of an earlier epoch, owner or feature level".to_owned()
+            ));
+        }
+        let keys = Keys::of_state(&checkpoint.state)
+            .map_err(|error| BackupError::damaged(&selection.id, error.to_string()))?;
+        let oldest = folder.oldest_increment(manifest.lineage()).await?;
+        let oldest_us =
+            oldest.map_or(u64::MAX, |it| it.last_event_us).min(selection.backup.last_event_us);
+        let listed = folder
+            .increments_from((manifest.lineage(), manifest.seal), &manifest.id_prefix())
+            .await?;
+        let at_tail =
+            (manifest.id_prefix(), listed.iter().filter(|it| it.seal == manifest.seal).count());
+        let (tail, backup_id) = (Tail::of(manifest, &checkpoint), selection.backup_id);
+        Ok(Ok(Self { folder, source, backup_id, tail, at_tail, keys, oldest_us }))
+    }
+
+    pub const fn tail(&self) -> Tail {
+        self.tail
+    }
+
+    /// The time of the last event in the oldest point of the chains, in microseconds since 1970 UTC.
+    pub const fn oldest_us(&self) -> u64 {
+        self.oldest_us
+    }
+
+    /// Whether the lineage, the backup of the chain and its end are unchanged. A former leader may have added an
+    /// increment, and so may a clone of the store. Fails if another store owns the folder.
+    pub async fn is_current(&self, own: Option<Incarnation>) -> Result<bool, BackupError> {
+        let (folder, lineage) = (&self.folder, self.source.keys.lineage);
+        let manifest = folder.manifest_path(&self.backup_id);
+        let (generation, has_backup, last) = try_join!(
+            folder.generation_for(own),
+            folder.has(&manifest),
+            folder.increments_from((lineage, self.tail.seal), &self.at_tail.0)
+        )?;
+        Ok(has_backup && generation == Some(lineage.generation) && last.len() == self.at_tail.1)
+    }
+
+    /// Uploads the increment from the tail to a later checkpoint, and returns its size in bytes. `digests`: those of
+    /// the seals from the tail on, without that of the checkpoint. If there is a key, the location must be registered.
+    pub async fn add(
+        &mut self,
+        (checkpoint, sealed): (&Checkpoint, &Sealed),
+        digests: &[[u8; 32]],
+        now_us: u64,
+        job: &mut Job,
+    ) -> Result<u64, BackupError> {
+        let (checkpoint, keys) = without_keys(checkpoint)?;
+        self.write_keys(&keys, job).await?;
+        let increment =
+            Increment::after(self.tail.position, &checkpoint, sealed).map_err(StoreError::from)?;
+        let encoded = increment.encode();
+        let manifest = Manifest {
+            created_us: now_us,
+            files: increment.files().map(File::of).collect(),
+            ..create_manifest(&self.source, &checkpoint, &encoded, &keys)?
+        };
+        let head = Head { manifest, continues: digests.iter().map(|it| digest::hex(it)).collect() };
+        let (listed, beginning) = head.encode();
+        let contents = [beginning, encoded].into_iter().map(Contents::Encoded);
+        let contents = contents.chain(increment.files().map(Contents::Sealed)).collect();
+        let path = self.folder.increment_path(&listed);
+        let bytes = upload(&self.folder, &path, &self.source.store, contents, job).await?;
+        (self.tail, self.keys) = (Tail::of(&head.manifest, &checkpoint), keys);
+        self.at_tail = (head.manifest.id_prefix(), 1);
+        Ok(bytes)
+    }
+
+    /// Writes the pages with new and erased keys. Otherwise the point could lack a key, or restore an erased one.
+    async fn write_keys(&self, keys: &Keys, job: &Job) -> Result<(), BackupError> {
+        let (source, written) = (&self.source.keys, &self.keys);
+        if keys.count() > written.count() {
+            self.folder.write_pages(source, written.count() / KEY_PAGE_KEYS, job).await?;
+        }
+        if keys.erasure_revision() > written.revision() {
+            self.folder.update_pages(source, Some(written.revision())).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Tail {
+    const fn of(manifest: &Manifest, checkpoint: &Checkpoint) -> Self {
+        let Manifest { seal, position, last_event_us, .. } = *manifest;
+        Self { seal, digest: checkpoint.digest, position, last_event_us }
+    }
+}

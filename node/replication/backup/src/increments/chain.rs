@@ -1,0 +1,75 @@
+//! Links listed increments to a chain. Two leaders may have uploaded the same seals, so increments can overlap. Pure.
+
+use super::Listed;
+
+/// Increments that continue a backup, each after the one before.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Chain {
+    pub increments: Vec<Listed>,
+    /// The next increment is missing, and there are later ones.
+    pub is_broken: bool,
+    /// The indexes at which two writers meet. Only the heads show whether they have one history.
+    pub(crate) joints: Vec<usize>,
+}
+
+impl Chain {
+    /// The chain from `seal` up to the first increment that is not wanted. `listed` is in the order of its seals.
+    pub(crate) fn link(
+        mut seal: u64,
+        listed: Vec<Listed>,
+        is_wanted: impl Fn(&Listed) -> bool,
+    ) -> Self {
+        let (mut chain, mut is_joint) = (Self::default(), true);
+        for increment in listed {
+            if increment.seal <= seal {
+                is_joint = true;
+                continue;
+            }
+            chain.is_broken = increment.first_seal > seal;
+            if chain.is_broken {
+                continue;
+            }
+            if !is_wanted(&increment) {
+                break;
+            }
+            if std::mem::take(&mut is_joint) || increment.first_seal < seal {
+                chain.joints.push(chain.increments.len());
+            }
+            seal = increment.seal;
+            chain.increments.push(increment);
+        }
+        chain
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Links increments with these first and last seals to seal 10. The point is seal 19.
+    #[track_caller]
+    fn check(seals: &[(u64, u64)], expected: &[u64], is_broken: bool) -> Chain {
+        let listed = seals.iter().map(|(first, seal)| {
+            Listed::parse(format!("000001-{seal:010}-{first}-7-8-ab"), 1).unwrap()
+        });
+        let chain = Chain::link(10, listed.collect(), |increment| increment.seal < 20);
+        let found: Vec<_> = chain.increments.iter().map(|increment| increment.seal).collect();
+        assert_eq!((found.as_slice(), chain.is_broken), (expected, is_broken));
+        chain
+    }
+
+    #[test]
+    fn overlapping_increments_form_one_chain() {
+        check(&[(8, 11), (10, 11), (11, 12), (10, 14), (12, 14)], &[11, 12, 14], false);
+        check(&[(10, 11), (12, 13), (11, 15)], &[11, 15], false);
+        let seals = [(10, 11), (11, 12), (11, 12), (12, 13), (13, 14), (13, 15)];
+        assert_eq!(check(&seals, &[11, 12, 13, 14, 15], false).joints, [0, 2, 4]);
+    }
+
+    #[test]
+    fn gap_matters_only_before_the_point() {
+        check(&[(10, 11), (12, 13), (13, 14)], &[11], true);
+        check(&[(10, 11), (19, 20)], &[11], true);
+        check(&[(10, 11), (11, 20), (21, 22)], &[11], false);
+    }
+}

@@ -1,0 +1,186 @@
+//! Selects a point: a backup, and the increments after it.
+
+use futures::future::join_all;
+use reckon_base::limits;
+use reckon_engine::storage::Checkpoint;
+
+use crate::error::BackupError;
+use crate::increments::{Chain, Files, Listed, Opened};
+use crate::job::Job;
+use crate::manifest::{Manifest, is_increment, state_of};
+use crate::repository::Folder;
+
+/// Selects a backup or an increment. States between two of them cannot be restored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Point {
+    /// The newest one.
+    Latest,
+    /// The newest one with only positions below this one.
+    Position(u64),
+    /// The newest one without events after this time, in microseconds since 1970 UTC.
+    Time(u64),
+    /// The one with this id.
+    Id(String),
+}
+
+/// A selected point.
+#[derive(Debug, Clone)]
+pub struct Selection {
+    pub id: String,
+    /// Describes the state of the point. That of an increment has only its own files.
+    pub manifest: Manifest,
+    pub(crate) backup_id: String,
+    pub(crate) backup: Manifest,
+    /// They lead from the backup to the point.
+    pub(crate) increments: Vec<Listed>,
+    /// See [`Chain::joints`].
+    joints: Vec<usize>,
+}
+
+/// Selects a point. An unreadable manifest and a missing increment are errors. They are not skipped, since that could
+/// restore an older state than requested.
+pub async fn choose(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
+    folder.check_owner().await?;
+    if let Point::Id(id) = point
+        && !is_increment(id)
+    {
+        return Ok(Selection::of_backup(id.clone(), folder.manifest(id).await?));
+    }
+    let ids = folder.ids().await?;
+    for (index, id) in ids.iter().enumerate().rev() {
+        if matches!(point, Point::Id(wanted) if state_of(id) > state_of(wanted)) {
+            continue;
+        }
+        let backup = folder.manifest(id).await?;
+        if point.includes(backup.position, backup.last_event_us) {
+            let listed = folder.increments_after(&ids[index..], &folder.groups().await?).await?;
+            return Selection::of_backup(id.clone(), backup)
+                .continue_to(folder, point, listed)
+                .await;
+        }
+    }
+    Err(BackupError::NotFound(match point {
+        _ if ids.is_empty() => {
+            format!("the repository has no backups of the store {}", folder.cluster_id())
+        }
+        Point::Id(id) => format!("there is no backup before the increment {id}"),
+        _ => "all backups have events after the requested point".to_owned(),
+    }))
+}
+
+impl Point {
+    const fn includes(&self, position: u64, last_event_us: u64) -> bool {
+        match *self {
+            Self::Position(end) => position <= end,
+            Self::Time(time_us) => last_event_us <= time_us,
+            Self::Latest | Self::Id(_) => true,
+        }
+    }
+}
+
+impl Selection {
+    pub(crate) fn of_backup(id: String, backup: Manifest) -> Self {
+        let (increments, joints) = Default::default();
+        Self { backup_id: id.clone(), id, manifest: backup.clone(), backup, increments, joints }
+    }
+
+    /// The size of the backup and the increments, in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.backup.bytes() + self.increments.iter().map(|increment| increment.bytes).sum::<u64>()
+    }
+
+    /// Adds the increments up to the point to a selected backup.
+    async fn continue_to(
+        mut self,
+        folder: &Folder,
+        point: &Point,
+        mut listed: Vec<Listed>,
+    ) -> Result<Self, BackupError> {
+        if let Point::Id(id) = point {
+            // A backup of the same seal has the same state.
+            if state_of(id) == state_of(&self.id) {
+                return Ok(Self { id: id.clone(), ..self });
+            }
+            let wanted = listed.iter().find(|increment| increment.id == *id).map(|it| it.seal);
+            let seal = wanted
+                .ok_or_else(|| BackupError::NotFound(format!("there is no increment {id}")))?;
+            listed.retain(|increment| increment.seal < seal || increment.id == *id);
+        }
+        let chain = Chain::link(self.backup.seal, listed, |it| {
+            point.includes(it.position, it.last_event_us)
+        });
+        (self.increments, self.joints) = (chain.increments, chain.joints);
+        let count = self.increments.len();
+        if chain.is_broken {
+            return Err(self.with_point_before(
+                count,
+                BackupError::damaged("the chain of increments", "one is missing"),
+            ));
+        }
+        if let Some(last) = self.increments.last() {
+            let opened = Opened::open(folder, last)
+                .await
+                .map_err(|it| self.with_point_before(count - 1, it))?;
+            (self.id, self.manifest) = (last.id.clone(), opened.head.manifest);
+        }
+        // The first backup of a new store has no event after any time.
+        if matches!(point, Point::Time(time_us) if self.manifest.position == 0 && *time_us < self.backup.created_us)
+        {
+            return Err(BackupError::NotFound(
+                "the requested time is before the first backup".to_owned(),
+            ));
+        }
+        Ok(self)
+    }
+
+    /// Fails if the chain passes from one history to another. Reads only the heads at which two writers meet.
+    pub(crate) async fn check_joints(&self, folder: &Folder) -> Result<(), BackupError> {
+        for &index in &self.joints {
+            let earlier = match self.increments[..index].last() {
+                Some(listed) => Opened::open(folder, listed).await?.head.manifest,
+                None => self.backup.clone(),
+            };
+            let listed = &self.increments[index];
+            if !Opened::open(folder, listed).await?.head.continues(earlier.seal, &earlier.digest) {
+                return Err(BackupError::damaged(
+                    &listed.id,
+                    "it continues another history of the store",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the checkpoint of the point, from that of its backup.
+    pub(crate) async fn add_increments(
+        &self,
+        folder: &Folder,
+        mut checkpoint: Checkpoint,
+        files: Files<'_>,
+        job: &mut Job,
+    ) -> Result<Checkpoint, BackupError> {
+        let mut index = 0;
+        // No request is in flight while a merge blocks the thread: it would time out.
+        for batch in self.increments.chunks(limits::INCREMENTS_IN_FLIGHT_MAX) {
+            for opened in join_all(batch.iter().map(|listed| Opened::open(folder, listed))).await {
+                let adding = async { opened?.add_to(checkpoint, files, job).await };
+                checkpoint = adding.await.map_err(|error| self.with_point_before(index, error))?;
+                index += 1;
+            }
+        }
+        Ok(checkpoint)
+    }
+
+    /// Adds the last point before the increment at `index` to a report of its damage.
+    pub(crate) fn with_point_before(&self, index: usize, error: BackupError) -> BackupError {
+        let BackupError::Damaged { object, what } = error else { return error };
+        let (id, position) = match self.increments[..index].last() {
+            Some(increment) => (&increment.id, increment.position),
+            None => (&self.backup_id, self.backup.position),
+        };
+        let what = format!(
+            "{what}; the last point before it is id:{id}, with all events below position {position}"
+        );
+        BackupError::Damaged { object, what }
+    }
+}

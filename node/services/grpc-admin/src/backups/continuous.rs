@@ -1,0 +1,267 @@
+//! The continuous backup: while this node leads, it uploads an increment for each seal. No request waits for it.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckon_api::{Reason, v1};
+use reckon_backup::{BackupError, Job, Thoroughness, Uploader};
+use reckon_base::limits;
+use reckon_engine::engine::{FeatureLevel, Incarnation};
+use reckon_engine::storage::{Checkpoint, Sealed};
+use reckon_member::incarnation::{self, Declared};
+use reckon_raft::Member;
+use reckon_requests::level;
+use reckon_requests::refusals::OrStatus as _;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
+
+use super::BackupsService;
+use super::location::register_location;
+
+/// A checkpoint with its files, which stay on the volume while it exists.
+type Queued = (Arc<Checkpoint>, Arc<Sealed>);
+
+/// The continuous backup of one leader.
+#[derive(Debug, Clone)]
+struct Continuous {
+    /// Has the job slot of the node, for backups.
+    service: BackupsService,
+    /// Has a job slot of its own, so that increments and other jobs do not wait for each other.
+    apart: BackupsService,
+    member: Arc<Member>,
+    url: String,
+}
+
+/// Why a series of increments has ended.
+#[derive(Debug)]
+enum End {
+    /// The location must be examined again.
+    Outdated,
+    /// It has no point that this member can continue, for this reason.
+    NeedsBackup(String),
+    /// Its newest point has another digest than that seal of this store.
+    OtherHistory,
+}
+
+/// Never returns.
+pub(super) async fn run(service: BackupsService, url: String) {
+    let apart = BackupsService { jobs: Arc::new(Semaphore::new(1)), ..service.clone() };
+    loop {
+        service.node.continuous_backup().send_replace(None);
+        service.metrics.set_backup_lag(Duration::ZERO, Duration::ZERO);
+        let member = loop {
+            sleep(limits::INCREMENT_LOOK_INTERVAL).await;
+            let member = service.node.member().filter(|_| service.node.recovered().is_ok());
+            if let Some(member) = member.filter(|member| member.leads() && member.activated()) {
+                break member;
+            }
+        };
+        service.node.continuous_backup().send_replace(Some(v1::ContinuousBackupStatus::default()));
+        let backup =
+            Continuous { service: service.clone(), apart: apart.clone(), member, url: url.clone() };
+        tokio::select! {
+            () = backup.measure_lag_while_leading() => {}
+            never = backup.upload_with_retries() => match never {},
+        }
+    }
+}
+
+impl Continuous {
+    fn report<T>(&self, change: impl FnOnce(&mut v1::ContinuousBackupStatus) -> T) -> Option<T> {
+        let mut result = None;
+        self.service
+            .node
+            .continuous_backup()
+            .send_modify(|status| result = status.as_mut().map(change));
+        result
+    }
+
+    async fn measure_lag_while_leading(&self) {
+        // The seals that the location lacks, each with the time of its first change.
+        let mut unsent = VecDeque::<(u64, Instant)>::new();
+        while self.member.leads() {
+            let seal = self.member.engine_summary().covering_seal;
+            if unsent.back().is_none_or(|last| last.0 < seal) {
+                unsent.push_back((seal, Instant::now()));
+            }
+            let options = self.service.node.options().member.checkpointer;
+            let interval = options.interval_for(self.member.intake().state_bytes());
+            self.report(|status| {
+                unsent.drain(..unsent.partition_point(|(seal, _)| *seal <= status.seal));
+                let lag = unsent.front().map_or(Duration::ZERO, |(_, since)| since.elapsed());
+                (status.lag_ms, status.interval_ms) =
+                    (lag.as_millis() as u64, interval.as_millis() as u64);
+                self.service.metrics.set_backup_lag(lag, interval);
+            });
+            sleep(limits::INCREMENT_LOOK_INTERVAL).await;
+        }
+    }
+
+    async fn upload_with_retries(&self) -> Infallible {
+        let [shortest, longest] = limits::INCREMENT_RETRY_DELAYS;
+        let (mut delay, mut backed_up_at) = (shortest, None);
+        loop {
+            let ended = Box::pin(self.upload(&mut backed_up_at)).await;
+            let made_backup = self.report(|status| std::mem::take(&mut status.makes_backup));
+            let Err(failure) = ended else {
+                sleep(limits::INCREMENT_LOOK_INTERVAL).await;
+                continue;
+            };
+            let reason = Reason::of(&failure);
+            if matches!(reason, Some(Reason::BackupForeign | Reason::BackupNotFound)) {
+                self.report(forget_points);
+            }
+            let error = failure.message();
+            let earlier =
+                self.report(|status| std::mem::replace(&mut status.error, error.to_owned()));
+            let is_first = earlier.is_some_and(|earlier| earlier.is_empty());
+            // A new store reaches its feature level within seconds. A backup reports its own failure.
+            if reason != Some(Reason::FeatureLevel)
+                && made_backup != Some(true)
+                && !self.service.node.draining()
+            {
+                self.service.metrics.count_backup_failure(&failure);
+                if is_first {
+                    tracing::warn!(error, "the continuous backup has failed and is retried");
+                }
+            }
+            delay = if is_first { shortest } else { longest.min(delay * 2) };
+            sleep(delay).await;
+        }
+    }
+
+    /// Uploads increments until the location must be examined again, or makes the backup that it needs.
+    /// `backed_up_at`: when it made the last one.
+    async fn upload(&self, backed_up_at: &mut Option<Instant>) -> Result<(), Status> {
+        let Self { apart, member, url, .. } = self;
+        // A prune by an earlier version would delete the keys of increments.
+        level::require(member, FeatureLevel::HOLDS)?;
+        apart.check_still_there(member, url).await?;
+        let lineage = apart.own_lineage(member, url, true).await?;
+        let own = incarnation::settle(&apart.node, member, Declared::Nothing).await.or_status()?;
+        let source = apart.source(member, lineage, Thoroughness::Sizes);
+        let (sender, queued) = mpsc::channel(limits::INCREMENTS_QUEUED_MAX);
+        let backup = self.clone();
+        let uploading = apart.run_job(
+            url.clone(),
+            watch::Sender::default(),
+            move |repository, job| async move {
+                // With a limit on its rate, a busy store would lag ever more.
+                let mut job = job.unpaced();
+                let folder = repository.folder(&source.identity.cluster_id);
+                match Uploader::open(folder, source, &mut job).await? {
+                    Ok(uploader) => backup.add_increments(uploader, own, queued, &mut job).await,
+                    Err(why) => Ok(End::NeedsBackup(why)),
+                }
+            },
+        );
+        let end = tokio::select! {
+            end = uploading => end?,
+            Err(failure) = self.queue_checkpoints(sender) => return Err(failure),
+        };
+        match end {
+            End::Outdated => Ok(()),
+            End::NeedsBackup(why) => {
+                let had_point = self.report(forget_points) == Some(true);
+                if !had_point
+                    && backed_up_at.is_some_and(|at| at.elapsed() < limits::INCREMENT_BACKUP_PAUSE)
+                {
+                    let message = format!("the new backup cannot be continued: {why}");
+                    return Err(Reason::BackupFailed.plain(message));
+                }
+                tracing::info!(why, "the continuous backup begins with a backup");
+                self.report(|status| status.makes_backup = true);
+                let request = v1::CreateBackupRequest { url: url.clone(), verification: 0 };
+                self.service.create_backup(request, watch::Sender::default()).await?;
+                *backed_up_at = Some(Instant::now());
+                Ok(())
+            }
+            // The next attempt is refused as that of a copy, until a take-over.
+            End::OtherHistory => {
+                tracing::warn!("the continuous backup has another history than this store");
+                incarnation::settle(&apart.node, member, Declared::Copy).await.or_status().map(drop)
+            }
+        }
+    }
+
+    /// Takes each new checkpoint before a merge replaces the files of its seal by larger ones.
+    async fn queue_checkpoints(&self, sender: mpsc::Sender<Queued>) -> Result<(), Status> {
+        let (node, member) = (&self.service.node, &self.member);
+        let mut checkpoints = member.checkpoints();
+        checkpoints.mark_changed();
+        while let Ok(place) = sender.reserve().await
+            && checkpoints.changed().await.is_ok()
+        {
+            let (Some(checkpoint), sealed) = member.store().checkpoint_and_sealed() else {
+                continue;
+            };
+            let keys = node.keys().current(member);
+            if keys.has_keys() && !keys.locations().contains(&self.url) {
+                register_location(node, member, &self.url).await?;
+            }
+            place.send((checkpoint, sealed));
+        }
+        Ok(())
+    }
+
+    /// Runs on the thread of the job.
+    async fn add_increments(
+        &self,
+        mut uploader: Uploader,
+        own: Option<Incarnation>,
+        mut queued: mpsc::Receiver<Queued>,
+        job: &mut Job,
+    ) -> Result<End, BackupError> {
+        let began = Instant::now();
+        while began.elapsed() < limits::INCREMENT_CHAIN_CHECK_INTERVAL {
+            let next = timeout(limits::INCREMENT_OWNER_CHECK_INTERVAL, queued.recv()).await;
+            job.check()?;
+            if !uploader.is_current(own).await? {
+                break;
+            }
+            let (checkpoint, sealed) = match next {
+                Ok(Some(files)) => files,
+                Ok(None) => return Err(BackupError::Cancelled),
+                Err(_idle) => continue,
+            };
+            let tail = uploader.tail();
+            // The last leader may have written a seal earlier than this member.
+            if checkpoint.seal < tail.seal {
+                continue;
+            }
+            let Some(mut digests) = self.member.seals().digests(tail.seal, &checkpoint) else {
+                return Ok(End::NeedsBackup(format!(
+                    "this member does not remember seal {}",
+                    tail.seal
+                )));
+            };
+            if digests[0] != tail.digest {
+                return Ok(End::OtherHistory);
+            }
+            digests.pop();
+            if !digests.is_empty() {
+                let now_us = (self.service.node.environment().clock)();
+                let bytes = uploader.add((&checkpoint, &sealed), &digests, now_us, job).await?;
+                self.service.metrics.count_increment(bytes);
+            }
+            let tail = uploader.tail();
+            self.report(|status| {
+                (status.seal, status.position) = (tail.seal, tail.position);
+                (status.oldest_us, status.newest_us) = (uploader.oldest_us(), tail.last_event_us);
+                if !std::mem::take(&mut status.error).is_empty() {
+                    tracing::info!(position = tail.position, "the continuous backup is current");
+                }
+            });
+        }
+        Ok(End::Outdated)
+    }
+}
+
+/// Lets the lag grow, also in an idle store. Returns whether there was a point.
+fn forget_points(status: &mut v1::ContinuousBackupStatus) -> bool {
+    (status.position, status.oldest_us, status.newest_us) = (0, 0, 0);
+    std::mem::take(&mut status.seal) > 0
+}
