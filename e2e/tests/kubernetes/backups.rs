@@ -1,4 +1,4 @@
-//! Tests a backup: a store is backed up, deleted with its volumes, and restored.
+//! Tests backups: a store is backed up on a schedule and continuously, deleted with its volumes, and restored.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::{
     suite::{Fixture, READY_LIMIT, manifest},
 };
 
-/// The number of acknowledged appends before the backup.
+/// The number of acknowledged appends before the last backup, and after it.
 const APPENDS: u64 = 300;
 
 /// The failpoints of a backup and a restore.
@@ -43,7 +43,7 @@ pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) 
 
     let url = S3Server::url();
     let backup = format!(
-        "  backup:\n    url: {url}\n    schedule: \"* * * * *\"\n    keep: {{ last: 3 }}\n    credentials: backup-keys\n"
+        "  backup:\n    url: {url}\n    schedule: \"* * * * *\"\n    keep: {{ last: 3 }}\n    credentials: backup-keys\n    continuous: {{}}\n"
     );
     fixture.kubernetes.apply(&fixture.namespace, &manifest("orders", 3, &backup))?;
     fixture.wait_ready("orders").await?;
@@ -62,6 +62,20 @@ pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) 
     let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
     ensure!(condition(&store, "BackedUp") == Some("True"), "{}", store["status"]);
     fixture.progress.print(format_args!("backed up to position {position} of {written}"));
+
+    // Only increments have the next events.
+    let suspend = r#"{"spec": {"backup": {"suspend": true}}}"#;
+    fixture.kubectl(&["patch", "evs", "orders", "--type=merge", "--patch", suspend]).await?;
+    let writers = start_writers(&client, &ledger, "later", 2);
+    wait_for_appends(&ledger, APPENDS).await?;
+    writers.finish().await?;
+    let written = read_everything(&client).await?.len() as u64;
+    wait_until("an increment has all events", READY_LIMIT, || async {
+        let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
+        let position = store["status"]["backup"]["continuous"]["position"].as_u64();
+        Ok(position.filter(|position| *position >= written))
+    })
+    .await?;
 
     drop((client, endpoint));
     fixture.kubectl(&["delete", "evs", "orders", "--timeout=120s"]).await?;
