@@ -183,11 +183,30 @@ pub struct RestoreFrom {
     #[schemars(length(min = 1, max = 253))]
     pub credentials: Option<String>,
 
-    /// The `PersistentVolumeClaim` for a `file:` URL, in the same namespace. Every pod of the store mounts it read-only
-    /// at `/restore`.
+    /// The `PersistentVolumeClaim` for a `file:` URL, in the same namespace. Every pod of the store mounts it at
+    /// `/restore`: read-only, except in a standby.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub volume: Option<String>,
+}
+
+/// The backup or increment with which a store began.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoredPoint {
+    /// The cluster id of the store that was backed up.
+    #[serde(rename = "clusterID")]
+    pub cluster_id: String,
+    /// The id of the backup or increment.
+    #[serde(rename = "backupID")]
+    pub backup_id: String,
+    /// It has every position below this one.
+    #[schemars(schema_with = "schema::position")]
+    pub position: u64,
+    /// The time of its last event. Absent: it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::time")]
+    pub last_event: Option<Time>,
 }
 
 /// The Secrets whose keys become the environment of a store's nodes, without duplicates. If two Secrets have the same

@@ -19,6 +19,7 @@ use crate::remediation::RemediationSpec;
 use crate::retention::RetentionSpec;
 use crate::schema;
 use crate::security::{AccessSpec, TlsSpec};
+use crate::standby::StandbySpec;
 use crate::status::EventStoreStatus;
 
 /// The longest name of an `EventStore`. A `StatefulSet` labels its pods with its own name and a hash of 11 characters,
@@ -98,6 +99,12 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
         .message("metadata.name must have at most 47 characters with spec.readReplicas: their StatefulSet is <name>-read"),
     validation = Rule::new("has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) && (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)")
         .message("spec.restoreFrom is immutable: only a new store can be restored"),
+    validation = Rule::new("!has(self.spec.standby) || (has(self.spec.restoreFrom) && !has(self.spec.restoreFrom.position) && !has(self.spec.restoreFrom.time) && !has(self.spec.restoreFrom.backupID))")
+        .message("spec.standby needs spec.restoreFrom without position, time and backupID: a standby follows the newest point"),
+    validation = Rule::new("!has(self.spec.standby) || has(oldSelf.spec.standby)")
+        .message("spec.standby cannot be added: create a new EventStore with empty volumes"),
+    validation = Rule::new("!has(oldSelf.spec.standby) || (has(oldSelf.status) && has(oldSelf.status.clusterID)) || (has(self.spec.standby) && (self.spec.standby.promote || !oldSelf.spec.standby.promote))")
+        .message("spec.standby cannot be removed before its promotion is complete, and standby.promote cannot be taken back: delete the standby instead"),
     validation = Rule::new("!has(oldSelf.spec.encryption) || has(self.spec.encryption)")
         .message("spec.encryption cannot be removed: encrypted events need their master key"),
     validation = Rule::new("!has(oldSelf.spec.archive) || has(self.spec.archive) || (has(oldSelf.spec.archive.allowChange) && oldSelf.spec.archive.allowChange)")
@@ -197,6 +204,11 @@ pub struct EventStoreSpec {
     /// starts empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_from: Option<RestoreFrom>,
+
+    /// Makes a new store follow the backups in `restoreFrom`, and serve no clients until it is promoted. It has no
+    /// effect afterwards. Absent: the store is restored at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbySpec>,
 
     /// Which old events the store removes in the background. Absent: none, unless rules were set with `reckon
     /// retention`.

@@ -16,6 +16,7 @@ mod remediation;
 mod retention;
 mod schema;
 mod security;
+mod standby;
 mod status;
 mod subscription;
 
@@ -23,7 +24,8 @@ pub use access::{ImagePullSecret, ServiceAccountMetadata, TrustedCertificates};
 pub use archive::{ARCHIVES_FOLDER, ArchiveSpec};
 pub use backup::{
     BACKUPS_FOLDER, BackupFailure, BackupMade, BackupRunning, BackupSpec, BackupStatus,
-    ContinuousBackup, ContinuousBackupStatus, Keep, RESTORE_FOLDER, RestoreFrom, credentials,
+    ContinuousBackup, ContinuousBackupStatus, Keep, RESTORE_FOLDER, RestoreFrom, RestoredPoint,
+    credentials,
 };
 pub use definitions::{
     EncryptionRule, EncryptionSpec, Enforcement, LinkSpec, SchemaSpec, SchemaVersion, UpcastStep,
@@ -45,6 +47,7 @@ pub use security::{
     AccessMode, AccessSpec, Grant, Grantee, IssuerRef, MemberTls, OidcGrantee, OidcProvider,
     PlainText, SecurityStatus, TlsSpec,
 };
+pub use standby::{StandbySpec, StandbyStatus};
 pub use status::{
     Consistency, EventStoreStatus, InitialisationIntent, MemberRole, MemberStatus, Operation,
     OperationKind, StorageStatus, condition,

@@ -11,16 +11,18 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::{BackupStatus, RestoreFrom};
+use crate::backup::{BackupStatus, RestoreFrom, RestoredPoint};
 use crate::read_replicas::ReadReplicasStatus;
 use crate::remediation::{Progress, Remediation, RemediationRecord};
 use crate::retention::RetentionStatus;
 use crate::schema;
 use crate::security::SecurityStatus;
+use crate::standby::StandbyStatus;
 
 /// The types of conditions.
 pub mod condition {
-    /// The resource matches its specification. For a store: it also serves appends.
+    /// The resource matches its specification. For a store: it also serves appends, unless it hibernates or is a
+    /// standby.
     pub const READY: &str = "Ready";
     /// The operator is working towards the specification (kstatus).
     pub const RECONCILING: &str = "Reconciling";
@@ -139,6 +141,14 @@ pub struct EventStoreStatus {
     /// The state of the backups. Absent without `spec.backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
+
+    /// The state of a standby, from its first backup until its promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyStatus>,
+
+    /// The point that a restore or a promotion has reached. Absent: the store began empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored: Option<RestoredPoint>,
 
     /// What the retention rules have removed. Absent without `spec.retention`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

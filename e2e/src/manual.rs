@@ -164,6 +164,14 @@ pub const OPERATIONS: Page = Page {
     changes: &[("--replicas=5", "--replicas=3"), ("--timeout=10m", "--timeout=3m")],
 };
 
+/// The sections about a standby: its creation, a planned switch, a disaster, and the drill.
+pub const STANDBY: [Page; 4] = [
+    Page { path: "node/docs/standby.md#On Kubernetes", before: "", changes: &[] },
+    Page { path: "node/docs/disaster.md#Planned switch", before: "", changes: &[] },
+    Page { path: "node/docs/disaster.md#Disaster", before: "", changes: &[] },
+    Page { path: "node/docs/disaster.md#Drill", before: "", changes: &[] },
+];
+
 /// The page that assumes a lost quorum, which the test has to cause.
 pub const LOST_QUORUM: &str = "node/docs/recovery.md#Lost quorum on Kubernetes";
 
@@ -223,7 +231,13 @@ mod tests {
 
     #[test]
     fn every_change_applies_to_its_page() {
-        for page in INSTALLATION.iter().chain(&RELEASE).chain(&STORE).chain([&DATA, &OPERATIONS]) {
+        for page in INSTALLATION
+            .iter()
+            .chain(&RELEASE)
+            .chain(&STORE)
+            .chain(&STANDBY)
+            .chain([&DATA, &OPERATIONS])
+        {
             let script = page.documented_script().unwrap();
             assert!(!script.is_empty(), "{} has no commands", page.path);
             for (documented, _) in page.changes {

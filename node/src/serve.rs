@@ -319,6 +319,7 @@ fn node_options(
             .then(|| millis(config.replica.lag_ms_max)),
         discovery,
         continuous_backup_url: backup.map(|backup| backup.continuous_url.clone()),
+        simulated_location: None,
         member: member::Options {
             disk,
             log: log::Options {
@@ -427,7 +428,8 @@ async fn report_health(node: Node, health: HealthReporter) {
     let status = |serves| if serves { ServingStatus::Serving } else { ServingStatus::NotServing };
     let mut shown = None;
     loop {
-        let ready = node.takes_calls().is_ok();
+        // The pods of a closed store stay ready, so that their clients get the reason.
+        let ready = node.takes_calls().is_ok() && !node.is_replaced();
         let leads = ready && node.member().is_some_and(|member| member.leads());
         if shown.replace((ready, leads)) != Some((ready, leads)) {
             // The empty name is the whole node.

@@ -143,6 +143,16 @@ impl Nodes {
         with_timeout(CHANGE_TIMEOUT, |it| client.fence(it), request).await.map(drop)
     }
 
+    /// Begins the promotion of a standby.
+    pub async fn promote_standby(
+        &self,
+        address: &Address,
+        request: v1::PromoteStandbyRequest,
+    ) -> Result<(), Status> {
+        let mut client = v1::backups_client::BackupsClient::new(self.channel(address));
+        with_timeout(CHANGE_TIMEOUT, |it| client.promote_standby(it), request).await.map(drop)
+    }
+
     /// Whether the log of a member has an entry.
     pub async fn holds(
         &self,

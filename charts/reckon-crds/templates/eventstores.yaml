@@ -952,8 +952,8 @@ spec:
                     type: string
                   volume:
                     description: |-
-                      The `PersistentVolumeClaim` for a `file:` URL, in the same namespace. Every pod of the store mounts it read-only
-                      at `/restore`.
+                      The `PersistentVolumeClaim` for a `file:` URL, in the same namespace. Every pod of the store mounts it at
+                      `/restore`: read-only, except in a standby.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -1288,6 +1288,27 @@ spec:
                       type: string
                     description: Annotations.
                     type: object
+                type: object
+              standby:
+                description: |-
+                  Makes a new store follow the backups in `restoreFrom`, and serve no clients until it is promoted. It has no
+                  effect afterwards. Absent: the store is restored at once.
+                nullable: true
+                properties:
+                  approveLoss:
+                    description: >-
+                      Approves the loss in `status.standby` that has this `lossNonce`. Another nonce
+                      has no effect.
+                    maxLength: 64
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  promote:
+                    default: false
+                    description: >-
+                      If true, the standby closes its source, and replaces it. This cannot be taken
+                      back.
+                    type: boolean
                 type: object
               storage:
                 description: The volumes of the nodes.
@@ -1776,8 +1797,8 @@ spec:
                         type: string
                       volume:
                         description: |-
-                          The `PersistentVolumeClaim` for a `file:` URL, in the same namespace. Every pod of the store mounts it read-only
-                          at `/restore`.
+                          The `PersistentVolumeClaim` for a `file:` URL, in the same namespace. Every pod of the store mounts it at
+                          `/restore`: read-only, except in a standby.
                         maxLength: 253
                         minLength: 1
                         nullable: true
@@ -2163,6 +2184,30 @@ spec:
                 description: The number of pods.
                 format: int32
                 type: integer
+              restored:
+                description: "The point that a restore or a promotion has reached. Absent: the store began empty."
+                nullable: true
+                properties:
+                  backupID:
+                    description: The id of the backup or increment.
+                    type: string
+                  clusterID:
+                    description: The cluster id of the store that was backed up.
+                    type: string
+                  lastEvent:
+                    description: "The time of its last event. Absent: it has none."
+                    format: date-time
+                    type: string
+                  position:
+                    description: It has every position below this one.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                required:
+                - backupID
+                - clusterID
+                - position
+                type: object
               retention:
                 description: What the retention rules have removed. Absent without `spec.retention`.
                 nullable: true
@@ -2314,6 +2359,45 @@ spec:
                 description: The label selector of the pods, for the scale subresource.
                 nullable: true
                 type: string
+              standby:
+                description: The state of a standby, from its first backup until its promotion.
+                nullable: true
+                properties:
+                  lagSeconds:
+                    description: The time since it last had the newest point of the location.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  lastEvent:
+                    description: "The time of its last event. Absent: it has none."
+                    format: date-time
+                    type: string
+                  lossNonce:
+                    description: |-
+                      Present if the source does not close after `promote`. To give up its events from `position` on, set
+                      `spec.standby.approveLoss` to this nonce.
+                    nullable: true
+                    type: string
+                  position:
+                    description: The pod has every position below this one.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  seenAt:
+                    description: When these values last changed.
+                    format: date-time
+                    type: string
+                  sourceSeenAt:
+                    description: >-
+                      When the source last wrote to the location. An idle source does that once a
+                      minute.
+                    format: date-time
+                    type: string
+                required:
+                - lagSeconds
+                - position
+                - seenAt
+                type: object
               storage:
                 description: The volumes of the nodes.
                 nullable: true
@@ -2373,6 +2457,12 @@ spec:
           rule: >-
             has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) &&
             (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)
+        - message: "spec.standby needs spec.restoreFrom without position, time and backupID: a standby follows the newest point"
+          rule: "!has(self.spec.standby) || (has(self.spec.restoreFrom) && !has(self.spec.restoreFrom.position) && !has(self.spec.restoreFrom.time) && !has(self.spec.restoreFrom.backupID))"
+        - message: "spec.standby cannot be added: create a new EventStore with empty volumes"
+          rule: "!has(self.spec.standby) || has(oldSelf.spec.standby)"
+        - message: "spec.standby cannot be removed before its promotion is complete, and standby.promote cannot be taken back: delete the standby instead"
+          rule: "!has(oldSelf.spec.standby) || (has(oldSelf.status) && has(oldSelf.status.clusterID)) || (has(self.spec.standby) && (self.spec.standby.promote || !oldSelf.spec.standby.promote))"
         - message: "spec.encryption cannot be removed: encrypted events need their master key"
           rule: "!has(oldSelf.spec.encryption) || has(self.spec.encryption)"
         - message: "spec.archive cannot be removed: its archives would become unreadable. To remove it anyway, first apply archive.allowChange: true"

@@ -137,6 +137,14 @@ groups:
         annotations:
           summary: 'The continuous backup of store {{ $labels.store }} in {{ $labels.namespace }} lacks {{ $value | humanizeDuration }} of changes'
           runbook: 'A disaster would lose these changes. `reckon status` and the condition `BackedUp` give the cause. The leader retries until it can write to the location, and appends continue meanwhile.'
+      - alert: ReckonStandbyLags
+        expr: 'max by (namespace, store) (reckon_standby_lag_seconds > 60 or reckon_standby_source_silence_seconds > 180 or reckon_standby_fails == 1)'
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The standby {{ $labels.store }} in {{ $labels.namespace }} may lack changes of its source, or cannot be promoted'
+          runbook: '`reckon standby status` and the condition `Ready` give the cause. If the source is silent, check whether it runs and reaches its backup location.'
       - alert: ReckonSchemaViolations
         expr: 'sum by (namespace, store) (rate(reckon_schema_violations_total[5m])) > 0'
         for: 15m

@@ -263,6 +263,39 @@ fn restore_from_is_immutable_and_selects_one_backup() {
     check_update(from(json!({})), from(json!({ "position": 7 })), Some("immutable"));
 }
 
+#[test]
+fn standby_ends_only_by_its_promotion() {
+    let with =
+        |from: serde_json::Value, standby: serde_json::Value, cluster_id: Option<&'static str>| {
+            move |store: &mut EventStore| {
+                store.spec.restore_from = serde_json::from_value(from).expect("a restore");
+                store.spec.standby = serde_json::from_value(standby).expect("a standby");
+                store.status.get_or_insert_default().cluster_id = cluster_id.map(str::to_owned);
+            }
+        };
+    let standby = |standby, cluster_id| with(json!({ "url": "s3://backups" }), standby, cluster_id);
+    check(standby(json!({}), None), None);
+    check(with(json!(null), json!({}), None), Some("needs spec.restoreFrom"));
+    check(
+        with(json!({ "url": "s3://backups", "position": 7 }), json!({}), None),
+        Some("follows the newest point"),
+    );
+    let (absent, waiting, promoted) = (json!(null), json!({}), json!({ "promote": true }));
+    for (before, after, cluster_id, refusal) in [
+        (&waiting, &promoted, None, None),
+        (&absent, &waiting, None, Some("cannot be added")),
+        (&waiting, &absent, None, Some("cannot be removed")),
+        (&promoted, &waiting, None, Some("cannot be taken back")),
+        (&promoted, &absent, Some("new"), None),
+    ] {
+        check_update(
+            standby(before.clone(), cluster_id),
+            standby(after.clone(), cluster_id),
+            refusal,
+        );
+    }
+}
+
 fn retention(retention: serde_json::Value) -> impl FnOnce(&mut EventStore) {
     move |store| store.spec.retention = Some(serde_json::from_value(retention).expect("rules"))
 }

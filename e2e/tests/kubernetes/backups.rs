@@ -28,10 +28,9 @@ const POINTS: &[&str] = &[
     "EventStore.Restore",
 ];
 
-pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) -> Result<()> {
-    let cluster = fixture.local_cluster()?;
-    enable_failpoints(&fixture, POINTS).await?;
-    let object_store = S3Server::start_at(cluster.machine_address()).await;
+/// Starts an object store, and creates the Secret `backup-keys` for it.
+pub async fn start_object_store(fixture: &Fixture) -> Result<S3Server> {
+    let object_store = S3Server::start_at(fixture.local_cluster()?.machine_address()).await;
     let literals: Vec<String> = object_store
         .environment()
         .into_iter()
@@ -40,7 +39,12 @@ pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) 
     let mut create = vec!["create", "secret", "generic", "backup-keys"];
     create.extend(literals.iter().map(String::as_str));
     fixture.kubectl(&create).await?;
+    Ok(object_store)
+}
 
+pub async fn destroyed_store_is_restored_from_its_backup(fixture: Arc<Fixture>) -> Result<()> {
+    enable_failpoints(&fixture, POINTS).await?;
+    let _object_store = start_object_store(&fixture).await?;
     let url = S3Server::url();
     let backup = format!(
         "  backup:\n    url: {url}\n    schedule: \"* * * * *\"\n    keep: {{ last: 3 }}\n    credentials: backup-keys\n    continuous: {{}}\n"

@@ -33,6 +33,7 @@ mod security;
 mod serving;
 mod sidecar;
 mod stalls;
+mod standby;
 mod subscriptions;
 mod suite;
 
@@ -65,6 +66,7 @@ macro_rules! tests {
 const TESTS: &[Test] = tests![
     // The first, because it measures operators that have not managed other stores.
     Operator: serving::idle_nodes_and_operators_use_little_memory,
+    Namespace: standby::standby_replaces_store_planned_and_in_disaster,
     Namespace: subscriptions::sink_receives_all_events_despite_failures,
     Namespace: charts::api_server_accepts_charts_with_every_value,
     Namespace: subscriptions::rolling_upgrade_loses_no_append_or_delivery,
@@ -117,6 +119,7 @@ const TESTS: &[Test] = tests![
 /// These need the programs of an earlier release or of other projects, or take minutes.
 const RELEASE_TESTS: &[Test] = tests![
     Namespace: releases::upgrade_from_earlier_release_loses_nothing,
+    Namespace: standby::three_voters_switch_return_and_survive_disaster,
     EmptyCluster: gitops::argocd_follows_commits_without_loss,
     EmptyCluster: gitops::flux_follows_commits_without_loss,
     Operator: cert_manager::certificate_of_cert_manager_is_renewed,

@@ -137,7 +137,7 @@ reasons! {
     NotInitialised = "NOT_INITIALISED", FailedPrecondition;
     /// The node already belongs to a store.
     AlreadyInitialised = "ALREADY_INITIALISED", AlreadyExists;
-    /// The store is initialised but not open to clients yet.
+    /// The store is initialised but not open to clients yet, or the node is a standby.
     NotActivated = "NOT_ACTIVATED", Unavailable;
     /// The request is for another store than the one to which this node belongs.
     WrongStore = "WRONG_STORE", FailedPrecondition;
@@ -224,6 +224,8 @@ reasons! {
     StoreNotFound = "STORE_NOT_FOUND", NotFound;
     /// The gateway or sidecar cannot connect to the store. It has not sent the call.
     StoreUnreachable = "STORE_UNREACHABLE", Unavailable;
+    /// A standby has replaced the store, which is closed. The request was not executed; send it to the new store.
+    StoreReplaced = "STORE_REPLACED", Unavailable;
 }
 
 impl Reason {

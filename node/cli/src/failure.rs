@@ -385,8 +385,10 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
             "the store is not formed yet: `reckon discover` shows which nodes find each other"
         }
         Reason::NotActivated => {
-            "wait until the store is formed; a restored store opens when `reckon restore` is repeated with --activate"
+            "wait until the store is formed; a restored store opens when `reckon restore` is repeated with --activate, \
+             and a standby with `reckon standby promote`"
         }
+        Reason::StoreReplaced => "set --endpoint to a node of the new store",
         Reason::Fenced => "use another endpoint; `reckon status` shows why the member is fenced",
         Reason::DeadlineExceeded => "increase --timeout",
         Reason::OutcomeUnknown => "check whether the change was made before you repeat it",

@@ -14,7 +14,7 @@ const GROUPS: [(&str, &str); 10] = [
     ("Query events", "event cause count any has-events aggregate check-expression"),
     ("Streams and schemas", "stream streams version-at watch snapshot schema link"),
     ("Subscriptions", "subscription consume sink"),
-    ("Copy and remove data", "backup restore export import scavenge retention archive"),
+    ("Copy and remove data", "backup restore standby export import scavenge retention archive"),
     ("Security", "token security key erase"),
     ("Observe a store", "health check watch-status memory discover log-level"),
     (

@@ -126,13 +126,14 @@ impl S3Server {
         self.proxy.rule.send_replace(Arc::new(rule));
     }
 
-    /// Delays requests with this method for sealed files and archives until [`Self::release`].
+    /// Delays requests with this method for sealed files, increments and archives until [`Self::release`].
     pub fn delay(&self, method: http::Method) {
         let has_delayed = self.has_delayed.clone();
         has_delayed.send_replace(false);
         self.inject(move |request| {
-            let is_file =
-                ["/files/", "/archives/"].iter().any(|it| request.uri.path().contains(it));
+            let is_file = ["/files/", "/increments/", "/archives/"]
+                .iter()
+                .any(|it| request.uri.path().contains(it));
             (is_file && request.method == method).then(|| {
                 has_delayed.send_replace(true);
                 RequestFault::Delay

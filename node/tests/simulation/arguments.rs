@@ -18,6 +18,7 @@ pub enum Only {
     /// Links, schemas, archives, erasure and imports.
     Data,
     Liveness,
+    Histories,
 }
 
 /// How to run seeds.
@@ -79,6 +80,7 @@ impl Arguments {
                 "--bug" => own.bug = Some(next()?.parse()?),
                 "--only-data" => own.only = Some(Only::Data),
                 "--only-liveness" => own.only = Some(Only::Liveness),
+                "--only-histories" => own.only = Some(Only::Histories),
                 "--trace" => own.trace = true,
                 "--here" => own.here = true,
                 _ => others.push(word),
@@ -88,7 +90,9 @@ impl Arguments {
             bail!("--jobs is {}, --seeds is {}: both must be at least 1", own.jobs, own.seeds);
         }
         if own.only.is_some() && own.bug.is_some() {
-            bail!("--bug selects its own seeds: omit --only-data and --only-liveness");
+            bail!(
+                "--bug selects its own seeds: omit --only-data, --only-liveness and --only-histories"
+            );
         }
         Ok((own, libtest_mimic::Arguments::from_iter(others)))
     }
@@ -141,6 +145,7 @@ impl Arguments {
             None => true,
             Some(Only::Data) => self.scenario(*seed).data.is_some(),
             Some(Only::Liveness) => self.scenario(*seed).liveness.is_some(),
+            Some(Only::Histories) => self.scenario(*seed).has_backups,
         };
         (first..).filter(is_wanted).take(self.seeds as usize).collect()
     }

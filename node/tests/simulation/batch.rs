@@ -50,7 +50,7 @@ pub fn run(arguments: &Arguments) -> Result<(), Failed> {
     totals.print();
     if totals.failed.is_empty() {
         let needs_effects =
-            seeds.len() >= EFFECT_SEEDS_MIN && arguments.only != Some(Only::Liveness);
+            seeds.len() >= EFFECT_SEEDS_MIN && matches!(arguments.only, None | Some(Only::Data));
         if needs_effects && totals.expired == 0 {
             return Err("retention rules removed no event in any seed".into());
         }

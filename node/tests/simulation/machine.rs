@@ -17,7 +17,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use reckon_api::v1;
 use reckon_engine::encryption::{Keyring, MasterKeys};
-use reckon_engine::testing::FaultyVolume;
+use reckon_engine::testing::{FaultyVolume, Survival};
 use reckon_node::backup::Repository;
 use reckon_node::discovery::FixedDiscovery;
 use reckon_node::engine::FeatureLevel;
@@ -60,6 +60,8 @@ const BLOCK_CACHE_BYTES: u64 = 64 << 10;
 const VERSION_ANSWER_MAX: Duration = Duration::from_secs(6);
 /// How long a stopping node waits for running requests.
 const DRAIN: Duration = Duration::from_secs(1);
+/// The URL of all backups. It is not read.
+pub const LOCATION: &str = "s3://simulated";
 /// The delay of each sync with the bug `ack-before-fsync`.
 const LATE_SYNC: Duration = Duration::from_millis(300);
 
@@ -165,6 +167,8 @@ pub struct Machines {
     pub objects: Arc<ThrottledStore<InMemory>>,
     /// `None`: the nodes have no archives.
     archives: Option<Repository>,
+    /// Whether the nodes make a continuous backup.
+    has_backups: bool,
 }
 
 #[derive(Debug, Default)]
@@ -178,7 +182,7 @@ struct Shared {
 impl Machines {
     /// Creates a set without machines.
     pub fn new(expect: Vec<String>, scenario: &Scenario) -> Self {
-        let Scenario { bug, disk_us, small_memory, founders, data, .. } = *scenario;
+        let Scenario { bug, disk_us, small_memory, founders, data, has_backups, .. } = *scenario;
         let (shared, expect) = (Rc::default(), Rc::new(expect));
         let previous_level = data.map_or(FeatureLevel::FIRST, |plan| plan.previous_level);
         let objects = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
@@ -193,7 +197,13 @@ impl Machines {
             previous_level,
             objects,
             archives,
+            has_backups,
         }
+    }
+
+    /// Creates a set for other stores, which share only the object store with this one.
+    pub fn apart(&self) -> Self {
+        Self { shared: Rc::default(), expect: Rc::default(), has_backups: false, ..self.clone() }
     }
 
     /// Adds a machine with an empty volume.
@@ -247,6 +257,16 @@ impl Machines {
             machine.newest_level = FeatureLevel::NEWEST;
             machine.volume = FaultyVolume::default();
         });
+    }
+
+    /// Crashes a machine. The volume is frozen first, since destructors of the node must not write to it.
+    pub fn crash(&self, sim: &mut turmoil::Sim<'_>, name: &str, survival: Survival) {
+        self.with(name, |machine| {
+            machine.volume.freeze();
+            machine.node = None;
+        });
+        sim.crash(name);
+        self.with(name, |machine| machine.volume = machine.volume.crash(survival));
     }
 
     /// The next start of the machine uses the previous version.
@@ -353,7 +373,7 @@ impl Machines {
 
     async fn run_node(&self, name: &str) -> anyhow::Result<()> {
         let committed = self.highest_commit_index();
-        let (options, volume, stop) = self.with(name, |machine| {
+        let (mut options, volume, stop) = self.with(name, |machine| {
             machine.starts += 1;
             machine.node = None;
             machine.keyring = Keyring::new(machine.keyring.master_keys());
@@ -362,6 +382,11 @@ impl Machines {
             let options = machine.options(self.expect.len(), self.founders);
             options.map(|options| (options, machine.volume.clone(), machine.stop.clone()))
         })?;
+        options.simulated_location = Some(Repository::of(self.objects.clone()));
+        if self.has_backups {
+            options.continuous_backup_url = Some(LOCATION.to_owned());
+            options.member.checkpointer.backup_interval = Some(Duration::from_millis(500));
+        }
         let new_id = Arc::clone(&options.member.environment.new_id);
         let cache = storage::Options { cache_bytes: BLOCK_CACHE_BYTES };
         let store = Store::open(Arc::new(volume), &cache, || new_id())?;
@@ -455,6 +480,7 @@ impl Machine {
         Ok(node::Options {
             replica_lag_max: None,
             continuous_backup_url: None,
+            simulated_location: None,
             name: self.name.clone(),
             pod_uid: String::new(),
             client_address: format!("{}:{CLIENT_PORT}", self.name),

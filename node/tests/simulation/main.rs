@@ -17,6 +17,8 @@
 //! - `nemesis` injects the faults of `faults`.
 //! - `liveness` then makes the faults of a minority permanent and requires progress, in a sixth of the seeds.
 //!   `-- --only-liveness` runs only those.
+//! - `histories` adds a continuous backup and a standby, and ends with a rollback of all volumes, in a tenth of the
+//!   seeds. `-- --only-histories` runs only those.
 //! - `history` records the requests and their outcomes, and `checks` verifies them.
 
 mod arguments;
@@ -27,6 +29,7 @@ mod client;
 mod data;
 mod delivery;
 mod faults;
+mod histories;
 mod history;
 mod liveness;
 mod log_disk;

@@ -274,14 +274,8 @@ impl Nemesis {
         }
     }
 
-    /// Crashes a machine. The volume is frozen first, since destructors of the node must not write to it.
     fn crash(&mut self, sim: &mut Sim<'_>, name: &str, survival: Survival) {
-        self.machines.with(name, |machine| {
-            machine.volume.freeze();
-            machine.node = None;
-        });
-        sim.crash(name);
-        self.machines.with(name, |machine| machine.volume = machine.volume.crash(survival));
+        self.machines.crash(sim, name, survival);
         self.down.insert(name.to_owned());
     }
 

@@ -19,6 +19,7 @@ use crate::checks::{Violation, consumers, followers, gaps, order, retention, sca
 use crate::client::{Client, read_all};
 use crate::data::{Data, Effect};
 use crate::delivery::{Counts, Deliveries};
+use crate::histories::Backups;
 use crate::history::{History, Outcome};
 use crate::machine::Machines;
 use crate::nemesis::Nemesis;
@@ -179,12 +180,16 @@ impl Run<'_> {
             spares,
             start,
         );
+        let mut backups = self.scenario.has_backups.then(|| Backups::start(self));
         let mut next_search = start + SEARCH_INTERVAL;
         while self.sim.elapsed() < start + self.scenario.duration {
             let now = self.sim.elapsed();
             if now >= next_search {
                 self.data.search_volumes();
                 next_search += SEARCH_INTERVAL;
+            }
+            if let Some(backups) = &mut backups {
+                backups.inject_due_faults(&mut self.sim);
             }
             nemesis.inject_due_faults(&mut self.sim, now);
             self.step()?;
@@ -203,7 +208,7 @@ impl Run<'_> {
         report.recovery_ms = self.sim.elapsed().saturating_sub(healed).as_millis() as u64;
         let found = found.borrow_mut().take().expect("the audit has ended");
         self.check(&found, report);
-        Ok(())
+        backups.map_or(Ok(()), |backups| backups.check_two_histories(self, report))
     }
 
     /// Runs without new faults until the condition holds, and restarts nodes that exit.
@@ -226,7 +231,7 @@ impl Run<'_> {
     }
 
     /// Whether the store has one leader and all its members, and they are ready.
-    fn is_healthy(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         let is_ready = |name: &String| self.machines.with(name, |machine| machine.is_ready());
         self.operator.is_idle()
             && self.operator.nodes.borrow().iter().all(is_ready)
@@ -398,7 +403,7 @@ impl Run<'_> {
 const AUDIT_AGAIN: Duration = Duration::from_millis(200);
 
 /// The contents of a node. `None` when it does not serve.
-async fn read_replica(dial: &SimulatedDial, node: &str, streams: usize) -> Option<Replica> {
+pub async fn read_replica(dial: &SimulatedDial, node: &str, streams: usize) -> Option<Replica> {
     let request = v1::ReadAllRequest { include_system: true, ..v1::ReadAllRequest::default() };
     let mut request = Request::new(request);
     request.set_timeout(Duration::from_secs(5));

@@ -13,6 +13,7 @@ use crate::workload::Mix;
 
 /// The parameters of a run. A seed always draws the same ones.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is drawn on its own")]
 pub struct Scenario {
     pub seed: u64,
     /// The number of nodes that form the store.
@@ -46,6 +47,8 @@ pub struct Scenario {
     pub data: Option<DataPlan>,
     /// Permanent faults after the temporary ones. `None`: the run has no such phase.
     pub liveness: Option<LivenessPlan>,
+    /// Whether the store has a continuous backup and a standby.
+    pub has_backups: bool,
     /// The planted bug.
     pub bug: Option<Bug>,
 }
@@ -85,6 +88,7 @@ impl Scenario {
             retained_events_min: rng.random_ratio(1, 3).then(|| rng.random_range(1..=6)),
             data: (bug.is_none() && rng.random_ratio(1, 3)).then(|| DataPlan::draw(&mut rng)),
             liveness: None,
+            has_backups: false,
         };
         // The further clients replace one of the workload, to limit the duration of the run.
         scenario.clients -= usize::from(scenario.data.is_some());
@@ -95,6 +99,9 @@ impl Scenario {
         if has_liveness {
             scenario.add_liveness(&mut rng, duration);
         }
+        let is_plain =
+            bug.is_none() && !has_liveness && scenario.data.is_none() && !scenario.versions;
+        scenario.has_backups = is_plain && rng.random_ratio(2, 5);
         scenario
     }
 

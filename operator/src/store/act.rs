@@ -14,7 +14,7 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
-use reckon_api::Reason;
+use reckon_api::{Reason, v1};
 use reckon_crds::{BackupRunning, EventStoreStatus};
 use reckon_security::authority::AuthorityError;
 use serde_json::json;
@@ -290,6 +290,7 @@ async fn carry_out_action(
             record_fact(context, seen, name, |status| status.operation = operation).await
         }
         Action::Initialise { .. }
+        | Action::PromoteStandby { .. }
         | Action::Activate { .. }
         | Action::Join { .. }
         | Action::AddLearner { .. }
@@ -308,18 +309,15 @@ async fn carry_out_action(
         }
         Action::SetRetention { .. } => set_retention(context, seen, action).await,
         Action::Restore { .. }
+        | Action::Follow { .. }
         | Action::LookUpBackups { .. }
         | Action::BackUp { .. }
         | Action::RecordBackup { .. }
         | Action::ForgetJob => handle_backup_action(context, seen, action).await,
-        Action::AddFinalizer => {
-            let mut finalizers = seen.store.finalizers().to_vec();
-            finalizers.push(FINALIZER.to_owned());
-            set_finalizers(context, seen, name, finalizers).await
-        }
-        Action::RemoveFinalizer => {
+        Action::AddFinalizer | Action::RemoveFinalizer => {
             let mut finalizers = seen.store.finalizers().to_vec();
             finalizers.retain(|finalizer| finalizer != FINALIZER);
+            finalizers.extend((*action == Action::AddFinalizer).then(|| FINALIZER.to_owned()));
             set_finalizers(context, seen, name, finalizers).await
         }
         Action::Label { pod, uid, role } => {
@@ -403,6 +401,15 @@ async fn handle_backup_action(
                 pod,
                 Work::Restore { from: from.clone(), cluster_id, volume_id },
             )
+        }
+        Action::Follow { pod, cluster_id, volume_id, from } => {
+            let request = v1::FollowBackupsRequest {
+                url: from.url.clone(),
+                from_cluster_id: from.cluster_id.clone().unwrap_or_default(),
+                cluster_id: cluster_id.clone(),
+                volume_id: volume_id.clone(),
+            };
+            begin_job(context, seen, name, pod, Work::Follow(request))
         }
         Action::LookUpBackups { pod, url } => {
             begin_job(context, seen, name, pod, Work::LookUp { url: url.clone() })

@@ -34,6 +34,8 @@ pub enum Work {
     BackUp { url: String, keep: Option<Keep>, window: Option<Duration> },
     /// Restore a backup as the first member of a store.
     Restore { from: Box<RestoreFrom>, cluster_id: String, volume_id: String },
+    /// Check the backups of a source, and become its standby.
+    Follow(v1::FollowBackupsRequest),
 }
 
 /// The jobs of all stores, by the UID of the store. Dropping this value stops them.
@@ -79,6 +81,9 @@ impl Jobs {
             Work::Restore { from, volume_id, .. } => {
                 (JobKind::Restore, &from.url, Some(volume_id.clone()))
             }
+            Work::Follow(request) => {
+                (JobKind::Restore, &request.url, Some(request.volume_id.clone()))
+            }
         };
         let attempts = before.filter(|job| job.kind == kind).map_or(0, |job| job.attempts);
         let job = Arc::new(Mutex::new(Job {
@@ -117,7 +122,7 @@ async fn run_job(
     work: Work,
     set_progress: impl Fn(String),
 ) -> Result<Option<BackupMade>, Status> {
-    let client = BackupsClient::new(channel);
+    let mut client = BackupsClient::new(channel);
     match work {
         Work::LookUp { url } => find_newest(client, url).await,
         Work::BackUp { url, keep, window } => {
@@ -132,6 +137,9 @@ async fn run_job(
         }
         Work::Restore { from, cluster_id, volume_id } => {
             restore(client, *from, cluster_id, volume_id, &set_progress).await.map(|()| None)
+        }
+        Work::Follow(request) => {
+            with_timeout(LIST_TIMEOUT, |it| client.follow_backups(it), request).await.map(|_| None)
         }
     }
 }

@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use reckon_crds::{
     BackupStatus, Consistency, EventStore, EventStoreStatus, MemberRole, MemberStatus, Progress,
-    ReadReplicasStatus, RemediationRecord, StorageStatus, condition,
+    ReadReplicasStatus, RemediationRecord, RestoredPoint, StorageStatus, condition,
 };
 
 use crate::reconcile::ActionError as _;
@@ -21,7 +21,8 @@ use crate::store::act;
 use crate::store::context::Context;
 use crate::store::observe::Observation;
 use crate::store::plan::{
-    Action, ClaimView, Member, Observed, Outcome, Plan, reason, whole_seconds,
+    Action, ClaimView, Member, Observed, Outcome, Plan, event_time, reason, standby_status,
+    whole_seconds,
 };
 use crate::store::resources::{quantity, selector_text, wanted_size};
 use crate::store::security;
@@ -119,6 +120,8 @@ pub fn status(
             continuous: backups.continuous.clone(),
             ..latches.backup.unwrap_or_default()
         }),
+        standby: standby_status(observed),
+        restored: latches.restored.or_else(|| restored(observed)),
         retention: plan.retention.as_ref().map(|retention| retention.status.clone()),
         links: latches.links,
         awaits_encryption: latches.awaits_encryption,
@@ -147,6 +150,20 @@ pub fn status(
 pub(crate) fn feature_level(observed: &Observed, plan: &Plan, latch: Option<u32>) -> Option<u32> {
     let raise = |action: &Action| matches!(action, Action::RaiseFeatureLevel { .. });
     if plan.actions.iter().any(raise) { latch } else { observed.feature_level() }
+}
+
+/// The point at which the store began, as its first member reports it.
+fn restored(observed: &Observed) -> Option<RestoredPoint> {
+    let nodes = observed.pods.iter().filter_map(|pod| pod.node.as_ref());
+    let mut own =
+        nodes.filter(|node| observed.status.cluster_id.as_ref() == Some(&node.cluster_id));
+    let origin = own.find_map(|node| node.origin.clone())?;
+    Some(RestoredPoint {
+        cluster_id: origin.from_cluster_id,
+        backup_id: origin.backup_id,
+        position: origin.position,
+        last_event: event_time(origin.last_event_us),
+    })
 }
 
 /// The target size and the current size of the volumes.

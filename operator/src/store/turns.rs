@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::plan::{Observed, Outcome, Verdict, follows_operator, reason};
+use super::plan::{Observed, Outcome, PodView, Verdict, follows_operator, reason};
 
 /// How long a store keeps the turn without a reconcile. A deleted store has none, nor has any store while another replica
 /// of the operator leads.
@@ -69,7 +69,10 @@ pub fn is_needed(has_turn: bool, observed: &Observed, verdict: &Verdict) -> bool
         return replaces_pods(verdict) && follows;
     }
     let replicas = observed.set.as_ref().map_or(0, |set| set.replicas);
-    let ready = observed.pods.iter().filter(|pod| pod.ready && !pod.deleting).count();
+    // The pods of a standby are never ready.
+    let is_up =
+        |pod: &&PodView| pod.ready || pod.node.as_ref().is_some_and(|it| it.standby.is_some());
+    let ready = observed.pods.iter().filter(|pod| !pod.deleting).filter(is_up).count();
     let is_complete = !follows && i32::try_from(ready).is_ok_and(|ready| ready >= replicas);
     let is_paused = verdict.outcome == Outcome::Paused;
     observed.desired.image_of_operator && !is_complete && !is_paused

@@ -6,7 +6,7 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, future};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::call::{calls, is_not_up, within};
+use super::call::{calls, is_not_up, timed, within};
 use super::channel::NodeChannel;
 use super::error::Error;
 use super::{Client, backups};
@@ -75,6 +75,30 @@ long! {
 }
 
 impl Client {
+    /// Makes the node a standby of another store.
+    pub async fn follow_backups(
+        &self,
+        endpoint: &str,
+        request: v1::FollowBackupsRequest,
+    ) -> Result<v1::FollowBackupsResponse, Error> {
+        let (timeout, mut node) = (self.options().deadline, backups(self.channel(endpoint)?));
+        within(endpoint, timeout, node.follow_backups(timed(request, timeout)))
+            .await
+            .map(Response::into_inner)
+    }
+
+    /// Begins the promotion of a standby, and returns its state. Repeat the call until the store is founded.
+    pub async fn promote_standby(
+        &self,
+        endpoint: &str,
+        request: v1::PromoteStandbyRequest,
+    ) -> Result<v1::PromoteStandbyResponse, Error> {
+        let (timeout, mut node) = (self.options().deadline, backups(self.channel(endpoint)?));
+        within(endpoint, timeout, node.promote_standby(timed(request, timeout)))
+            .await
+            .map(Response::into_inner)
+    }
+
     /// Sends a call until a node begins its work. The timeout applies only until the node accepts the call.
     async fn begin<M, A>(
         self,

@@ -270,14 +270,21 @@ pub(super) fn is_not_up(error: &Error) -> bool {
         )
 }
 
-/// Whether the next attempt should use another connection or node.
+/// Whether the next attempt should use another connection or node. The endpoints may also be those of a standby.
 pub(super) fn breaks_connection(error: &Error) -> bool {
     match error {
         Error::Unreachable { .. } | Error::TimedOut { .. } => true,
         Error::Refused { reason, .. } => {
             matches!(
                 reason,
-                Some(Reason::NoQuorum | Reason::NotReady | Reason::NotLeader | Reason::Fenced)
+                Some(
+                    Reason::NoQuorum
+                        | Reason::NotReady
+                        | Reason::NotLeader
+                        | Reason::Fenced
+                        | Reason::StoreReplaced
+                        | Reason::NotActivated
+                )
             )
         }
         _ => false,

@@ -53,7 +53,7 @@ use self::aggregate::Aggregate;
 use self::append::Append;
 use self::archive::Archive;
 use self::aside::Aside;
-use self::backup::{Backup, Restore};
+use self::backup::{Backup, Restore, Standby};
 use self::bench::Bench;
 use self::cause::Cause;
 use self::check::{Check, WatchStatus};
@@ -197,6 +197,8 @@ pub enum Command {
     Aside(Aside),
     /// Create a new store from a backup, with an empty node as its first member.
     Restore(Box<Restore>),
+    /// Show the state of a standby, or promote it, so that it replaces its source.
+    Standby(Standby),
     /// Create, delegate, check and revoke tokens.
     Token(Box<TokenArgs>),
     /// Create and renew the certificates of a store without Kubernetes.
@@ -322,6 +324,7 @@ impl Command {
             Self::Recover(recover) => recover.run(&client, output).await,
             Self::Aside(aside) => aside.run(&client, output).await,
             Self::Restore(restore) => restore.run(&client, output).await,
+            Self::Standby(standby) => standby.run(&client, output).await,
             Self::Status(status) => status.run(&client, output).await,
             Self::Health(health) => health.run(&client, output).await,
             Self::LogLevel(level) => level.run(&client, output).await,

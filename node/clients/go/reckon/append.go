@@ -155,7 +155,8 @@ func mayHaveAppended(err error) bool {
 	}
 	switch failure.Code {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Internal, codes.Unknown, codes.DataLoss:
-		return failure.Reason != "STORE_UNREACHABLE" && failure.Reason != "NOT_ACTIVATED"
+		return failure.Reason != "STORE_UNREACHABLE" && failure.Reason != "NOT_ACTIVATED" &&
+			failure.Reason != "STORE_REPLACED"
 	}
 	return false
 }

@@ -1565,11 +1565,343 @@ func (x *RestoredStore) GetUsesArchives() bool {
 	return false
 }
 
+type FollowBackupsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The fields are as in RestoreRequest. A standby accepts another URL for the same source, and until its promotion
+	// another cluster id.
+	Url           string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	FromClusterId string `protobuf:"bytes,2,opt,name=from_cluster_id,json=fromClusterId,proto3" json:"from_cluster_id,omitempty"`
+	ClusterId     string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	VolumeId      string `protobuf:"bytes,4,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowBackupsRequest) Reset() {
+	*x = FollowBackupsRequest{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowBackupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowBackupsRequest) ProtoMessage() {}
+
+func (x *FollowBackupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowBackupsRequest.ProtoReflect.Descriptor instead.
+func (*FollowBackupsRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *FollowBackupsRequest) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *FollowBackupsRequest) GetFromClusterId() string {
+	if x != nil {
+		return x.FromClusterId
+	}
+	return ""
+}
+
+func (x *FollowBackupsRequest) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *FollowBackupsRequest) GetVolumeId() string {
+	if x != nil {
+		return x.VolumeId
+	}
+	return ""
+}
+
+type FollowBackupsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Standby       *StandbyStatus         `protobuf:"bytes,1,opt,name=standby,proto3" json:"standby,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowBackupsResponse) Reset() {
+	*x = FollowBackupsResponse{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowBackupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowBackupsResponse) ProtoMessage() {}
+
+func (x *FollowBackupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowBackupsResponse.ProtoReflect.Descriptor instead.
+func (*FollowBackupsResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *FollowBackupsResponse) GetStandby() *StandbyStatus {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
+type PromoteStandbyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in RestoreRequest.
+	VolumeId string `protobuf:"bytes,1,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
+	Activate bool   `protobuf:"varint,2,opt,name=activate,proto3" json:"activate,omitempty"`
+	// `PromotionStatus.loss_nonce`, to continue without the last increment. Another nonce has no effect.
+	ApproveLoss string `protobuf:"bytes,3,opt,name=approve_loss,json=approveLoss,proto3" json:"approve_loss,omitempty"`
+	// The caller ensures that no other node of this standby founds the store. The node may then continue the promotion
+	// of a node that is lost.
+	IsOnlyFounder bool `protobuf:"varint,4,opt,name=is_only_founder,json=isOnlyFounder,proto3" json:"is_only_founder,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteStandbyRequest) Reset() {
+	*x = PromoteStandbyRequest{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteStandbyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteStandbyRequest) ProtoMessage() {}
+
+func (x *PromoteStandbyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteStandbyRequest.ProtoReflect.Descriptor instead.
+func (*PromoteStandbyRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *PromoteStandbyRequest) GetVolumeId() string {
+	if x != nil {
+		return x.VolumeId
+	}
+	return ""
+}
+
+func (x *PromoteStandbyRequest) GetActivate() bool {
+	if x != nil {
+		return x.Activate
+	}
+	return false
+}
+
+func (x *PromoteStandbyRequest) GetApproveLoss() string {
+	if x != nil {
+		return x.ApproveLoss
+	}
+	return ""
+}
+
+func (x *PromoteStandbyRequest) GetIsOnlyFounder() bool {
+	if x != nil {
+		return x.IsOnlyFounder
+	}
+	return false
+}
+
+type PromoteStandbyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to State:
+	//
+	//	*PromoteStandbyResponse_Standby
+	//	*PromoteStandbyResponse_Promoted
+	State         isPromoteStandbyResponse_State `protobuf_oneof:"state"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteStandbyResponse) Reset() {
+	*x = PromoteStandbyResponse{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteStandbyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteStandbyResponse) ProtoMessage() {}
+
+func (x *PromoteStandbyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteStandbyResponse.ProtoReflect.Descriptor instead.
+func (*PromoteStandbyResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *PromoteStandbyResponse) GetState() isPromoteStandbyResponse_State {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *PromoteStandbyResponse) GetStandby() *StandbyStatus {
+	if x != nil {
+		if x, ok := x.State.(*PromoteStandbyResponse_Standby); ok {
+			return x.Standby
+		}
+	}
+	return nil
+}
+
+func (x *PromoteStandbyResponse) GetPromoted() *PromotedStore {
+	if x != nil {
+		if x, ok := x.State.(*PromoteStandbyResponse_Promoted); ok {
+			return x.Promoted
+		}
+	}
+	return nil
+}
+
+type isPromoteStandbyResponse_State interface {
+	isPromoteStandbyResponse_State()
+}
+
+type PromoteStandbyResponse_Standby struct {
+	// The promotion is in progress.
+	Standby *StandbyStatus `protobuf:"bytes,1,opt,name=standby,proto3,oneof"`
+}
+
+type PromoteStandbyResponse_Promoted struct {
+	// The node has founded the new store.
+	Promoted *PromotedStore `protobuf:"bytes,2,opt,name=promoted,proto3,oneof"`
+}
+
+func (*PromoteStandbyResponse_Standby) isPromoteStandbyResponse_State() {}
+
+func (*PromoteStandbyResponse_Promoted) isPromoteStandbyResponse_State() {}
+
+type PromotedStore struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Store *RestoredStore         `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
+	// The source was closed first, and the new store has all its events.
+	IsLossless bool `protobuf:"varint,2,opt,name=is_lossless,json=isLossless,proto3" json:"is_lossless,omitempty"`
+	// As in PromotionStatus. Otherwise the node keeps trying, and the source accepts appends meanwhile.
+	IsAnnounced   bool `protobuf:"varint,3,opt,name=is_announced,json=isAnnounced,proto3" json:"is_announced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromotedStore) Reset() {
+	*x = PromotedStore{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromotedStore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromotedStore) ProtoMessage() {}
+
+func (x *PromotedStore) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromotedStore.ProtoReflect.Descriptor instead.
+func (*PromotedStore) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *PromotedStore) GetStore() *RestoredStore {
+	if x != nil {
+		return x.Store
+	}
+	return nil
+}
+
+func (x *PromotedStore) GetIsLossless() bool {
+	if x != nil {
+		return x.IsLossless
+	}
+	return false
+}
+
+func (x *PromotedStore) GetIsAnnounced() bool {
+	if x != nil {
+		return x.IsAnnounced
+	}
+	return false
+}
+
 var File_reckon_v1_backup_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x16reckon/v1/backup.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"d\n" +
+	"\x16reckon/v1/backup.proto\x12\treckon.v1\x1a\x17reckon/v1/cluster.proto\x1a\x16reckon/v1/rights.proto\"d\n" +
 	"\x13CreateBackupRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12;\n" +
 	"\fverification\x18\x02 \x01(\x0e2\x17.reckon.v1.VerificationR\fverification\"\x90\x01\n" +
@@ -1691,11 +2023,33 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\tbackup_id\x18\x05 \x01(\tR\bbackupId\x12\x1a\n" +
 	"\bposition\x18\x06 \x01(\x04R\bposition\x12\"\n" +
 	"\rlast_event_us\x18\a \x01(\x04R\vlastEventUs\x12#\n" +
-	"\ruses_archives\x18\b \x01(\bR\fusesArchives*_\n" +
+	"\ruses_archives\x18\b \x01(\bR\fusesArchives\"\x8c\x01\n" +
+	"\x14FollowBackupsRequest\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12&\n" +
+	"\x0ffrom_cluster_id\x18\x02 \x01(\tR\rfromClusterId\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x1b\n" +
+	"\tvolume_id\x18\x04 \x01(\tR\bvolumeId\"K\n" +
+	"\x15FollowBackupsResponse\x122\n" +
+	"\astandby\x18\x01 \x01(\v2\x18.reckon.v1.StandbyStatusR\astandby\"\x9b\x01\n" +
+	"\x15PromoteStandbyRequest\x12\x1b\n" +
+	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x1a\n" +
+	"\bactivate\x18\x02 \x01(\bR\bactivate\x12!\n" +
+	"\fapprove_loss\x18\x03 \x01(\tR\vapproveLoss\x12&\n" +
+	"\x0fis_only_founder\x18\x04 \x01(\bR\risOnlyFounder\"\x8f\x01\n" +
+	"\x16PromoteStandbyResponse\x124\n" +
+	"\astandby\x18\x01 \x01(\v2\x18.reckon.v1.StandbyStatusH\x00R\astandby\x126\n" +
+	"\bpromoted\x18\x02 \x01(\v2\x18.reckon.v1.PromotedStoreH\x00R\bpromotedB\a\n" +
+	"\x05state\"\x83\x01\n" +
+	"\rPromotedStore\x12.\n" +
+	"\x05store\x18\x01 \x01(\v2\x18.reckon.v1.RestoredStoreR\x05store\x12\x1f\n" +
+	"\vis_lossless\x18\x02 \x01(\bR\n" +
+	"isLossless\x12!\n" +
+	"\fis_announced\x18\x03 \x01(\bR\visAnnounced*_\n" +
 	"\fVerification\x12\x1c\n" +
 	"\x18VERIFICATION_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15VERIFICATION_CONTENTS\x10\x01\x12\x16\n" +
-	"\x12VERIFICATION_SIZES\x10\x022\xa1\x05\n" +
+	"\x12VERIFICATION_SIZES\x10\x022\xfa\x06\n" +
 	"\aBackups\x12b\n" +
 	"\x06Create\x12\x1e.reckon.v1.CreateBackupRequest\x1a\x1f.reckon.v1.CreateBackupResponse\"\x15\xb2\x85\x1c\rbackup/create\xb8\x85\x1c\x010\x01\x12V\n" +
 	"\x04List\x12\x1d.reckon.v1.ListBackupsRequest\x1a\x1e.reckon.v1.ListBackupsResponse\"\x0f\xb2\x85\x1c\vbackup/read\x12`\n" +
@@ -1703,7 +2057,9 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\x06Delete\x12\x1e.reckon.v1.DeleteBackupRequest\x1a\x1f.reckon.v1.DeleteBackupResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12_\n" +
 	"\x05Prune\x12\x1e.reckon.v1.PruneBackupsRequest\x1a\x1f.reckon.v1.PruneBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Z\n" +
 	"\bTakeOver\x12\x1a.reckon.v1.TakeOverRequest\x1a\x1b.reckon.v1.TakeOverResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Y\n" +
-	"\aRestore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x010\x01B=\n" +
+	"\aRestore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x010\x01\x12i\n" +
+	"\rFollowBackups\x12\x1f.reckon.v1.FollowBackupsRequest\x1a .reckon.v1.FollowBackupsResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12l\n" +
+	"\x0ePromoteStandby\x12 .reckon.v1.PromoteStandbyRequest\x1a!.reckon.v1.PromoteStandbyResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01B=\n" +
 	"\rdev.reckon.v1B\vBackupProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
 
 var (
@@ -1719,29 +2075,35 @@ func file_reckon_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_reckon_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_reckon_v1_backup_proto_goTypes = []any{
-	(Verification)(0),            // 0: reckon.v1.Verification
-	(*CreateBackupRequest)(nil),  // 1: reckon.v1.CreateBackupRequest
-	(*CreateBackupResponse)(nil), // 2: reckon.v1.CreateBackupResponse
-	(*BackupProgress)(nil),       // 3: reckon.v1.BackupProgress
-	(*CreatedBackup)(nil),        // 4: reckon.v1.CreatedBackup
-	(*Backup)(nil),               // 5: reckon.v1.Backup
-	(*Increments)(nil),           // 6: reckon.v1.Increments
-	(*ListBackupsRequest)(nil),   // 7: reckon.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),  // 8: reckon.v1.ListBackupsResponse
-	(*VerifyBackupRequest)(nil),  // 9: reckon.v1.VerifyBackupRequest
-	(*VerifyBackupResponse)(nil), // 10: reckon.v1.VerifyBackupResponse
-	(*DeleteBackupRequest)(nil),  // 11: reckon.v1.DeleteBackupRequest
-	(*DeleteBackupResponse)(nil), // 12: reckon.v1.DeleteBackupResponse
-	(*PruneBackupsRequest)(nil),  // 13: reckon.v1.PruneBackupsRequest
-	(*PruneBackupsResponse)(nil), // 14: reckon.v1.PruneBackupsResponse
-	(*TakeOverRequest)(nil),      // 15: reckon.v1.TakeOverRequest
-	(*TakeOverResponse)(nil),     // 16: reckon.v1.TakeOverResponse
-	(*RestoreRequest)(nil),       // 17: reckon.v1.RestoreRequest
-	(*RestoreResponse)(nil),      // 18: reckon.v1.RestoreResponse
-	(*RestoredStore)(nil),        // 19: reckon.v1.RestoredStore
-	nil,                          // 20: reckon.v1.ListBackupsResponse.UnreadableEntry
+	(Verification)(0),              // 0: reckon.v1.Verification
+	(*CreateBackupRequest)(nil),    // 1: reckon.v1.CreateBackupRequest
+	(*CreateBackupResponse)(nil),   // 2: reckon.v1.CreateBackupResponse
+	(*BackupProgress)(nil),         // 3: reckon.v1.BackupProgress
+	(*CreatedBackup)(nil),          // 4: reckon.v1.CreatedBackup
+	(*Backup)(nil),                 // 5: reckon.v1.Backup
+	(*Increments)(nil),             // 6: reckon.v1.Increments
+	(*ListBackupsRequest)(nil),     // 7: reckon.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),    // 8: reckon.v1.ListBackupsResponse
+	(*VerifyBackupRequest)(nil),    // 9: reckon.v1.VerifyBackupRequest
+	(*VerifyBackupResponse)(nil),   // 10: reckon.v1.VerifyBackupResponse
+	(*DeleteBackupRequest)(nil),    // 11: reckon.v1.DeleteBackupRequest
+	(*DeleteBackupResponse)(nil),   // 12: reckon.v1.DeleteBackupResponse
+	(*PruneBackupsRequest)(nil),    // 13: reckon.v1.PruneBackupsRequest
+	(*PruneBackupsResponse)(nil),   // 14: reckon.v1.PruneBackupsResponse
+	(*TakeOverRequest)(nil),        // 15: reckon.v1.TakeOverRequest
+	(*TakeOverResponse)(nil),       // 16: reckon.v1.TakeOverResponse
+	(*RestoreRequest)(nil),         // 17: reckon.v1.RestoreRequest
+	(*RestoreResponse)(nil),        // 18: reckon.v1.RestoreResponse
+	(*RestoredStore)(nil),          // 19: reckon.v1.RestoredStore
+	(*FollowBackupsRequest)(nil),   // 20: reckon.v1.FollowBackupsRequest
+	(*FollowBackupsResponse)(nil),  // 21: reckon.v1.FollowBackupsResponse
+	(*PromoteStandbyRequest)(nil),  // 22: reckon.v1.PromoteStandbyRequest
+	(*PromoteStandbyResponse)(nil), // 23: reckon.v1.PromoteStandbyResponse
+	(*PromotedStore)(nil),          // 24: reckon.v1.PromotedStore
+	nil,                            // 25: reckon.v1.ListBackupsResponse.UnreadableEntry
+	(*StandbyStatus)(nil),          // 26: reckon.v1.StandbyStatus
 }
 var file_reckon_v1_backup_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.CreateBackupRequest.verification:type_name -> reckon.v1.Verification
@@ -1750,31 +2112,39 @@ var file_reckon_v1_backup_proto_depIdxs = []int32{
 	5,  // 3: reckon.v1.CreatedBackup.backup:type_name -> reckon.v1.Backup
 	6,  // 4: reckon.v1.Backup.increments:type_name -> reckon.v1.Increments
 	5,  // 5: reckon.v1.ListBackupsResponse.backups:type_name -> reckon.v1.Backup
-	20, // 6: reckon.v1.ListBackupsResponse.unreadable:type_name -> reckon.v1.ListBackupsResponse.UnreadableEntry
+	25, // 6: reckon.v1.ListBackupsResponse.unreadable:type_name -> reckon.v1.ListBackupsResponse.UnreadableEntry
 	0,  // 7: reckon.v1.VerifyBackupRequest.verification:type_name -> reckon.v1.Verification
 	3,  // 8: reckon.v1.VerifyBackupResponse.progress:type_name -> reckon.v1.BackupProgress
 	5,  // 9: reckon.v1.VerifyBackupResponse.verified:type_name -> reckon.v1.Backup
 	3,  // 10: reckon.v1.RestoreResponse.progress:type_name -> reckon.v1.BackupProgress
 	19, // 11: reckon.v1.RestoreResponse.restored:type_name -> reckon.v1.RestoredStore
-	1,  // 12: reckon.v1.Backups.Create:input_type -> reckon.v1.CreateBackupRequest
-	7,  // 13: reckon.v1.Backups.List:input_type -> reckon.v1.ListBackupsRequest
-	9,  // 14: reckon.v1.Backups.Verify:input_type -> reckon.v1.VerifyBackupRequest
-	11, // 15: reckon.v1.Backups.Delete:input_type -> reckon.v1.DeleteBackupRequest
-	13, // 16: reckon.v1.Backups.Prune:input_type -> reckon.v1.PruneBackupsRequest
-	15, // 17: reckon.v1.Backups.TakeOver:input_type -> reckon.v1.TakeOverRequest
-	17, // 18: reckon.v1.Backups.Restore:input_type -> reckon.v1.RestoreRequest
-	2,  // 19: reckon.v1.Backups.Create:output_type -> reckon.v1.CreateBackupResponse
-	8,  // 20: reckon.v1.Backups.List:output_type -> reckon.v1.ListBackupsResponse
-	10, // 21: reckon.v1.Backups.Verify:output_type -> reckon.v1.VerifyBackupResponse
-	12, // 22: reckon.v1.Backups.Delete:output_type -> reckon.v1.DeleteBackupResponse
-	14, // 23: reckon.v1.Backups.Prune:output_type -> reckon.v1.PruneBackupsResponse
-	16, // 24: reckon.v1.Backups.TakeOver:output_type -> reckon.v1.TakeOverResponse
-	18, // 25: reckon.v1.Backups.Restore:output_type -> reckon.v1.RestoreResponse
-	19, // [19:26] is the sub-list for method output_type
-	12, // [12:19] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	26, // 12: reckon.v1.FollowBackupsResponse.standby:type_name -> reckon.v1.StandbyStatus
+	26, // 13: reckon.v1.PromoteStandbyResponse.standby:type_name -> reckon.v1.StandbyStatus
+	24, // 14: reckon.v1.PromoteStandbyResponse.promoted:type_name -> reckon.v1.PromotedStore
+	19, // 15: reckon.v1.PromotedStore.store:type_name -> reckon.v1.RestoredStore
+	1,  // 16: reckon.v1.Backups.Create:input_type -> reckon.v1.CreateBackupRequest
+	7,  // 17: reckon.v1.Backups.List:input_type -> reckon.v1.ListBackupsRequest
+	9,  // 18: reckon.v1.Backups.Verify:input_type -> reckon.v1.VerifyBackupRequest
+	11, // 19: reckon.v1.Backups.Delete:input_type -> reckon.v1.DeleteBackupRequest
+	13, // 20: reckon.v1.Backups.Prune:input_type -> reckon.v1.PruneBackupsRequest
+	15, // 21: reckon.v1.Backups.TakeOver:input_type -> reckon.v1.TakeOverRequest
+	17, // 22: reckon.v1.Backups.Restore:input_type -> reckon.v1.RestoreRequest
+	20, // 23: reckon.v1.Backups.FollowBackups:input_type -> reckon.v1.FollowBackupsRequest
+	22, // 24: reckon.v1.Backups.PromoteStandby:input_type -> reckon.v1.PromoteStandbyRequest
+	2,  // 25: reckon.v1.Backups.Create:output_type -> reckon.v1.CreateBackupResponse
+	8,  // 26: reckon.v1.Backups.List:output_type -> reckon.v1.ListBackupsResponse
+	10, // 27: reckon.v1.Backups.Verify:output_type -> reckon.v1.VerifyBackupResponse
+	12, // 28: reckon.v1.Backups.Delete:output_type -> reckon.v1.DeleteBackupResponse
+	14, // 29: reckon.v1.Backups.Prune:output_type -> reckon.v1.PruneBackupsResponse
+	16, // 30: reckon.v1.Backups.TakeOver:output_type -> reckon.v1.TakeOverResponse
+	18, // 31: reckon.v1.Backups.Restore:output_type -> reckon.v1.RestoreResponse
+	21, // 32: reckon.v1.Backups.FollowBackups:output_type -> reckon.v1.FollowBackupsResponse
+	23, // 33: reckon.v1.Backups.PromoteStandby:output_type -> reckon.v1.PromoteStandbyResponse
+	25, // [25:34] is the sub-list for method output_type
+	16, // [16:25] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_backup_proto_init() }
@@ -1782,6 +2152,7 @@ func file_reckon_v1_backup_proto_init() {
 	if File_reckon_v1_backup_proto != nil {
 		return
 	}
+	file_reckon_v1_cluster_proto_init()
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_backup_proto_msgTypes[1].OneofWrappers = []any{
 		(*CreateBackupResponse_Progress)(nil),
@@ -1801,13 +2172,17 @@ func file_reckon_v1_backup_proto_init() {
 		(*RestoreResponse_Progress)(nil),
 		(*RestoreResponse_Restored)(nil),
 	}
+	file_reckon_v1_backup_proto_msgTypes[22].OneofWrappers = []any{
+		(*PromoteStandbyResponse_Standby)(nil),
+		(*PromoteStandbyResponse_Promoted)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_backup_proto_rawDesc), len(file_reckon_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   20,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -18,13 +18,15 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Backups_Create_FullMethodName   = "/reckon.v1.Backups/Create"
-	Backups_List_FullMethodName     = "/reckon.v1.Backups/List"
-	Backups_Verify_FullMethodName   = "/reckon.v1.Backups/Verify"
-	Backups_Delete_FullMethodName   = "/reckon.v1.Backups/Delete"
-	Backups_Prune_FullMethodName    = "/reckon.v1.Backups/Prune"
-	Backups_TakeOver_FullMethodName = "/reckon.v1.Backups/TakeOver"
-	Backups_Restore_FullMethodName  = "/reckon.v1.Backups/Restore"
+	Backups_Create_FullMethodName         = "/reckon.v1.Backups/Create"
+	Backups_List_FullMethodName           = "/reckon.v1.Backups/List"
+	Backups_Verify_FullMethodName         = "/reckon.v1.Backups/Verify"
+	Backups_Delete_FullMethodName         = "/reckon.v1.Backups/Delete"
+	Backups_Prune_FullMethodName          = "/reckon.v1.Backups/Prune"
+	Backups_TakeOver_FullMethodName       = "/reckon.v1.Backups/TakeOver"
+	Backups_Restore_FullMethodName        = "/reckon.v1.Backups/Restore"
+	Backups_FollowBackups_FullMethodName  = "/reckon.v1.Backups/FollowBackups"
+	Backups_PromoteStandby_FullMethodName = "/reckon.v1.Backups/PromoteStandby"
 )
 
 // BackupsClient is the client API for Backups service.
@@ -49,12 +51,18 @@ type BackupsClient interface {
 	// uses.
 	Prune(ctx context.Context, in *PruneBackupsRequest, opts ...grpc.CallOption) (*PruneBackupsResponse, error)
 	// Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.
-	// It may then delete that store's archives and change its backups at `url`. The other store no longer can. Needs
-	// feature level 7.
+	// It may then delete that store's archives and change its backups at `url`. The other store no longer can. Also
+	// opens a store that a promotion has closed. Needs feature level 7.
 	TakeOver(ctx context.Context, in *TakeOverRequest, opts ...grpc.CallOption) (*TakeOverResponse, error)
 	// Creates a new store from a backup, with this node as its first member. The node must not belong to a store yet.
 	// Other nodes join the new store like any other store. Repeating the same request succeeds with the same answer.
 	Restore(ctx context.Context, in *RestoreRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RestoreResponse], error)
+	// Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
+	// clients. The call checks the location, that point and the master keys; Status shows the progress.
+	FollowBackups(ctx context.Context, in *FollowBackupsRequest, opts ...grpc.CallOption) (*FollowBackupsResponse, error)
+	// Begins the promotion of a standby, which cannot be taken back. The node closes the source, waits for its last
+	// increment, and founds the new store. Repeat the call for the result. The other nodes of the standby join as usual.
+	PromoteStandby(ctx context.Context, in *PromoteStandbyRequest, opts ...grpc.CallOption) (*PromoteStandbyResponse, error)
 }
 
 type backupsClient struct {
@@ -162,6 +170,26 @@ func (c *backupsClient) Restore(ctx context.Context, in *RestoreRequest, opts ..
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Backups_RestoreClient = grpc.ServerStreamingClient[RestoreResponse]
 
+func (c *backupsClient) FollowBackups(ctx context.Context, in *FollowBackupsRequest, opts ...grpc.CallOption) (*FollowBackupsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FollowBackupsResponse)
+	err := c.cc.Invoke(ctx, Backups_FollowBackups_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *backupsClient) PromoteStandby(ctx context.Context, in *PromoteStandbyRequest, opts ...grpc.CallOption) (*PromoteStandbyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PromoteStandbyResponse)
+	err := c.cc.Invoke(ctx, Backups_PromoteStandby_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BackupsServer is the server API for Backups service.
 // All implementations must embed UnimplementedBackupsServer
 // for forward compatibility.
@@ -184,12 +212,18 @@ type BackupsServer interface {
 	// uses.
 	Prune(context.Context, *PruneBackupsRequest) (*PruneBackupsResponse, error)
 	// Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.
-	// It may then delete that store's archives and change its backups at `url`. The other store no longer can. Needs
-	// feature level 7.
+	// It may then delete that store's archives and change its backups at `url`. The other store no longer can. Also
+	// opens a store that a promotion has closed. Needs feature level 7.
 	TakeOver(context.Context, *TakeOverRequest) (*TakeOverResponse, error)
 	// Creates a new store from a backup, with this node as its first member. The node must not belong to a store yet.
 	// Other nodes join the new store like any other store. Repeating the same request succeeds with the same answer.
 	Restore(*RestoreRequest, grpc.ServerStreamingServer[RestoreResponse]) error
+	// Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
+	// clients. The call checks the location, that point and the master keys; Status shows the progress.
+	FollowBackups(context.Context, *FollowBackupsRequest) (*FollowBackupsResponse, error)
+	// Begins the promotion of a standby, which cannot be taken back. The node closes the source, waits for its last
+	// increment, and founds the new store. Repeat the call for the result. The other nodes of the standby join as usual.
+	PromoteStandby(context.Context, *PromoteStandbyRequest) (*PromoteStandbyResponse, error)
 	mustEmbedUnimplementedBackupsServer()
 }
 
@@ -220,6 +254,12 @@ func (UnimplementedBackupsServer) TakeOver(context.Context, *TakeOverRequest) (*
 }
 func (UnimplementedBackupsServer) Restore(*RestoreRequest, grpc.ServerStreamingServer[RestoreResponse]) error {
 	return status.Error(codes.Unimplemented, "method Restore not implemented")
+}
+func (UnimplementedBackupsServer) FollowBackups(context.Context, *FollowBackupsRequest) (*FollowBackupsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FollowBackups not implemented")
+}
+func (UnimplementedBackupsServer) PromoteStandby(context.Context, *PromoteStandbyRequest) (*PromoteStandbyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PromoteStandby not implemented")
 }
 func (UnimplementedBackupsServer) mustEmbedUnimplementedBackupsServer() {}
 func (UnimplementedBackupsServer) testEmbeddedByValue()                 {}
@@ -347,6 +387,42 @@ func _Backups_Restore_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Backups_RestoreServer = grpc.ServerStreamingServer[RestoreResponse]
 
+func _Backups_FollowBackups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FollowBackupsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupsServer).FollowBackups(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Backups_FollowBackups_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupsServer).FollowBackups(ctx, req.(*FollowBackupsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Backups_PromoteStandby_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PromoteStandbyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupsServer).PromoteStandby(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Backups_PromoteStandby_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupsServer).PromoteStandby(ctx, req.(*PromoteStandbyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Backups_ServiceDesc is the grpc.ServiceDesc for Backups service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -369,6 +445,14 @@ var Backups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TakeOver",
 			Handler:    _Backups_TakeOver_Handler,
+		},
+		{
+			MethodName: "FollowBackups",
+			Handler:    _Backups_FollowBackups_Handler,
+		},
+		{
+			MethodName: "PromoteStandby",
+			Handler:    _Backups_PromoteStandby_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -670,10 +670,16 @@ type StatusResponse struct {
 	Security *SecurityStatus `protobuf:"bytes,41,opt,name=security,proto3,oneof" json:"security,omitempty"`
 	// Set while this member cannot advance. Nodes before version 0.2.4 never set it.
 	Stall *Stall `protobuf:"bytes,42,opt,name=stall,proto3,oneof" json:"stall,omitempty"`
-	// Set on the leader of a store with a continuous backup.
+	// Set on the leader of a store with a continuous backup, and on a member with that setting whose leader lacks it.
 	ContinuousBackup *ContinuousBackupStatus `protobuf:"bytes,43,opt,name=continuous_backup,json=continuousBackup,proto3,oneof" json:"continuous_backup,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Set while this node is a standby.
+	Standby *StandbyStatus `protobuf:"bytes,44,opt,name=standby,proto3,oneof" json:"standby,omitempty"`
+	// A standby has replaced the store, which refuses clients with STORE_REPLACED.
+	Replaced bool `protobuf:"varint,45,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// Only set on the member that has restored the store, or has founded it as a standby.
+	Origin        *OriginStatus `protobuf:"bytes,46,opt,name=origin,proto3,oneof" json:"origin,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -986,11 +992,308 @@ func (x *StatusResponse) GetContinuousBackup() *ContinuousBackupStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetStandby() *StandbyStatus {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
+}
+
+func (x *StatusResponse) GetOrigin() *OriginStatus {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+// The point at which a store began. The fields are as in RestoredStore.
+type OriginStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromClusterId string                 `protobuf:"bytes,1,opt,name=from_cluster_id,json=fromClusterId,proto3" json:"from_cluster_id,omitempty"`
+	BackupId      string                 `protobuf:"bytes,2,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	Position      uint64                 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
+	LastEventUs   uint64                 `protobuf:"varint,4,opt,name=last_event_us,json=lastEventUs,proto3" json:"last_event_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OriginStatus) Reset() {
+	*x = OriginStatus{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OriginStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OriginStatus) ProtoMessage() {}
+
+func (x *OriginStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OriginStatus.ProtoReflect.Descriptor instead.
+func (*OriginStatus) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *OriginStatus) GetFromClusterId() string {
+	if x != nil {
+		return x.FromClusterId
+	}
+	return ""
+}
+
+func (x *OriginStatus) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
+func (x *OriginStatus) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *OriginStatus) GetLastEventUs() uint64 {
+	if x != nil {
+		return x.LastEventUs
+	}
+	return 0
+}
+
+// A node that follows the backups of another store, its source.
+type StandbyStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	FromClusterId string                 `protobuf:"bytes,2,opt,name=from_cluster_id,json=fromClusterId,proto3" json:"from_cluster_id,omitempty"`
+	// The id of the store that a promotion founds.
+	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The backup or increment whose state the node has. Empty: it is fetching the first backup.
+	PointId string `protobuf:"bytes,4,opt,name=point_id,json=pointId,proto3" json:"point_id,omitempty"`
+	// The node has all events below this position.
+	Position uint64 `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
+	// The time of the last of these events, in microseconds since 1970 UTC. 0: there is none.
+	LastEventUs uint64 `protobuf:"varint,6,opt,name=last_event_us,json=lastEventUs,proto3" json:"last_event_us,omitempty"`
+	// The time since the node last had the newest point of the location. After a restart: the age of its point.
+	LagMs uint64 `protobuf:"varint,7,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	// When the source last wrote to the location, by its own clock, in microseconds since 1970 UTC. An idle source
+	// writes once a minute. 0: unknown.
+	SourceSeenUs uint64 `protobuf:"varint,8,opt,name=source_seen_us,json=sourceSeenUs,proto3" json:"source_seen_us,omitempty"`
+	// Why the node does not advance, or cannot be promoted. Empty: there is no such problem.
+	Error string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
+	// The size of the backup that is being fetched, and the part that the node has. 0: none is being fetched.
+	BytesTotal uint64 `protobuf:"varint,10,opt,name=bytes_total,json=bytesTotal,proto3" json:"bytes_total,omitempty"`
+	BytesDone  uint64 `protobuf:"varint,11,opt,name=bytes_done,json=bytesDone,proto3" json:"bytes_done,omitempty"`
+	// Set once a promotion is requested.
+	Promotion     *PromotionStatus `protobuf:"bytes,12,opt,name=promotion,proto3,oneof" json:"promotion,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyStatus) Reset() {
+	*x = StandbyStatus{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyStatus) ProtoMessage() {}
+
+func (x *StandbyStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyStatus.ProtoReflect.Descriptor instead.
+func (*StandbyStatus) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *StandbyStatus) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *StandbyStatus) GetFromClusterId() string {
+	if x != nil {
+		return x.FromClusterId
+	}
+	return ""
+}
+
+func (x *StandbyStatus) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *StandbyStatus) GetPointId() string {
+	if x != nil {
+		return x.PointId
+	}
+	return ""
+}
+
+func (x *StandbyStatus) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *StandbyStatus) GetLastEventUs() uint64 {
+	if x != nil {
+		return x.LastEventUs
+	}
+	return 0
+}
+
+func (x *StandbyStatus) GetLagMs() uint64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
+func (x *StandbyStatus) GetSourceSeenUs() uint64 {
+	if x != nil {
+		return x.SourceSeenUs
+	}
+	return 0
+}
+
+func (x *StandbyStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *StandbyStatus) GetBytesTotal() uint64 {
+	if x != nil {
+		return x.BytesTotal
+	}
+	return 0
+}
+
+func (x *StandbyStatus) GetBytesDone() uint64 {
+	if x != nil {
+		return x.BytesDone
+	}
+	return 0
+}
+
+func (x *StandbyStatus) GetPromotion() *PromotionStatus {
+	if x != nil {
+		return x.Promotion
+	}
+	return nil
+}
+
+type PromotionStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether the location has the file that closes the source.
+	IsAnnounced bool `protobuf:"varint,1,opt,name=is_announced,json=isAnnounced,proto3" json:"is_announced,omitempty"`
+	// Set if the last increment of the source does not arrive. This nonce approves the loss of all events from
+	// `StandbyStatus.position` on.
+	LossNonce string `protobuf:"bytes,2,opt,name=loss_nonce,json=lossNonce,proto3" json:"loss_nonce,omitempty"`
+	// The nonce of the last request with an approval.
+	ApprovedNonce string `protobuf:"bytes,3,opt,name=approved_nonce,json=approvedNonce,proto3" json:"approved_nonce,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromotionStatus) Reset() {
+	*x = PromotionStatus{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromotionStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromotionStatus) ProtoMessage() {}
+
+func (x *PromotionStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromotionStatus.ProtoReflect.Descriptor instead.
+func (*PromotionStatus) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *PromotionStatus) GetIsAnnounced() bool {
+	if x != nil {
+		return x.IsAnnounced
+	}
+	return false
+}
+
+func (x *PromotionStatus) GetLossNonce() string {
+	if x != nil {
+		return x.LossNonce
+	}
+	return ""
+}
+
+func (x *PromotionStatus) GetApprovedNonce() string {
+	if x != nil {
+		return x.ApprovedNonce
+	}
+	return ""
+}
+
 type ContinuousBackupStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The time between two increments. It exceeds the configured one if the small state is large.
 	IntervalMs uint64 `protobuf:"varint,1,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
-	// The age of the oldest change that the location lacks. It counts at most from the election of this leader.
+	// The age of the oldest change that the location lacks. It counts at most from the start of this node.
 	LagMs uint64 `protobuf:"varint,2,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
 	// The newest point that can be restored: its seal, and the position below which it has all events. Both are 0 until
 	// this leader has found or written one.
@@ -1010,7 +1313,7 @@ type ContinuousBackupStatus struct {
 
 func (x *ContinuousBackupStatus) Reset() {
 	*x = ContinuousBackupStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1325,7 @@ func (x *ContinuousBackupStatus) String() string {
 func (*ContinuousBackupStatus) ProtoMessage() {}
 
 func (x *ContinuousBackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1338,7 @@ func (x *ContinuousBackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContinuousBackupStatus.ProtoReflect.Descriptor instead.
 func (*ContinuousBackupStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ContinuousBackupStatus) GetIntervalMs() uint64 {
@@ -1106,7 +1409,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1421,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1434,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Stall) GetCause() StallCause {
@@ -1158,7 +1461,7 @@ type ReportMajorityRequest struct {
 
 func (x *ReportMajorityRequest) Reset() {
 	*x = ReportMajorityRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1473,7 @@ func (x *ReportMajorityRequest) String() string {
 func (*ReportMajorityRequest) ProtoMessage() {}
 
 func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1486,7 @@ func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMajorityRequest.ProtoReflect.Descriptor instead.
 func (*ReportMajorityRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportMajorityRequest) GetServes() bool {
@@ -1201,7 +1504,7 @@ type ReportMajorityResponse struct {
 
 func (x *ReportMajorityResponse) Reset() {
 	*x = ReportMajorityResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1516,7 @@ func (x *ReportMajorityResponse) String() string {
 func (*ReportMajorityResponse) ProtoMessage() {}
 
 func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1529,7 @@ func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMajorityResponse.ProtoReflect.Descriptor instead.
 func (*ReportMajorityResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 // The security files that a node uses, and its clients without TLS or credentials.
@@ -1248,7 +1551,7 @@ type SecurityStatus struct {
 
 func (x *SecurityStatus) Reset() {
 	*x = SecurityStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1260,7 +1563,7 @@ func (x *SecurityStatus) String() string {
 func (*SecurityStatus) ProtoMessage() {}
 
 func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1273,7 +1576,7 @@ func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecurityStatus.ProtoReflect.Descriptor instead.
 func (*SecurityStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SecurityStatus) GetDigest() string {
@@ -1324,7 +1627,7 @@ type AppendRoom struct {
 
 func (x *AppendRoom) Reset() {
 	*x = AppendRoom{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1639,7 @@ func (x *AppendRoom) String() string {
 func (*AppendRoom) ProtoMessage() {}
 
 func (x *AppendRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1652,7 @@ func (x *AppendRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendRoom.ProtoReflect.Descriptor instead.
 func (*AppendRoom) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AppendRoom) GetFull() string {
@@ -1388,7 +1691,7 @@ type FenceStatus struct {
 
 func (x *FenceStatus) Reset() {
 	*x = FenceStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1703,7 @@ func (x *FenceStatus) String() string {
 func (*FenceStatus) ProtoMessage() {}
 
 func (x *FenceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1716,7 @@ func (x *FenceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceStatus.ProtoReflect.Descriptor instead.
 func (*FenceStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FenceStatus) GetNonce() string {
@@ -1485,7 +1788,7 @@ type RecoveryStatus struct {
 
 func (x *RecoveryStatus) Reset() {
 	*x = RecoveryStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1800,7 @@ func (x *RecoveryStatus) String() string {
 func (*RecoveryStatus) ProtoMessage() {}
 
 func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1813,7 @@ func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryStatus.ProtoReflect.Descriptor instead.
 func (*RecoveryStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RecoveryStatus) GetNonce() string {
@@ -1570,7 +1873,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1885,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1898,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Seal) GetSeal() uint64 {
@@ -1627,7 +1930,7 @@ type DiscoverRequest struct {
 
 func (x *DiscoverRequest) Reset() {
 	*x = DiscoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1942,7 @@ func (x *DiscoverRequest) String() string {
 func (*DiscoverRequest) ProtoMessage() {}
 
 func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1955,7 @@ func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverRequest.ProtoReflect.Descriptor instead.
 func (*DiscoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 type DiscoverResponse struct {
@@ -1667,7 +1970,7 @@ type DiscoverResponse struct {
 
 func (x *DiscoverResponse) Reset() {
 	*x = DiscoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1982,7 @@ func (x *DiscoverResponse) String() string {
 func (*DiscoverResponse) ProtoMessage() {}
 
 func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1995,7 @@ func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverResponse.ProtoReflect.Descriptor instead.
 func (*DiscoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DiscoverResponse) GetMode() string {
@@ -1717,7 +2020,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1729,7 +2032,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1742,7 +2045,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type Membership struct {
@@ -1760,7 +2063,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +2075,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +2088,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Membership) GetLogTerm() uint64 {
@@ -1839,7 +2142,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +2154,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +2167,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Member) GetNodeId() uint64 {
@@ -1956,7 +2259,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1968,7 +2271,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1981,7 +2284,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MembersResponse) GetMembership() *Membership {
@@ -2024,7 +2327,7 @@ type MembershipToken struct {
 
 func (x *MembershipToken) Reset() {
 	*x = MembershipToken{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2339,7 @@ func (x *MembershipToken) String() string {
 func (*MembershipToken) ProtoMessage() {}
 
 func (x *MembershipToken) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2352,7 @@ func (x *MembershipToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipToken.ProtoReflect.Descriptor instead.
 func (*MembershipToken) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MembershipToken) GetLogTerm() uint64 {
@@ -2085,7 +2388,7 @@ type AddLearnerRequest struct {
 
 func (x *AddLearnerRequest) Reset() {
 	*x = AddLearnerRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2400,7 @@ func (x *AddLearnerRequest) String() string {
 func (*AddLearnerRequest) ProtoMessage() {}
 
 func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2413,7 @@ func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddLearnerRequest.ProtoReflect.Descriptor instead.
 func (*AddLearnerRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AddLearnerRequest) GetNodeId() uint64 {
@@ -2179,7 +2482,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +2494,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +2507,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PromoteRequest) GetNodeId() uint64 {
@@ -2231,7 +2534,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2546,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2559,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemoveRequest) GetNodeId() uint64 {
@@ -2282,7 +2585,7 @@ type MembershipResponse struct {
 
 func (x *MembershipResponse) Reset() {
 	*x = MembershipResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2294,7 +2597,7 @@ func (x *MembershipResponse) String() string {
 func (*MembershipResponse) ProtoMessage() {}
 
 func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2307,7 +2610,7 @@ func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipResponse.ProtoReflect.Descriptor instead.
 func (*MembershipResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MembershipResponse) GetMembership() *Membership {
@@ -2327,7 +2630,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2642,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2655,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TransferLeaderRequest) GetToNodeId() uint64 {
@@ -2372,7 +2675,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2687,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2700,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TransferLeaderResponse) GetLeaderId() uint64 {
@@ -2426,7 +2729,7 @@ type SetLogLevelRequest struct {
 
 func (x *SetLogLevelRequest) Reset() {
 	*x = SetLogLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2438,7 +2741,7 @@ func (x *SetLogLevelRequest) String() string {
 func (*SetLogLevelRequest) ProtoMessage() {}
 
 func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2451,7 +2754,7 @@ func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetLogLevelRequest) GetLevel() string {
@@ -2478,7 +2781,7 @@ type SetLogLevelResponse struct {
 
 func (x *SetLogLevelResponse) Reset() {
 	*x = SetLogLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2490,7 +2793,7 @@ func (x *SetLogLevelResponse) String() string {
 func (*SetLogLevelResponse) ProtoMessage() {}
 
 func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2503,7 +2806,7 @@ func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelResponse.ProtoReflect.Descriptor instead.
 func (*SetLogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetLogLevelResponse) GetLevel() string {
@@ -2521,7 +2824,7 @@ type RaiseFeatureLevelRequest struct {
 
 func (x *RaiseFeatureLevelRequest) Reset() {
 	*x = RaiseFeatureLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2836,7 @@ func (x *RaiseFeatureLevelRequest) String() string {
 func (*RaiseFeatureLevelRequest) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2849,7 @@ func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 type RaiseFeatureLevelResponse struct {
@@ -2559,7 +2862,7 @@ type RaiseFeatureLevelResponse struct {
 
 func (x *RaiseFeatureLevelResponse) Reset() {
 	*x = RaiseFeatureLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2571,7 +2874,7 @@ func (x *RaiseFeatureLevelResponse) String() string {
 func (*RaiseFeatureLevelResponse) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2584,7 +2887,7 @@ func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RaiseFeatureLevelResponse) GetFeatureLevel() uint32 {
@@ -2605,7 +2908,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2617,7 +2920,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2630,7 +2933,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CheckpointRequest) GetWait() bool {
@@ -2652,7 +2955,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2967,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2980,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CheckpointResponse) GetSeal() uint64 {
@@ -2710,7 +3013,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +3025,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +3038,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FenceRequest) GetVolumeId() string {
@@ -2774,7 +3077,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2786,7 +3089,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2799,7 +3102,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 type RecoverRequest struct {
@@ -2817,7 +3120,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +3132,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +3145,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RecoverRequest) GetVolumeId() string {
@@ -2883,7 +3186,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +3198,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +3211,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RecoverResponse) GetEpoch() uint64 {
@@ -2930,7 +3233,7 @@ type SetAsideRequest struct {
 
 func (x *SetAsideRequest) Reset() {
 	*x = SetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2942,7 +3245,7 @@ func (x *SetAsideRequest) String() string {
 func (*SetAsideRequest) ProtoMessage() {}
 
 func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2955,7 +3258,7 @@ func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideRequest.ProtoReflect.Descriptor instead.
 func (*SetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetAsideRequest) GetVolumeId() string {
@@ -2982,7 +3285,7 @@ type SetAsideResponse struct {
 
 func (x *SetAsideResponse) Reset() {
 	*x = SetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3297,7 @@ func (x *SetAsideResponse) String() string {
 func (*SetAsideResponse) ProtoMessage() {}
 
 func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3310,7 @@ func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideResponse.ProtoReflect.Descriptor instead.
 func (*SetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetAsideResponse) GetFolder() string {
@@ -3025,7 +3328,7 @@ type ListSetAsideRequest struct {
 
 func (x *ListSetAsideRequest) Reset() {
 	*x = ListSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3340,7 @@ func (x *ListSetAsideRequest) String() string {
 func (*ListSetAsideRequest) ProtoMessage() {}
 
 func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3353,7 @@ func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*ListSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 type ListSetAsideResponse struct {
@@ -3064,7 +3367,7 @@ type ListSetAsideResponse struct {
 
 func (x *ListSetAsideResponse) Reset() {
 	*x = ListSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3076,7 +3379,7 @@ func (x *ListSetAsideResponse) String() string {
 func (*ListSetAsideResponse) ProtoMessage() {}
 
 func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3089,7 +3392,7 @@ func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*ListSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListSetAsideResponse) GetVolumeId() string {
@@ -3117,7 +3420,7 @@ type SetAsideFolder struct {
 
 func (x *SetAsideFolder) Reset() {
 	*x = SetAsideFolder{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3129,7 +3432,7 @@ func (x *SetAsideFolder) String() string {
 func (*SetAsideFolder) ProtoMessage() {}
 
 func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3142,7 +3445,7 @@ func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideFolder.ProtoReflect.Descriptor instead.
 func (*SetAsideFolder) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SetAsideFolder) GetName() string {
@@ -3170,7 +3473,7 @@ type DeleteSetAsideRequest struct {
 
 func (x *DeleteSetAsideRequest) Reset() {
 	*x = DeleteSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3182,7 +3485,7 @@ func (x *DeleteSetAsideRequest) String() string {
 func (*DeleteSetAsideRequest) ProtoMessage() {}
 
 func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3195,7 +3498,7 @@ func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeleteSetAsideRequest) GetVolumeId() string {
@@ -3222,7 +3525,7 @@ type DeleteSetAsideResponse struct {
 
 func (x *DeleteSetAsideResponse) Reset() {
 	*x = DeleteSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3234,7 +3537,7 @@ func (x *DeleteSetAsideResponse) String() string {
 func (*DeleteSetAsideResponse) ProtoMessage() {}
 
 func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3247,7 +3550,7 @@ func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DeleteSetAsideResponse) GetBytes() uint64 {
@@ -3271,7 +3574,7 @@ type HoldsRequest struct {
 
 func (x *HoldsRequest) Reset() {
 	*x = HoldsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3283,7 +3586,7 @@ func (x *HoldsRequest) String() string {
 func (*HoldsRequest) ProtoMessage() {}
 
 func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3296,7 +3599,7 @@ func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsRequest.ProtoReflect.Descriptor instead.
 func (*HoldsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HoldsRequest) GetClusterId() string {
@@ -3337,7 +3640,7 @@ type HoldsResponse struct {
 
 func (x *HoldsResponse) Reset() {
 	*x = HoldsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3349,7 +3652,7 @@ func (x *HoldsResponse) String() string {
 func (*HoldsResponse) ProtoMessage() {}
 
 func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3362,7 +3665,7 @@ func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsResponse.ProtoReflect.Descriptor instead.
 func (*HoldsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HoldsResponse) GetHolds() bool {
@@ -3380,7 +3683,7 @@ type HoldingsRequest struct {
 
 func (x *HoldingsRequest) Reset() {
 	*x = HoldingsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3392,7 +3695,7 @@ func (x *HoldingsRequest) String() string {
 func (*HoldingsRequest) ProtoMessage() {}
 
 func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3405,7 +3708,7 @@ func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsRequest.ProtoReflect.Descriptor instead.
 func (*HoldingsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 type HoldingsResponse struct {
@@ -3422,7 +3725,7 @@ type HoldingsResponse struct {
 
 func (x *HoldingsResponse) Reset() {
 	*x = HoldingsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3737,7 @@ func (x *HoldingsResponse) String() string {
 func (*HoldingsResponse) ProtoMessage() {}
 
 func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3750,7 @@ func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsResponse.ProtoReflect.Descriptor instead.
 func (*HoldingsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *HoldingsResponse) GetLastLogTerm() uint64 {
@@ -3512,7 +3815,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x16AllocateNodeIdResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
-	"\rStatusRequest\"\xea\f\n" +
+	"\rStatusRequest\"\x8c\x0e\n" +
 	"\x0eStatusResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -3559,7 +3862,10 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"appendRoom\x88\x01\x01\x12:\n" +
 	"\bsecurity\x18) \x01(\v2\x19.reckon.v1.SecurityStatusH\x03R\bsecurity\x88\x01\x01\x12+\n" +
 	"\x05stall\x18* \x01(\v2\x10.reckon.v1.StallH\x04R\x05stall\x88\x01\x01\x12S\n" +
-	"\x11continuous_backup\x18+ \x01(\v2!.reckon.v1.ContinuousBackupStatusH\x05R\x10continuousBackup\x88\x01\x01\x1a8\n" +
+	"\x11continuous_backup\x18+ \x01(\v2!.reckon.v1.ContinuousBackupStatusH\x05R\x10continuousBackup\x88\x01\x01\x127\n" +
+	"\astandby\x18, \x01(\v2\x18.reckon.v1.StandbyStatusH\x06R\astandby\x88\x01\x01\x12\x1a\n" +
+	"\breplaced\x18- \x01(\bR\breplaced\x124\n" +
+	"\x06origin\x18. \x01(\v2\x17.reckon.v1.OriginStatusH\aR\x06origin\x88\x01\x01\x1a8\n" +
 	"\n" +
 	"BytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3569,7 +3875,39 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\f_append_roomB\v\n" +
 	"\t_securityB\b\n" +
 	"\x06_stallB\x14\n" +
-	"\x12_continuous_backup\"\xf3\x01\n" +
+	"\x12_continuous_backupB\n" +
+	"\n" +
+	"\b_standbyB\t\n" +
+	"\a_origin\"\x93\x01\n" +
+	"\fOriginStatus\x12&\n" +
+	"\x0ffrom_cluster_id\x18\x01 \x01(\tR\rfromClusterId\x12\x1b\n" +
+	"\tbackup_id\x18\x02 \x01(\tR\bbackupId\x12\x1a\n" +
+	"\bposition\x18\x03 \x01(\x04R\bposition\x12\"\n" +
+	"\rlast_event_us\x18\x04 \x01(\x04R\vlastEventUs\"\xa3\x03\n" +
+	"\rStandbyStatus\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12&\n" +
+	"\x0ffrom_cluster_id\x18\x02 \x01(\tR\rfromClusterId\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x19\n" +
+	"\bpoint_id\x18\x04 \x01(\tR\apointId\x12\x1a\n" +
+	"\bposition\x18\x05 \x01(\x04R\bposition\x12\"\n" +
+	"\rlast_event_us\x18\x06 \x01(\x04R\vlastEventUs\x12\x15\n" +
+	"\x06lag_ms\x18\a \x01(\x04R\x05lagMs\x12$\n" +
+	"\x0esource_seen_us\x18\b \x01(\x04R\fsourceSeenUs\x12\x14\n" +
+	"\x05error\x18\t \x01(\tR\x05error\x12\x1f\n" +
+	"\vbytes_total\x18\n" +
+	" \x01(\x04R\n" +
+	"bytesTotal\x12\x1d\n" +
+	"\n" +
+	"bytes_done\x18\v \x01(\x04R\tbytesDone\x12=\n" +
+	"\tpromotion\x18\f \x01(\v2\x1a.reckon.v1.PromotionStatusH\x00R\tpromotion\x88\x01\x01B\f\n" +
+	"\n" +
+	"_promotion\"z\n" +
+	"\x0fPromotionStatus\x12!\n" +
+	"\fis_announced\x18\x01 \x01(\bR\visAnnounced\x12\x1d\n" +
+	"\n" +
+	"loss_nonce\x18\x02 \x01(\tR\tlossNonce\x12%\n" +
+	"\x0eapproved_nonce\x18\x03 \x01(\tR\rapprovedNonce\"\xf3\x01\n" +
 	"\x16ContinuousBackupStatus\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x04R\n" +
 	"intervalMs\x12\x15\n" +
@@ -3797,7 +4135,7 @@ func file_reckon_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_reckon_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                         // 0: reckon.v1.Role
 	(StallCause)(0),                   // 1: reckon.v1.StallCause
@@ -3811,127 +4149,133 @@ var file_reckon_v1_cluster_proto_goTypes = []any{
 	(*AllocateNodeIdResponse)(nil),    // 9: reckon.v1.AllocateNodeIdResponse
 	(*StatusRequest)(nil),             // 10: reckon.v1.StatusRequest
 	(*StatusResponse)(nil),            // 11: reckon.v1.StatusResponse
-	(*ContinuousBackupStatus)(nil),    // 12: reckon.v1.ContinuousBackupStatus
-	(*Stall)(nil),                     // 13: reckon.v1.Stall
-	(*ReportMajorityRequest)(nil),     // 14: reckon.v1.ReportMajorityRequest
-	(*ReportMajorityResponse)(nil),    // 15: reckon.v1.ReportMajorityResponse
-	(*SecurityStatus)(nil),            // 16: reckon.v1.SecurityStatus
-	(*AppendRoom)(nil),                // 17: reckon.v1.AppendRoom
-	(*FenceStatus)(nil),               // 18: reckon.v1.FenceStatus
-	(*RecoveryStatus)(nil),            // 19: reckon.v1.RecoveryStatus
-	(*Seal)(nil),                      // 20: reckon.v1.Seal
-	(*DiscoverRequest)(nil),           // 21: reckon.v1.DiscoverRequest
-	(*DiscoverResponse)(nil),          // 22: reckon.v1.DiscoverResponse
-	(*MembersRequest)(nil),            // 23: reckon.v1.MembersRequest
-	(*Membership)(nil),                // 24: reckon.v1.Membership
-	(*Member)(nil),                    // 25: reckon.v1.Member
-	(*MembersResponse)(nil),           // 26: reckon.v1.MembersResponse
-	(*MembershipToken)(nil),           // 27: reckon.v1.MembershipToken
-	(*AddLearnerRequest)(nil),         // 28: reckon.v1.AddLearnerRequest
-	(*PromoteRequest)(nil),            // 29: reckon.v1.PromoteRequest
-	(*RemoveRequest)(nil),             // 30: reckon.v1.RemoveRequest
-	(*MembershipResponse)(nil),        // 31: reckon.v1.MembershipResponse
-	(*TransferLeaderRequest)(nil),     // 32: reckon.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),    // 33: reckon.v1.TransferLeaderResponse
-	(*SetLogLevelRequest)(nil),        // 34: reckon.v1.SetLogLevelRequest
-	(*SetLogLevelResponse)(nil),       // 35: reckon.v1.SetLogLevelResponse
-	(*RaiseFeatureLevelRequest)(nil),  // 36: reckon.v1.RaiseFeatureLevelRequest
-	(*RaiseFeatureLevelResponse)(nil), // 37: reckon.v1.RaiseFeatureLevelResponse
-	(*CheckpointRequest)(nil),         // 38: reckon.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),        // 39: reckon.v1.CheckpointResponse
-	(*FenceRequest)(nil),              // 40: reckon.v1.FenceRequest
-	(*FenceResponse)(nil),             // 41: reckon.v1.FenceResponse
-	(*RecoverRequest)(nil),            // 42: reckon.v1.RecoverRequest
-	(*RecoverResponse)(nil),           // 43: reckon.v1.RecoverResponse
-	(*SetAsideRequest)(nil),           // 44: reckon.v1.SetAsideRequest
-	(*SetAsideResponse)(nil),          // 45: reckon.v1.SetAsideResponse
-	(*ListSetAsideRequest)(nil),       // 46: reckon.v1.ListSetAsideRequest
-	(*ListSetAsideResponse)(nil),      // 47: reckon.v1.ListSetAsideResponse
-	(*SetAsideFolder)(nil),            // 48: reckon.v1.SetAsideFolder
-	(*DeleteSetAsideRequest)(nil),     // 49: reckon.v1.DeleteSetAsideRequest
-	(*DeleteSetAsideResponse)(nil),    // 50: reckon.v1.DeleteSetAsideResponse
-	(*HoldsRequest)(nil),              // 51: reckon.v1.HoldsRequest
-	(*HoldsResponse)(nil),             // 52: reckon.v1.HoldsResponse
-	(*HoldingsRequest)(nil),           // 53: reckon.v1.HoldingsRequest
-	(*HoldingsResponse)(nil),          // 54: reckon.v1.HoldingsResponse
-	nil,                               // 55: reckon.v1.StatusResponse.BytesEntry
-	(*MemoryStatsRequest)(nil),        // 56: reckon.v1.MemoryStatsRequest
-	(*CheckMemoryRequest)(nil),        // 57: reckon.v1.CheckMemoryRequest
-	(*MemoryStatsResponse)(nil),       // 58: reckon.v1.MemoryStatsResponse
-	(*CheckMemoryResponse)(nil),       // 59: reckon.v1.CheckMemoryResponse
+	(*OriginStatus)(nil),              // 12: reckon.v1.OriginStatus
+	(*StandbyStatus)(nil),             // 13: reckon.v1.StandbyStatus
+	(*PromotionStatus)(nil),           // 14: reckon.v1.PromotionStatus
+	(*ContinuousBackupStatus)(nil),    // 15: reckon.v1.ContinuousBackupStatus
+	(*Stall)(nil),                     // 16: reckon.v1.Stall
+	(*ReportMajorityRequest)(nil),     // 17: reckon.v1.ReportMajorityRequest
+	(*ReportMajorityResponse)(nil),    // 18: reckon.v1.ReportMajorityResponse
+	(*SecurityStatus)(nil),            // 19: reckon.v1.SecurityStatus
+	(*AppendRoom)(nil),                // 20: reckon.v1.AppendRoom
+	(*FenceStatus)(nil),               // 21: reckon.v1.FenceStatus
+	(*RecoveryStatus)(nil),            // 22: reckon.v1.RecoveryStatus
+	(*Seal)(nil),                      // 23: reckon.v1.Seal
+	(*DiscoverRequest)(nil),           // 24: reckon.v1.DiscoverRequest
+	(*DiscoverResponse)(nil),          // 25: reckon.v1.DiscoverResponse
+	(*MembersRequest)(nil),            // 26: reckon.v1.MembersRequest
+	(*Membership)(nil),                // 27: reckon.v1.Membership
+	(*Member)(nil),                    // 28: reckon.v1.Member
+	(*MembersResponse)(nil),           // 29: reckon.v1.MembersResponse
+	(*MembershipToken)(nil),           // 30: reckon.v1.MembershipToken
+	(*AddLearnerRequest)(nil),         // 31: reckon.v1.AddLearnerRequest
+	(*PromoteRequest)(nil),            // 32: reckon.v1.PromoteRequest
+	(*RemoveRequest)(nil),             // 33: reckon.v1.RemoveRequest
+	(*MembershipResponse)(nil),        // 34: reckon.v1.MembershipResponse
+	(*TransferLeaderRequest)(nil),     // 35: reckon.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),    // 36: reckon.v1.TransferLeaderResponse
+	(*SetLogLevelRequest)(nil),        // 37: reckon.v1.SetLogLevelRequest
+	(*SetLogLevelResponse)(nil),       // 38: reckon.v1.SetLogLevelResponse
+	(*RaiseFeatureLevelRequest)(nil),  // 39: reckon.v1.RaiseFeatureLevelRequest
+	(*RaiseFeatureLevelResponse)(nil), // 40: reckon.v1.RaiseFeatureLevelResponse
+	(*CheckpointRequest)(nil),         // 41: reckon.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),        // 42: reckon.v1.CheckpointResponse
+	(*FenceRequest)(nil),              // 43: reckon.v1.FenceRequest
+	(*FenceResponse)(nil),             // 44: reckon.v1.FenceResponse
+	(*RecoverRequest)(nil),            // 45: reckon.v1.RecoverRequest
+	(*RecoverResponse)(nil),           // 46: reckon.v1.RecoverResponse
+	(*SetAsideRequest)(nil),           // 47: reckon.v1.SetAsideRequest
+	(*SetAsideResponse)(nil),          // 48: reckon.v1.SetAsideResponse
+	(*ListSetAsideRequest)(nil),       // 49: reckon.v1.ListSetAsideRequest
+	(*ListSetAsideResponse)(nil),      // 50: reckon.v1.ListSetAsideResponse
+	(*SetAsideFolder)(nil),            // 51: reckon.v1.SetAsideFolder
+	(*DeleteSetAsideRequest)(nil),     // 52: reckon.v1.DeleteSetAsideRequest
+	(*DeleteSetAsideResponse)(nil),    // 53: reckon.v1.DeleteSetAsideResponse
+	(*HoldsRequest)(nil),              // 54: reckon.v1.HoldsRequest
+	(*HoldsResponse)(nil),             // 55: reckon.v1.HoldsResponse
+	(*HoldingsRequest)(nil),           // 56: reckon.v1.HoldingsRequest
+	(*HoldingsResponse)(nil),          // 57: reckon.v1.HoldingsResponse
+	nil,                               // 58: reckon.v1.StatusResponse.BytesEntry
+	(*MemoryStatsRequest)(nil),        // 59: reckon.v1.MemoryStatsRequest
+	(*CheckMemoryRequest)(nil),        // 60: reckon.v1.CheckMemoryRequest
+	(*MemoryStatsResponse)(nil),       // 61: reckon.v1.MemoryStatsResponse
+	(*CheckMemoryResponse)(nil),       // 62: reckon.v1.CheckMemoryResponse
 }
 var file_reckon_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.StatusResponse.role:type_name -> reckon.v1.Role
-	24, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
-	55, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
-	20, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
-	18, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
-	19, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
-	17, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
-	16, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
-	13, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
-	12, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
-	1,  // 10: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
-	25, // 11: reckon.v1.Membership.members:type_name -> reckon.v1.Member
-	24, // 12: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
-	27, // 13: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
-	27, // 14: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
-	27, // 15: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
-	24, // 16: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
-	48, // 17: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
-	2,  // 18: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
-	4,  // 19: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
-	6,  // 20: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
-	8,  // 21: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
-	10, // 22: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
-	14, // 23: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
-	21, // 24: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
-	56, // 25: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
-	57, // 26: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
-	34, // 27: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
-	23, // 28: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
-	28, // 29: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
-	29, // 30: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
-	30, // 31: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
-	32, // 32: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
-	36, // 33: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
-	38, // 34: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
-	40, // 35: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
-	42, // 36: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
-	44, // 37: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
-	46, // 38: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
-	49, // 39: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
-	51, // 40: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
-	53, // 41: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
-	3,  // 42: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
-	5,  // 43: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
-	7,  // 44: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
-	9,  // 45: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
-	11, // 46: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
-	15, // 47: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
-	22, // 48: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
-	58, // 49: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
-	59, // 50: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
-	35, // 51: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
-	26, // 52: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
-	31, // 53: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
-	31, // 54: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
-	31, // 55: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
-	33, // 56: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
-	37, // 57: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
-	39, // 58: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
-	41, // 59: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
-	43, // 60: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
-	45, // 61: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
-	47, // 62: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
-	50, // 63: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
-	52, // 64: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
-	54, // 65: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
-	42, // [42:66] is the sub-list for method output_type
-	18, // [18:42] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	27, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
+	58, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
+	23, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
+	21, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
+	22, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
+	20, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
+	19, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
+	16, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
+	15, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
+	13, // 10: reckon.v1.StatusResponse.standby:type_name -> reckon.v1.StandbyStatus
+	12, // 11: reckon.v1.StatusResponse.origin:type_name -> reckon.v1.OriginStatus
+	14, // 12: reckon.v1.StandbyStatus.promotion:type_name -> reckon.v1.PromotionStatus
+	1,  // 13: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
+	28, // 14: reckon.v1.Membership.members:type_name -> reckon.v1.Member
+	27, // 15: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
+	30, // 16: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
+	30, // 17: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
+	30, // 18: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
+	27, // 19: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
+	51, // 20: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
+	2,  // 21: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
+	4,  // 22: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
+	6,  // 23: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
+	8,  // 24: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
+	10, // 25: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
+	17, // 26: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
+	24, // 27: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
+	59, // 28: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
+	60, // 29: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
+	37, // 30: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
+	26, // 31: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
+	31, // 32: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
+	32, // 33: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
+	33, // 34: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
+	35, // 35: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
+	39, // 36: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
+	41, // 37: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
+	43, // 38: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
+	45, // 39: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
+	47, // 40: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
+	49, // 41: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
+	52, // 42: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
+	54, // 43: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
+	56, // 44: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
+	3,  // 45: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
+	5,  // 46: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
+	7,  // 47: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
+	9,  // 48: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
+	11, // 49: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
+	18, // 50: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
+	25, // 51: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
+	61, // 52: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
+	62, // 53: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
+	38, // 54: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
+	29, // 55: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
+	34, // 56: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
+	34, // 57: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
+	34, // 58: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
+	36, // 59: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
+	40, // 60: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
+	42, // 61: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
+	44, // 62: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
+	46, // 63: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
+	48, // 64: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
+	50, // 65: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
+	53, // 66: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
+	55, // 67: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
+	57, // 68: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
+	45, // [45:69] is the sub-list for method output_type
+	21, // [21:45] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_cluster_proto_init() }
@@ -3942,14 +4286,15 @@ func file_reckon_v1_cluster_proto_init() {
 	file_reckon_v1_memory_proto_init()
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
-	file_reckon_v1_cluster_proto_msgTypes[23].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_cluster_proto_rawDesc), len(file_reckon_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   54,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

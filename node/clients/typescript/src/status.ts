@@ -24,7 +24,13 @@ const TRANSPORT_CODES = [
 ];
 /** These concern the whole store, so another node does not help. */
 const BUSY: (errors.Reason | undefined)[] = ["MEMORY_PRESSURE", "DISK_FULL", "SUBSCRIPTION_BUFFER_FULL"];
-const NOT_ADMITTED: typeof BUSY = [...BUSY, "TOO_MANY_REQUESTS", "NOT_ACTIVATED", "STORE_UNREACHABLE"];
+const NOT_ADMITTED: typeof BUSY = [
+  ...BUSY,
+  "TOO_MANY_REQUESTS",
+  "NOT_ACTIVATED",
+  "STORE_REPLACED",
+  "STORE_UNREACHABLE",
+];
 
 /** The request has not left this process. */
 export class NotSentError extends errors.UnavailableError {

@@ -8,9 +8,11 @@ use super::command::{Command, StreamAppend};
 use super::error::{ApplyError, ReadError};
 use super::group::{CorruptGroup, Group};
 use super::head::{Head, StreamStatus};
+use super::incarnation::IncarnationCommand;
 use super::layer::record_at;
 use super::level::FeatureLevel;
 use super::outcome::{Appended, Outcome};
+use super::refusal::Refusal;
 use super::stamp::split_stamp;
 use crate::event::{RecordView, StoredRecord};
 use crate::storage::LogPosition;
@@ -76,6 +78,9 @@ impl Engine {
         schema_revision: u64,
         ids_in_files: &[[u8; 16]],
     ) -> Result<Outcome, ReadError> {
+        if self.is_replaced() && !command.is_upkeep() {
+            return Ok(Outcome::Refused(Refusal::Replaced));
+        }
         Ok(match command {
             Command::Append { appends, condition } => {
                 let condition = condition.as_ref();
@@ -98,6 +103,10 @@ impl Engine {
                 self.state.activated = true;
                 Outcome::Activated
             }
+            Command::Close { generation } => {
+                self.state.closed_generation = Some(generation);
+                Outcome::Closed
+            }
             Command::Subscription(command) => self.apply_subscription(command)?,
             Command::Snapshot(command) => self.apply_snapshot(command)?,
             Command::Scavenge(scavenge) => self.scavenge(&scavenge)?,
@@ -108,6 +117,9 @@ impl Engine {
             Command::Import(command) => self.apply_import(command, schema_revision)?,
             Command::Key(command) => self.apply_key(command)?,
             Command::Incarnation(command) => {
+                if matches!(command, IncarnationCommand::TakeOver(_)) {
+                    self.state.closed_generation = None;
+                }
                 let incarnation = command.apply(self.state.incarnation);
                 self.state.incarnation = Some(incarnation);
                 Outcome::Incarnation(incarnation)

@@ -14,6 +14,7 @@
 //!                               | snapshot:         see `snapshots/command.rs`
 //!                               | scavenge:         see `scavenging/command.rs`
 //!                               | set retention:    definition
+//!                               | close:            generation
 //!                               | stamped:          see `stamp.rs`
 //!                               | schema, link, archive, import, key, incarnation, release: see their modules
 //! ```
@@ -71,8 +72,9 @@ const KIND_IMPORT: u8 = 18;
 const KIND_KEY: u8 = 19;
 /// Needs [`FeatureLevel::SEALED_KEYS`].
 const KIND_INCARNATION: u8 = 20;
-/// Needs [`FeatureLevel::HOLDS`].
+/// This kind and the next one need [`FeatureLevel::HOLDS`].
 const KIND_RELEASE: u8 = 21;
+const KIND_CLOSE: u8 = 22;
 
 /// A change to the store, as proposed to the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,6 +119,9 @@ pub enum Command {
     Incarnation(IncarnationCommand),
     /// Gives up held events. Only the leader proposes it.
     Release(Release),
+    /// Closes the store, because a standby replaces it. `generation`: that of the backup location with the promotion.
+    /// [`IncarnationCommand::TakeOver`] opens it again.
+    Close { generation: u64 },
 }
 
 /// The part of an append for one stream. The record contains the stream id.
@@ -262,6 +267,7 @@ impl Command {
             Self::Key(command) => command.put(with_kind(&mut buf, KIND_KEY)),
             Self::Incarnation(command) => command.put(with_kind(&mut buf, KIND_INCARNATION)),
             Self::Release(release) => release.put(with_kind(&mut buf, KIND_RELEASE)),
+            Self::Close { generation } => put_varint(with_kind(&mut buf, KIND_CLOSE), *generation),
         }
         debug_assert!(
             !matches!(self, Self::Append { .. }) || buf.len() == self.capacity(),
@@ -329,11 +335,26 @@ impl Command {
             KIND_KEY => Self::Key(KeyCommand::read(&mut reader)?),
             KIND_INCARNATION => Self::Incarnation(IncarnationCommand::read(&mut reader)?),
             KIND_RELEASE => Self::Release(Release::read(&mut reader)?),
+            KIND_CLOSE => Self::Close { generation: reader.varint()? },
             KIND_STAMPED => return Err(CorruptCommand::Invalid("malformed or repeated stamp")),
             unknown => return Err(CorruptCommand::UnknownKind(unknown)),
         };
         reader.finish()?;
         Ok(command)
+    }
+
+    /// Whether a closed store executes the command. These commands change nothing that its successor would lack.
+    pub(super) const fn is_upkeep(&self) -> bool {
+        matches!(
+            self,
+            Self::Seal
+                | Self::Activate
+                | Self::AllocateNodeId { .. }
+                | Self::RaiseLevel(_)
+                | Self::Incarnation(_)
+                | Self::Close { .. }
+                | Self::Key(KeyCommand::AddLocation(_))
+        )
     }
 
     /// Bytes to reserve for the encoded command. The buffer grows for commands whose size is not computed.
@@ -365,6 +386,7 @@ impl Command {
             | Self::Import(_)
             | Self::Key(_)
             | Self::Incarnation(_)
+            | Self::Close { .. }
             | Self::Release(_) => 0,
             Self::Snapshot(command) => command.size(),
             Self::AllocateNodeId { volume_id } => prefixed_len(volume_id.len()),

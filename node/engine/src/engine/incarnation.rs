@@ -31,7 +31,7 @@ pub enum IncarnationCommand {
     Begin(u64),
     /// The leader runs on a copied volume, so the store is a copy.
     Copied(u64),
-    /// Like `Begin`, and the store is no longer a copy.
+    /// Like `Begin`, and the store is no longer a copy, or closed.
     TakeOver(u64),
 }
 

@@ -55,6 +55,8 @@ impl FeatureLevel {
     /// Adds holds of removed events: in heads, runs and the small state, and the command that releases them. Also adds
     /// the traces of reclaimed events, and BLAKE3 for the digests of checkpoints.
     pub const HOLDS: Self = Self(8);
+    /// The same level adds the increments of backups, and the command that closes a store.
+    pub const INCREMENTS: Self = Self::HOLDS;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::HOLDS;
 

@@ -97,7 +97,10 @@ pub use select::{HasKey, Select, SelectError};
 pub(crate) use select::{all_of, any_of};
 use small_state::SmallState;
 pub(crate) use small_state::level_of_state;
-pub use small_state::{CorruptState, StateSummary, restored_state, with_restore_time};
+pub use small_state::{
+    CorruptState, StateSummary, closed_generation, restored_state, with_restore_time,
+    with_retention_of,
+};
 pub use snapshots::{
     DeletedSnapshots, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotChange, SnapshotCommand,
     SnapshotDraft, SnapshotEntry, SnapshotList, SnapshotNotice, SnapshotRefusal,
@@ -179,6 +182,11 @@ impl Engine {
     /// Whether the store is open to clients.
     pub const fn activated(&self) -> bool {
         self.state.activated
+    }
+
+    /// Whether the store is closed, because a standby has replaced it.
+    pub const fn is_replaced(&self) -> bool {
+        self.state.closed_generation.is_some()
     }
 
     /// The feature level of the store. It determines the limits that apply enforces.

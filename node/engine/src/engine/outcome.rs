@@ -59,6 +59,8 @@ pub enum Outcome {
     Refused(Refusal),
     /// The store is open to clients.
     Activated,
+    /// The store is closed.
+    Closed,
     /// The feature level in force.
     Level(FeatureLevel),
     /// The node id of the volume.

@@ -83,6 +83,7 @@ fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
         | Command::Incarnation(_)
         | Command::Seal
         | Command::Activate
+        | Command::Close { .. }
         | Command::AllocateNodeId { .. }
         | Command::RaiseLevel(_)
         | Command::SetRetention { .. } => Ok(()),

@@ -70,6 +70,9 @@ pub enum Refusal {
     /// The leader must validate and encrypt the command again.
     #[error("schemas or encryption keys have changed since the request was prepared")]
     Outdated,
+    /// The store is closed.
+    #[error("a standby has replaced this store")]
+    Replaced,
     /// A volume id must have 1 to 256 bytes.
     #[error("the volume id has {bytes} bytes, must have 1 to 256")]
     InvalidVolumeId { bytes: usize },

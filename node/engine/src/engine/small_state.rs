@@ -8,7 +8,8 @@
 //! | since the feature level of scavenges: retention rules, and in a restored store the time of the restore
 //! | since feature level 5: the time of the restore in every store, schemas, links, imports, keys
 //! | since feature level 7: incarnation
-//! | since feature level 8: held streams, the newest claim, the claim of each link
+//! | since feature level 8: held streams, the newest claim, the claim of each link,
+//!   and in a closed store the generation of its promotion
 //! ```
 
 use std::collections::BTreeMap;
@@ -66,6 +67,8 @@ pub(super) struct SmallState {
     pub seals: u64,
     /// Whether the store is open to clients.
     pub activated: bool,
+    /// Set while the store is closed: the generation of the backup location in which a standby was promoted.
+    pub closed_generation: Option<u64>,
     /// Number of readable events, without those of system streams.
     pub events: u64,
     /// Number of existing streams, without system streams.
@@ -135,6 +138,7 @@ impl StateSummary {
 pub fn restored_state(state: &[u8], activated: bool) -> Result<Bytes, CorruptState> {
     let mut state = SmallState::decode(state)?;
     state.activated = activated;
+    state.closed_generation = None;
     state.node_ids.clear();
     state.subscriptions.clear_terms();
     state.retention = Bytes::new();
@@ -149,6 +153,17 @@ pub fn with_restore_time(state: &[u8], restored_us: u64) -> Result<Bytes, Corrup
     Ok(SmallState { restored_us, ..SmallState::decode(state)? }.encode())
 }
 
+/// Adds the retention rules of the source to the first state of a promoted standby, which continues that store.
+pub fn with_retention_of(state: &[u8], source: &[u8]) -> Result<Bytes, CorruptState> {
+    let retention = SmallState::decode(source)?.retention;
+    Ok(SmallState { retention, ..SmallState::decode(state)? }.encode())
+}
+
+/// The generation of the promotion that has closed a store; `None` if the state is that of an open store.
+pub fn closed_generation(state: &[u8]) -> Result<Option<u64>, CorruptState> {
+    Ok(SmallState::decode(state)?.closed_generation)
+}
+
 impl Default for SmallState {
     fn default() -> Self {
         Self {
@@ -157,6 +172,7 @@ impl Default for SmallState {
             epoch_us: 0,
             seals: 0,
             activated: false,
+            closed_generation: None,
             events: 0,
             streams: 0,
             system_events: 0,
@@ -262,6 +278,9 @@ impl SmallState {
             put_varint(&mut buf, self.held_streams);
             put_varint(&mut buf, self.newest_claim.0);
             self.links.iter().for_each(|(_, state)| put_varint(&mut buf, state.claim.0));
+            if let Some(generation) = self.closed_generation {
+                put_varint(&mut buf, generation);
+            }
         }
         buf.freeze()
     }
@@ -283,6 +302,7 @@ impl SmallState {
                 1 => true,
                 _ => return Err(Malformed::NumberTooLarge.into()),
             },
+            closed_generation: None,
             events: reader.varint()?,
             streams: reader.varint()?,
             system_events: reader.varint()?,
@@ -326,6 +346,9 @@ impl SmallState {
             state.held_streams = reader.varint()?;
             for claim in [&mut state.newest_claim].into_iter().chain(state.links.claims_mut()) {
                 *claim = Claim(reader.varint()?);
+            }
+            if reader.at() < bytes.len() {
+                state.closed_generation = Some(reader.varint()?);
             }
         }
         reader.finish()?;

@@ -30,6 +30,7 @@ use super::high_water::HighWaterMarks;
 use super::identity::{FORMAT_VERSION, Identity, Origin};
 use super::names;
 use super::recovery::Recovery;
+use super::standby::Standby;
 use super::volume::Volume;
 
 /// The name of the catalogue's file.
@@ -50,6 +51,7 @@ const KEY_ORIGIN: &str = "origin";
 const KEY_FENCE: &str = "fence";
 const KEY_RECOVERY: &str = "recovery";
 const KEY_HIGH_WATER: &str = "high_water";
+const KEY_STANDBY: &str = "standby";
 
 /// Bytes of the checksum before each row.
 const CHECKSUM_BYTES: usize = 4;
@@ -159,6 +161,7 @@ struct Rows {
     fence: Option<Fence>,
     recovery: Option<Recovery>,
     high_water: HighWaterMarks,
+    standby: Option<Standby>,
 }
 
 impl Catalogue {
@@ -297,6 +300,36 @@ impl Catalogue {
         self.commit_rows(&mut state, &changed, rows)
     }
 
+    pub fn standby(&self) -> Option<Standby> {
+        self.state.lock().rows.standby.clone()
+    }
+
+    /// Changes the record of a standby, and with it the checkpoint, if one is given.
+    pub fn change_standby(
+        &self,
+        checkpoint: Option<&Arc<Checkpoint>>,
+        change: impl FnOnce(&mut Option<Standby>),
+    ) -> Result<(), NotCommitted> {
+        let mut state = self.state.lock();
+        let mut rows = state.rows.clone();
+        change(&mut rows.standby);
+        let row = rows.standby.as_ref().map(|it| serde_json::to_vec(it).expect("it is plain data"));
+        let mut changed = vec![(KEY_STANDBY, row.map(|it| with_checksum(&it)).unwrap_or_default())];
+        if let Some(checkpoint) = checkpoint {
+            changed.push((KEY_CHECKPOINT, encode_checkpoint(checkpoint)));
+            rows.checkpoint = Some(Arc::clone(checkpoint));
+        }
+        if rows == state.rows { Ok(()) } else { self.commit_rows(&mut state, &changed, rows) }
+    }
+
+    /// Removes the record of a standby and its checkpoint, in one transaction.
+    pub fn remove_standby(&self) -> Result<(), CatalogueError> {
+        let mut state = self.state.lock();
+        let rows = Rows { standby: None, checkpoint: None, ..state.rows.clone() };
+        let changed = [(KEY_STANDBY, Vec::new()), (KEY_CHECKPOINT, Vec::new())];
+        Ok(self.commit_rows(&mut state, &changed, rows)?)
+    }
+
     /// Records that another member has the log up to an index. This is in memory only until the next
     /// checkpoint.
     pub fn raise_high_water(&self, node_id: u64, log_index: u64) {
@@ -416,8 +449,8 @@ fn builder() -> Builder {
     builder
 }
 
-/// Writes rows in one transaction. It is on stable storage when this returns, and needs no repair after a
-/// crash.
+/// Writes rows in one transaction, and removes the empty ones. It is on stable storage when this returns, and needs no
+/// repair after a crash.
 fn write(
     database: &Database,
     path: &str,
@@ -430,7 +463,11 @@ fn write(
         {
             let mut table = transaction.open_table(TABLE)?;
             for (key, row) in rows {
-                table.insert(*key, row.as_slice())?;
+                if row.is_empty() {
+                    table.remove(*key)?;
+                } else {
+                    table.insert(*key, row.as_slice())?;
+                }
             }
         }
         Ok(transaction.commit()?)
@@ -471,11 +508,14 @@ fn read_rows(database: &Database, path: &str) -> Result<Rows, CatalogueError> {
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_HIGH_WATER)))
         .transpose()?
         .unwrap_or_default();
+    let standby = checked(KEY_STANDBY)?
+        .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_STANDBY)))
+        .transpose()?;
     let checkpoint = checked(KEY_CHECKPOINT)?
         .map(|row| Checkpoint::decode(&row).map_err(|error| damaged(path, error.to_string())))
         .transpose()?
         .map(Arc::new);
-    Ok(Rows { volume_id, identity, checkpoint, origin, fence, recovery, high_water })
+    Ok(Rows { volume_id, identity, checkpoint, origin, fence, recovery, high_water, standby })
 }
 
 fn read(
@@ -487,7 +527,7 @@ fn read(
     Ok(row.map(|row| Bytes::copy_from_slice(row.value())))
 }
 
-/// Encodes a fence, or that there is none: rows are never removed.
+/// Encodes a fence, or that there is none.
 fn fence_row(fence: Option<&Fence>) -> Vec<u8> {
     serde_json::to_vec(&fence).expect("a fence is plain data")
 }

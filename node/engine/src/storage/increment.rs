@@ -30,10 +30,26 @@ impl Increment {
         // A store that has the removed events writes their traces itself.
         let traces = (events < whole.end_position - start)
             .then(|| Traces { runs: whole.trace_runs().to_vec(), untraced: sealed.untraced() });
-        let mut part = Checkpoint { key_runs: Vec::new(), traces, ..whole.clone() };
-        part.runs.retain(|run| run.positions.start >= start);
-        part.records.retain(|records| records.positions.start >= start);
-        Ok(Self(part))
+        Ok(Self(Checkpoint { key_runs: Vec::new(), traces, ..whole.clone() }).only_after(position))
+    }
+
+    /// The increment for a checkpoint that ends at `position`. Two leaders may upload the same seals, and the receiver
+    /// may have merged them with earlier ones since.
+    #[must_use]
+    pub fn only_after(mut self, position: u64) -> Self {
+        self.0.runs.retain(|run| run.positions.end > position);
+        let start = self.start();
+        self.0.records.retain(|records| records.positions.start >= start);
+        self
+    }
+
+    /// Whether it has merged files that reach back into an earlier checkpoint.
+    pub fn replaces_files(&self, earlier: &Checkpoint) -> bool {
+        self.start() < earlier.end_position
+    }
+
+    fn start(&self) -> u64 {
+        self.0.runs.first().map_or(self.0.end_position, |run| run.positions.start)
     }
 
     /// The checkpoint with only the files of the increment.
@@ -47,8 +63,7 @@ impl Increment {
 
     /// Completes the increment with the files of an earlier checkpoint. The caller checks that both have one history.
     pub fn complete(self, mut earlier: Checkpoint) -> Result<Checkpoint, CorruptCheckpoint> {
-        let mut next = self.0;
-        let start = next.runs.first().map_or(next.end_position, |run| run.positions.start);
+        let (start, mut next) = (self.start(), self.0);
         earlier.runs.retain(|run| run.positions.start < start);
         earlier.records.retain(|records| records.positions.start < start);
         earlier.runs.append(&mut next.runs);

@@ -29,6 +29,7 @@ mod recovery;
 mod reports;
 mod run;
 mod sealed;
+mod standby;
 mod store;
 mod table;
 #[cfg(test)]
@@ -54,6 +55,7 @@ pub use records::{Amount, RecordsEntries, RecordsReader, RecordsSummary, Records
 pub use recovery::Recovery;
 pub use run::{RunEntries, RunReader, RunWriter};
 pub use sealed::{Sealed, SealedLayer, SealedRecords};
+pub use standby::{Standby, StandbyPromotion};
 pub use store::{
     CACHE_BYTES_DEFAULT, Interruption, KeyEntries, MergePlan, OpenError, Options, Pin, Reclaimed,
     RemovedPart, RemovedPartOf, SealHash, SealInput, SealedFile, Share, Staged, Store, StoreError,

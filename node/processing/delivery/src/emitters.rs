@@ -72,7 +72,7 @@ impl Emitters {
     /// written newer progress.
     pub async fn get(&self, name: &str, term: u64) -> Result<EmitterHandle, NoEmitter> {
         let mut leading = self.0.leading.lock().await;
-        if self.0.member.leading_term() != Some(term) {
+        if self.term() != Some(term) {
             return Err(NoEmitter::LeaderChanged);
         }
         if leading.term != term {
@@ -143,9 +143,14 @@ impl Emitters {
         Ok(health::health(&definition, state, running, lag, now_us))
     }
 
-    /// Whether this node is the leader.
+    /// Whether this node is the leader of an open store.
     pub fn leads(&self) -> bool {
-        self.0.member.leads()
+        self.0.member.leads_open_store()
+    }
+
+    /// The term in which this node delivers events.
+    fn term(&self) -> Option<u64> {
+        self.0.member.leading_term().filter(|_| !self.0.member.is_replaced())
     }
 
     /// All registered subscriptions.
@@ -164,15 +169,16 @@ impl Emitters {
 }
 
 /// Stops the emitters when this node is no longer the leader, or is the leader of a new term: another node may have
-/// been the leader in between.
+/// been the leader in between. Also stops them when the store is closed.
 async fn stop_when_leadership_changes(node: Node, emitters: Emitters) {
     let mut metrics = emitters.0.member.raft().server_metrics();
+    let mut replaced = emitters.0.member.watch_replaced();
     let drained = node.wait_for_drain();
     tokio::pin!(drained);
     loop {
-        let term = emitters.0.member.leading_term();
-        emitters.stop_other_terms(term).await;
+        emitters.stop_other_terms(emitters.term()).await;
         tokio::select! {
+            Ok(()) = replaced.changed() => {}
             changed = metrics.changed() => if changed.is_err() { break },
             () = &mut drained => break,
         }

@@ -83,6 +83,10 @@ impl Uploader {
         Ok(Ok(Self { folder, source, backup_id, tail, at_tail, keys, oldest_us }))
     }
 
+    pub const fn folder(&self) -> &Folder {
+        &self.folder
+    }
+
     pub const fn tail(&self) -> Tail {
         self.tail
     }

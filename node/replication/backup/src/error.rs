@@ -9,6 +9,8 @@ use reckon_engine::encryption::KeyUnavailable;
 use reckon_engine::engine::{FeatureLevel, ReadError};
 use reckon_engine::storage::{CorruptCheckpoint, StoreError};
 
+use crate::promotion::Promotion;
+
 /// Why a backup job failed. The state of the store is unchanged, and the existing backups are intact.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -62,6 +64,19 @@ pub enum BackupError {
         folder: String,
         /// What is wrong with it.
         what: String,
+    },
+    /// No increment leads from the point of a standby to the state of its source.
+    #[error("the source has changes that the location lacks until its next backup is complete")]
+    AwaitsBackup,
+    /// The location has the promotion of another standby, or of another node of this one.
+    #[error("{}", describe_promotion(.promotion, *.is_same_standby, .file))]
+    Promoted {
+        /// That promotion.
+        promotion: Promotion,
+        /// Whether both nodes would found a store with the same id.
+        is_same_standby: bool,
+        /// The path of the promotion.
+        file: String,
     },
     /// A take-over would make erased data readable again, also in new backups.
     #[error(
@@ -145,6 +160,7 @@ impl BackupError {
         match self {
             Self::Repository { .. }
             | Self::Busy(_)
+            | Self::AwaitsBackup
             | Self::LockLost
             | Self::OwnFile { .. }
             | Self::Read(_)
@@ -161,6 +177,7 @@ impl BackupError {
             | Self::Damaged { .. }
             | Self::Foreign { .. }
             | Self::OtherHistory { .. }
+            | Self::Promoted { .. }
             | Self::LostErasures { .. }
             | Self::Level { .. }
             | Self::Version { .. } => false,
@@ -187,6 +204,21 @@ impl BackupError {
             what: what.into(),
             why: without_queries(&full_message(&error)),
         }
+    }
+}
+
+fn describe_promotion(promotion: &Promotion, is_same_standby: bool, file: &str) -> String {
+    let Promotion { cluster_id, node_name, .. } = promotion;
+    if is_same_standby {
+        format!(
+            "the node {node_name} of this standby was promoted: add this node to its store. If that node is lost and \
+             has served no client, delete {file}"
+        )
+    } else {
+        format!(
+            "another standby was promoted, and the store {cluster_id} replaces the source: follow that store with an \
+             empty volume"
+        )
     }
 }
 

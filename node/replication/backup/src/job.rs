@@ -4,6 +4,7 @@ use reckon_base::limits;
 use reckon_base::memory::Pressure;
 use reckon_base::offload::Offload;
 use reckon_base::pace::Pace;
+use send_wrapper::SendWrapper;
 use tokio::runtime::Builder;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -116,6 +117,11 @@ where
     F: Future<Output = Result<T, BackupError>>,
     T: Send + 'static,
 {
+    if offload.is_in_place() {
+        // A simulation has only one thread.
+        let working = SendWrapper::new(Box::pin(work()));
+        return working.await;
+    }
     let running = move || {
         let runtime = Builder::new_current_thread().enable_all().build();
         runtime.map_err(BackupError::Start)?.block_on(work())

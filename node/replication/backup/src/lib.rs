@@ -2,8 +2,8 @@
 //!
 //! A checkpoint is a list of immutable files with their digests. A backup consists of this list, its
 //! manifest, and the files that the repository does not have yet. The manifest is written last: the backup
-//! exists once its manifest does. A continuous backup adds an increment for each later seal. `docs/backups.md`
-//! describes backups for users.
+//! exists once its manifest does. A continuous backup adds an increment for each later seal, and a
+//! standby follows these. `docs/backups.md` describes backups for users.
 //!
 //! This module does not depend on Raft or requests. Its callers pass a pinned checkpoint to back up, or an
 //! empty volume to restore to.
@@ -14,6 +14,7 @@ mod create;
 pub mod digest;
 mod error;
 mod exclusive;
+mod follower;
 mod increments;
 mod job;
 mod keys;
@@ -22,6 +23,7 @@ pub mod manifest;
 mod object;
 mod owner;
 mod place;
+mod promotion;
 mod prune;
 mod repository;
 mod restore;
@@ -33,14 +35,16 @@ pub use connection::aws::aws_endpoint;
 pub use continuous::{Tail, Uploader};
 pub use create::{Created, Source, create};
 pub use error::BackupError;
+pub use follower::{Followed, Follower};
 pub use increments::{Chain, Listed};
 pub use job::{Job, Phase, Progress, run_on_own_thread};
 pub use keys::KeySource;
 pub use manifest::Manifest;
 pub use owner::Lineage;
 pub use place::NewPlace;
+pub use promotion::{Promotion, SignOfLife};
 pub use prune::{Keep, Removed, delete, prune};
 pub use repository::{Folder, Repository};
-pub use restore::fetch;
+pub use restore::{check_point, fetch};
 pub use select::{Point, Selection, choose};
 pub use verify::{Thoroughness, verify};

@@ -119,10 +119,7 @@ impl Claim {
 }
 
 async fn read(folder: &Folder) -> Result<Option<Claim>, BackupError> {
-    let path = folder.lock_path();
-    let Some(object) = folder.get(&path).await? else { return Ok(None) };
-    let claim = serde_json::from_slice(&object);
-    claim.map(Some).map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))
+    folder.get_json(&folder.lock_path()).await
 }
 
 /// Deletes the lock if it has this claim, and checks the result.

@@ -38,6 +38,11 @@ impl Folder {
         Ok(self.owner().await?.is_some())
     }
 
+    /// How often the folder was taken over; `None` if it has no owner.
+    pub async fn generation(&self) -> Result<Option<u64>, BackupError> {
+        Ok(self.owner().await?.map(|owner| owner.generation))
+    }
+
     /// Like [`Self::generation_for`], but a folder without an owner gets this one.
     pub async fn claim(&self, own: Option<Incarnation>) -> Result<u64, BackupError> {
         self.create(&self.owner_path(), self.encode_owner(own, 0)).await?;
@@ -97,10 +102,7 @@ impl Folder {
     }
 
     pub(super) async fn read_owner(&self) -> Result<Option<Owner>, BackupError> {
-        let path = self.owner_path();
-        let Some(object) = self.get(&path).await? else { return Ok(None) };
-        serde_json::from_slice(&object)
-            .map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))
+        self.get_json(&self.owner_path()).await
     }
 
     async fn owner(&self) -> Result<Option<Owner>, BackupError> {

@@ -7,6 +7,7 @@
 //! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
 //! {prefix}/{cluster id}/damaged/{digest}         marks a file that the next backup must write again
 //! {prefix}/{cluster id}/increments               the seals after the backups; see `increments`
+//! {prefix}/{cluster id}/alive.json, promoted.json  what the store and its standbys tell each other; see `promotion.rs`
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
 //! {prefix}/{cluster id}/keys, key-pages          the key tables; see `keys`
 //! ```
@@ -24,6 +25,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, ObjectStoreScheme, PutPayload};
 use reckon_base::limits;
+use serde::de::DeserializeOwned;
 use url::Url;
 
 use crate::connection::connect;
@@ -138,6 +140,12 @@ impl Repository {
             }
         }
         Ok(cluster_ids)
+    }
+
+    /// Fails if a store with this id has backups here.
+    pub async fn check_unused(&self, cluster_id: &str) -> Result<(), BackupError> {
+        let is_used = self.folder(cluster_id).check_owner().await?;
+        if is_used { Err(BackupError::SameStore(cluster_id.to_owned())) } else { Ok(()) }
     }
 
     /// The backups of the given store. If `cluster_id` is empty, those of the only store with backups.
@@ -271,6 +279,16 @@ impl Folder {
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(failed()(error)),
         }
+    }
+
+    /// Like [`Self::get`], for an object in JSON.
+    pub(crate) async fn get_json<T: DeserializeOwned>(
+        &self,
+        path: &Path,
+    ) -> Result<Option<T>, BackupError> {
+        let Some(object) = self.get(path).await? else { return Ok(None) };
+        let decoded = serde_json::from_slice(&object);
+        decoded.map(Some).map_err(|error| BackupError::damaged(path.as_ref(), error.to_string()))
     }
 
     /// Whether an object exists.

@@ -25,28 +25,56 @@ pub async fn fetch(
 ) -> Result<Checkpoint, BackupError> {
     let Selection { manifest, backup, .. } = selection;
     if manifest.needs_keys || !selection.increments.is_empty() {
-        let state = fetch_last_checkpoint(folder, selection, job).await?.state;
-        if manifest.needs_keys {
-            check_keys(folder, manifest, &state, Some(keyring), None, job).await?;
-        }
+        check_point(folder, selection, keyring, job).await?;
     }
     job.begin_phase(Phase::Fetching, selection.bytes());
-    let mut checkpoint = fetch_checkpoint(folder, backup, job).await?;
-    let missing = store.missing_files(&checkpoint);
-    let missing_bytes: u64 = missing.iter().map(|file| file.bytes).sum();
     // The checkpoints in the increments take no space, and have about the size of the last one.
     let added =
         selection.increments.iter().map(|it| it.bytes.saturating_sub(manifest.checkpoint.bytes));
-    check_free_space(store, missing_bytes + added.sum::<u64>())?;
-    job.add_skipped(checkpoint.file_bytes().saturating_sub(missing_bytes));
-    for meta in missing {
-        Object::of_file(folder, &File::of(&meta)).stage(&meta, store, job).await?;
+    let mut checkpoint = stage_backup(folder, backup, store, added.sum(), job).await?;
+    checkpoint = selection.add_increments(folder, checkpoint, Files::Write(store), job).await?;
+    for meta in store.missing_files(&checkpoint) {
+        store.stage(&meta)?.finish()?;
     }
-    checkpoint = selection.add_increments(folder, checkpoint, Files::Stage(store), job).await?;
     store.check_received(&checkpoint)?;
     // The table is read again: keys may have been erased while the files were fetched.
     if manifest.needs_keys {
         restore_keys(folder, manifest, &mut checkpoint, store, keyring, job).await?;
+    }
+    Ok(checkpoint)
+}
+
+/// Fails if this node cannot read the state of a point, or unwrap its keys.
+pub async fn check_point(
+    folder: &Folder,
+    selection: &Selection,
+    keyring: &Keyring,
+    job: &mut Job,
+) -> Result<(), BackupError> {
+    let state = fetch_last_checkpoint(folder, selection, job).await?.state;
+    if selection.manifest.needs_keys {
+        check_keys(folder, &selection.manifest, &state, Some(keyring), None, job).await?;
+    }
+    Ok(())
+}
+
+/// Fetches the files of a backup that the volume lacks. `added_bytes`: the space that must stay free besides.
+pub(super) async fn stage_backup(
+    folder: &Folder,
+    backup: &Manifest,
+    store: &Store,
+    added_bytes: u64,
+    job: &mut Job,
+) -> Result<Checkpoint, BackupError> {
+    let checkpoint = fetch_checkpoint(folder, backup, job).await?;
+    // The files of an interrupted attempt with an earlier backup could take the space.
+    store.clear_staging_for(&checkpoint)?;
+    let missing = store.missing_files(&checkpoint);
+    let missing_bytes: u64 = missing.iter().map(|file| file.bytes).sum();
+    check_free_space(store, missing_bytes + added_bytes)?;
+    job.add_skipped(checkpoint.file_bytes().saturating_sub(missing_bytes));
+    for meta in missing {
+        Object::of_file(folder, &File::of(&meta)).stage(&meta, store, job).await?;
     }
     Ok(checkpoint)
 }
@@ -82,7 +110,7 @@ pub(super) async fn fetch_checkpoint(
 }
 
 /// Fails if this version cannot use the state of a checkpoint.
-fn check_state(object: &str, checkpoint: &Checkpoint) -> Result<(), BackupError> {
+pub(super) fn check_state(object: &str, checkpoint: &Checkpoint) -> Result<(), BackupError> {
     let Checkpoint { state, local_state, end_position, .. } = checkpoint;
     CheckpointState::read(state, local_state, *end_position).map(drop).map_err(
         |error| match error {
@@ -94,7 +122,7 @@ fn check_state(object: &str, checkpoint: &Checkpoint) -> Result<(), BackupError>
     )
 }
 
-fn check_free_space(store: &Store, missing_bytes: u64) -> Result<(), BackupError> {
+pub(super) fn check_free_space(store: &Store, missing_bytes: u64) -> Result<(), BackupError> {
     let available = store.available_bytes()?;
     let needed = missing_bytes.saturating_add(limits::DISK_MARGIN_BYTES);
     if available < needed { Err(BackupError::NoSpace { needed, available }) } else { Ok(()) }

@@ -42,6 +42,11 @@ impl Probes for NodeProbes {
 pub async fn observe(node: Node, probes: NodeProbes, metrics: Metrics) {
     let mut joined = false;
     loop {
+        let standby = node.standby_status().unwrap_or_default();
+        metrics.backups().set_standby(&standby, (node.environment().clock)());
+        if let Some((total, available)) = node.standby_disk().filter(|_| !joined) {
+            metrics.set_disk_space(total, available);
+        }
         if let Some(member) = node.member() {
             if !joined {
                 let identity = member.identity();

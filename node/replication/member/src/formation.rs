@@ -70,6 +70,8 @@ pub async fn join(
     volume_id: &str,
     members: &[String],
 ) -> Result<Arc<Member>, JoinError> {
+    // Before the store allocates an id for it.
+    node.check_may_join(cluster_id)?;
     let mut refused = JoinError::NoMembers;
     let connections = Connections::new(Arc::clone(&node.environment().dial));
     for address in members {
@@ -156,7 +158,6 @@ async fn step(
             answers.push(answer);
         }
     }
-    node.set_expects(peers.iter().cloned().collect());
 
     if let Some(formed) = answers.iter().find(|answer| !answer.cluster_id.is_empty()) {
         let clusters: BTreeSet<_> = answers
@@ -180,6 +181,9 @@ async fn step(
         return Ok(RoundEnd::Again);
     }
 
+    // A standby names no peers, so that the others found no empty store with it.
+    node.check_no_standby().map_err(|error| error.to_string())?;
+    node.set_expects(peers.iter().cloned().collect());
     let volumes: BTreeSet<&str> = answers.iter().map(|answer| answer.volume_id.as_str()).collect();
     if peers.len() != expect as usize || volumes.len() != expect as usize {
         return Err(format!(
@@ -350,7 +354,8 @@ async fn probe_all(
     futures::future::join_all(probes).await.into_iter().flatten().collect()
 }
 
-async fn probe(connections: &Connections, peer: &str) -> Option<v1::ProbeResponse> {
+/// The answer of the node with a peer address, if it answers in time.
+pub async fn probe(connections: &Connections, peer: &str) -> Option<v1::ProbeResponse> {
     let mut client = connections.control(peer).ok()?;
     let call = client.probe(v1::ProbeRequest::default());
     if let Ok(Ok(answer)) = tokio::time::timeout(limits::PEER_CALL_TIMEOUT, call).await {

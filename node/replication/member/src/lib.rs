@@ -1,4 +1,5 @@
-//! A node as a member of a store: its identity, formation, recovery, master keys and shutdown.
+//! A node as a member of a store: its identity, formation, recovery, master keys and shutdown. Also a node as
+//! the standby of another store.
 //!
 //! This crate does not depend on delivery or on gRPC services.
 
@@ -10,3 +11,4 @@ pub mod node;
 pub mod read_replica;
 pub mod recovery;
 pub mod shutdown;
+pub mod standby;

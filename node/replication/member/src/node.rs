@@ -7,18 +7,22 @@
 //! when a store continues after a lost quorum, or is restored.
 
 mod error;
+mod identity;
 mod readiness;
 mod status;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 pub use error::NodeError;
+pub use identity::Restored;
 use reckon_api::v1;
+use reckon_backup::{BackupError, Repository};
 use reckon_base::environment::Environment;
 use reckon_base::opaque::Opaque;
-use reckon_engine::storage::{CatalogueError, Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
+use reckon_engine::storage::{CatalogueError, Identity, Store};
 use reckon_log as log;
 use reckon_log::LogStore;
 use reckon_net::discovery::Discovery;
@@ -30,9 +34,10 @@ use tokio::time::Instant;
 use crate::keys::LocalKeys;
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::holdings::{Holdings, HoldingsError};
+use crate::standby::LocalStandby;
 use reckon_raft::member::StartError;
 use reckon_raft::new_epoch;
-use reckon_raft::{Member, PeerNode, advance, member, reads, restored};
+use reckon_raft::{Member, PeerNode, advance, member, reads};
 
 /// The settings of a node.
 #[derive(Debug, Clone)]
@@ -52,6 +57,8 @@ pub struct Options {
     pub discovery: Arc<dyn Discovery>,
     /// The location of the continuous backup, if there is one.
     pub continuous_backup_url: Option<String>,
+    /// The object store of a simulation, for every URL of backups.
+    pub simulated_location: Option<Repository>,
     pub member: member::Options,
     pub security: Security,
     /// When this process started, microseconds since 1970 UTC.
@@ -91,20 +98,11 @@ pub(crate) struct Shared {
     pub(crate) current_at: parking_lot::Mutex<Option<Instant>>,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) expects: parking_lot::Mutex<Vec<String>>,
+    /// Set from the start until the node knows that no standby has replaced its store, or gives up.
+    pub(crate) may_be_replaced: AtomicBool,
+    pub(crate) standby: LocalStandby,
     keys: LocalKeys,
     continuous_backup: watch::Sender<Option<v1::ContinuousBackupStatus>>,
-}
-
-/// The backup that a store is restored from. All its files are received.
-#[derive(Debug)]
-pub struct Restored {
-    /// The checkpoint as it was backed up.
-    pub checkpoint: Checkpoint,
-    /// The epoch of the store that was backed up.
-    pub epoch: u64,
-    pub origin: Origin,
-    /// Whether the new store is open to clients at once.
-    pub activated: bool,
 }
 
 /// Why a node could not start.
@@ -134,6 +132,7 @@ impl Node {
     /// Opens the volume, and starts its member if it has one that is not fenced.
     pub async fn open(options: Options, store: Store, upkeep: Handle) -> Result<Self, OpenError> {
         let known = store.identity();
+        let may_be_replaced = known.is_some() && options.continuous_backup_url.is_some();
         let node = Self {
             shared: Opaque::new(Shared {
                 options,
@@ -152,6 +151,8 @@ impl Node {
                 current_at: parking_lot::Mutex::default(),
                 draining: watch::Sender::new(false),
                 expects: parking_lot::Mutex::default(),
+                may_be_replaced: AtomicBool::new(may_be_replaced),
+                standby: LocalStandby::default(),
                 keys: LocalKeys::default(),
                 continuous_backup: watch::Sender::default(),
             }),
@@ -202,6 +203,12 @@ impl Node {
         &self.shared.continuous_backup
     }
 
+    /// Opens a location of backups. Does not connect yet, but may read files.
+    pub fn open_location(&self, url: &str) -> Result<Repository, BackupError> {
+        let simulated = self.options().simulated_location.clone();
+        simulated.map_or_else(|| Repository::open(url, Path::new(&self.store().folder())), Ok)
+    }
+
     /// The running member, if this node has an identity.
     pub fn member(&self) -> Option<Arc<Member>> {
         self.shared.member.borrow().clone()
@@ -210,7 +217,10 @@ impl Node {
     /// Returns the running member, or a refusal with the reason why there is none.
     pub fn require_member(&self) -> Result<Arc<Member>, NodeError> {
         self.check_not_fenced()?;
-        self.member().ok_or(NodeError::NotInitialised)
+        self.member().ok_or_else(|| match self.standby() {
+            Some(standby) => NodeError::Standby { from_cluster_id: standby.from_cluster_id },
+            None => NodeError::NotInitialised,
+        })
     }
 
     /// What a store would contain if it continued with the member of this volume. Computed again only when the log has
@@ -296,6 +306,8 @@ impl Node {
             now_us: (self.environment().clock)(),
             stall: member.as_ref().and_then(|it| it.advance().exclusion()).map(Into::into),
             read_replica: self.is_read_replica(),
+            uploaded_seal: (self.options().continuous_backup_url.as_ref())
+                .map(|_| self.continuous_backup().borrow().as_ref().map_or(0, |it| it.seal)),
         }
     }
 
@@ -309,115 +321,6 @@ impl Node {
             volume_id: self.volume_id(),
             read_replica: self.is_read_replica(),
         }
-    }
-
-    /// Makes this node the first member of a new store. The log is created before the identity, and the identity before
-    /// the first entry. So a crash never founds two stores: the next call starts again or continues.
-    pub async fn initialise(
-        &self,
-        cluster_id: &str,
-        volume_id: &str,
-        node: PeerNode,
-    ) -> Result<Arc<Member>, NodeError> {
-        let _one_at_a_time = self.shared.forming.lock().await;
-        self.check_volume(volume_id)?;
-        self.check_not_fenced()?;
-        if cluster_id.is_empty() {
-            return Err(NodeError::EmptyClusterId);
-        }
-        let node = PeerNode { read_replica: false, ..node };
-        let member = match self.member() {
-            None => {
-                let identity = Identity {
-                    node_id: FIRST_NODE_ID,
-                    cluster_id: cluster_id.to_owned(),
-                    epoch: FIRST_EPOCH,
-                    format_version: FORMAT_VERSION,
-                };
-                self.become_member(identity).await?
-            }
-            Some(member) => {
-                let own = member.identity();
-                if own.cluster_id != cluster_id || own.node_id != FIRST_NODE_ID {
-                    return Err(NodeError::already_initialised(own));
-                }
-                member
-            }
-        };
-        member.initialise(node).await.map_err(|error| NodeError::Raft(error.to_string()))?;
-        Ok(member)
-    }
-
-    /// Saves an identity that the store's leader has allocated, and starts Raft with it.
-    pub async fn start_with_identity(
-        &self,
-        identity: Identity,
-        volume_id: &str,
-    ) -> Result<Arc<Member>, NodeError> {
-        let _one_at_a_time = self.shared.forming.lock().await;
-        self.check_volume(volume_id)?;
-        self.check_not_fenced()?;
-        match self.member() {
-            None => self.become_member(identity).await,
-            Some(member) if *member.identity() == identity => Ok(member),
-            Some(member) => Err(NodeError::already_initialised(member.identity())),
-        }
-    }
-
-    /// Makes this node the first member of a store that is restored from a backup, whose files are all received. Files,
-    /// checkpoint and identity take effect in one transaction, so that a crash leaves either a founder or an empty
-    /// volume.
-    pub async fn found_restored(
-        &self,
-        cluster_id: &str,
-        volume_id: &str,
-        backup: Restored,
-    ) -> Result<Arc<Member>, NodeError> {
-        let _one_at_a_time = self.shared.forming.lock().await;
-        self.check_volume(volume_id)?;
-        self.check_not_fenced()?;
-        if let Some(member) = self.member() {
-            return Err(NodeError::already_initialised(member.identity()));
-        }
-        let identity = Identity {
-            node_id: FIRST_NODE_ID,
-            cluster_id: cluster_id.to_owned(),
-            epoch: new_epoch::next_epoch(backup.epoch),
-            format_version: FORMAT_VERSION,
-        };
-        let Restored { checkpoint, origin, activated, .. } = backup;
-        let node = PeerNode { read_replica: false, ..self.peer_node() };
-        let mut checkpoint = restored::checkpoint(&checkpoint, FIRST_NODE_ID, node, activated)
-            .map_err(NodeError::failed(BECOME_MEMBER))?;
-        // The backup lacks later revocations, so the store refuses capability tokens from before this time.
-        let now_us = (self.environment().clock)();
-        checkpoint.state = reckon_engine::engine::with_restore_time(&checkpoint.state, now_us)
-            .map_err(NodeError::failed(BECOME_MEMBER))?;
-        self.assign_and_start(identity, move |store, identity| {
-            store.install_with_identity(&checkpoint, &identity, &origin).map(drop)
-        })
-        .await
-    }
-
-    async fn become_member(&self, identity: Identity) -> Result<Arc<Member>, NodeError> {
-        self.assign_and_start(identity, |store, identity| store.assign(identity)).await
-    }
-
-    /// Runs `assign`, which saves the identity on the volume durably, and starts the member.
-    async fn assign_and_start<E>(
-        &self,
-        identity: Identity,
-        assign: impl FnOnce(Store, Identity) -> Result<(), E> + Send + 'static,
-    ) -> Result<Arc<Member>, NodeError>
-    where
-        E: std::fmt::Display + Send + 'static,
-    {
-        let log = self.open_log(false).await.map_err(NodeError::failed(BECOME_MEMBER))?;
-        let store = self.shared.store.clone();
-        let assigned = identity.clone();
-        let assigning = self.environment().offload.run(move || assign(store, assigned));
-        assigning.await.map_err(NodeError::failed(BECOME_MEMBER))?;
-        self.start_member(identity, log).await.map_err(NodeError::failed(BECOME_MEMBER))
     }
 
     async fn open_log(&self, must_exist: bool) -> Result<LogStore, StartError> {
@@ -486,6 +389,3 @@ impl Node {
 pub const FIRST_NODE_ID: u64 = 1;
 /// The epoch of a store that was never restored and never lost its quorum.
 pub const FIRST_EPOCH: u64 = 1;
-
-/// The action in the errors of a node that cannot save its identity or start its member.
-const BECOME_MEMBER: &str = "become a member";

@@ -27,6 +27,8 @@ pub struct Applier {
     pub last_applied: Option<LogId>,
     pub membership: StoredMembership,
     pub progress: watch::Sender<Applied>,
+    /// Whether the store is closed. Apart from `progress`, because idle streams wait for it.
+    pub replaced: watch::Sender<bool>,
     /// Frozen overlays for the sealer, in log order. Unbounded, since apply must not wait. The intake bounds it: it
     /// counts frozen overlays as memory in use.
     pub frozen: mpsc::UnboundedSender<Frozen>,
@@ -78,7 +80,14 @@ impl Applier {
             // The sealer ends only with the node.
             let _ = self.frozen.send(Frozen { sealing, membership });
         }
+        self.report_replaced(engine.is_replaced());
         Ok((GroupOutcome(outcomes), engine.next_position()))
+    }
+
+    pub fn report_replaced(&self, is_replaced: bool) {
+        if *self.replaced.borrow() != is_replaced {
+            self.replaced.send_replace(is_replaced);
+        }
     }
 
     /// Sets a damaged file aside that apply needs. The member cannot continue without it: it ends, and fetches the file

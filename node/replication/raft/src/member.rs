@@ -3,6 +3,7 @@
 //! An epoch is a generation of the store's history. A new one begins when a store continues after a lost quorum, or
 //! is restored.
 
+mod standby_upkeep;
 mod start;
 mod upkeep;
 
@@ -18,11 +19,12 @@ use reckon_base::limits;
 use reckon_base::offload::Offload;
 use reckon_base::opaque::Opaque;
 use reckon_engine::engine::StateReader;
-use reckon_engine::storage::{Identity, Recovery, Store, blocking};
+use reckon_engine::storage::{Identity, Origin, Recovery, Store, blocking};
 use reckon_log::LogStore;
 use reckon_log::types::{LogId, PeerNode, TypeConfig};
 use tokio::sync::watch;
 
+pub use self::standby_upkeep::StandbyUpkeep;
 pub use self::start::{Options, StartError};
 use crate::advance::Advance;
 use crate::engine_summary::{EngineSummary, LastSummary};
@@ -62,11 +64,13 @@ pub struct Parts {
     offers: Offers,
     applied: watch::Receiver<Applied>,
     activated: AtomicBool,
+    replaced: watch::Receiver<bool>,
     checkpoints: watch::Receiver<u64>,
     seals: Seals,
     failed: watch::Receiver<Option<String>>,
     newer_epoch: watch::Receiver<u64>,
     recovery: Option<Recovery>,
+    origin: Option<Origin>,
     advance: Arc<Advance>,
     connections: Connections,
     raft_connections: Connections,
@@ -250,6 +254,26 @@ impl Member {
         let activated = blocking::read(&self.engine).activated();
         self.activated.store(activated, Ordering::Relaxed);
         activated
+    }
+
+    /// The point from which this member has restored the store.
+    pub fn origin(&self) -> Option<&Origin> {
+        self.origin.as_ref()
+    }
+
+    /// Whether the store is closed, because a standby has replaced it. Does not wait for apply.
+    pub fn is_replaced(&self) -> bool {
+        *self.replaced.borrow()
+    }
+
+    /// Notifies when [`Self::is_replaced`] changes.
+    pub fn watch_replaced(&self) -> watch::Receiver<bool> {
+        self.replaced.clone()
+    }
+
+    /// Whether this member runs the tasks that change events: it leads, and the store is not closed.
+    pub fn leads_open_store(&self) -> bool {
+        self.leads() && !self.is_replaced()
     }
 
     /// A summary of the engine's state. Does not wait for apply.

@@ -71,14 +71,27 @@ impl StateMachine {
         let next_index = last_applied.map_or(0, |last| last.index() + 1);
         let (progress, watched) = watch::channel(Applied { next_index, next_position });
         let thread = DedicatedThread::start("apply", &offload)?;
-        let applier =
-            Applier { engine, store: store.clone(), last_applied, membership, progress, frozen };
+        let replaced = watch::Sender::new(engine.read().is_replaced());
+        let applier = Applier {
+            engine,
+            store: store.clone(),
+            last_applied,
+            membership,
+            progress,
+            replaced,
+            frozen,
+        };
         let applier = Arc::new(Mutex::new(applier));
         let misses = RecentMisses::default();
         Ok((
             Self { applier, thread, misses, store, offload, level_max, checkpoints, seals },
             watched,
         ))
+    }
+
+    /// Whether the store is closed, as far as the log is applied.
+    pub fn replaced(&self) -> watch::Receiver<bool> {
+        self.applier.lock().replaced.subscribe()
     }
 
     /// Makes a received checkpoint the state. Waits while the disk is full or no file descriptor is left: an error would end
@@ -159,7 +172,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot: SnapshotData,
     ) -> io::Result<()> {
         let (installed, engine) = self.install(snapshot).await.map_err(io::Error::other)?;
-        let next_position = engine.next_position();
+        let (next_position, is_replaced) = (engine.next_position(), engine.is_replaced());
         let shared = Arc::clone(&self.applier.lock().engine);
         let before = blocking::write(&shared).replace(engine);
         // This frees the old overlay. It takes long, so it runs without the lock.
@@ -167,6 +180,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.seals.replaced(&installed);
         self.checkpoints.send_replace(installed.seal);
         let mut applier = self.applier.lock();
+        applier.report_replaced(is_replaced);
         applier.last_applied = meta.last_log_id;
         applier.membership = meta.last_membership.clone();
         applier.progress.send_modify(|applied| {

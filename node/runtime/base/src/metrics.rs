@@ -8,6 +8,7 @@
 
 mod aggregates;
 mod archives;
+mod backups;
 mod changes;
 mod connections;
 mod definition;
@@ -32,6 +33,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 pub use aggregates::AggregateMetrics;
 pub use archives::ArchiveMetrics;
+pub use backups::BackupMetrics;
 pub use changes::ChangeMetrics;
 pub use connections::ConnectionMetrics;
 use definition::{Definition, Family};
@@ -182,42 +184,6 @@ const OVERLAY_BYTES: Definition = Definition::gauge(
     &[],
     "Bytes of applied events that are in memory because they are not sealed yet",
 );
-const BACKUP_LAST_SUCCESS: Definition = Definition::gauge(
-    "reckon_backup_last_success_timestamp_seconds",
-    &[],
-    "Start time of the last successful backup that this node made, in seconds since 1970-01-01 UTC; 0 until the \
-     process has made one",
-);
-const BACKUP_DURATION: Definition = Definition::gauge(
-    "reckon_backup_last_duration_seconds",
-    &[],
-    "Duration of the last successful backup that this node made; 0 until the process has made one",
-);
-const BACKUP_BYTES: Definition = Definition::counter(
-    "reckon_backup_bytes_total",
-    &[],
-    "Bytes that successful backups uploaded to repositories",
-);
-const BACKUP_LAG: Definition = Definition::gauge(
-    "reckon_backup_lag_seconds",
-    &[],
-    "Age of the oldest change that the continuous backup lacks; 0 on all nodes but the leader",
-);
-const BACKUP_INTERVAL: Definition = Definition::gauge(
-    "reckon_backup_interval_seconds",
-    &[],
-    "Time between two increments of the continuous backup; 0 on all nodes but the leader",
-);
-const INCREMENT_BYTES: Definition = Definition::counter(
-    "reckon_backup_increment_bytes_total",
-    &[],
-    "Bytes of the increments that this node uploaded",
-);
-const BACKUP_FAILURES: Definition = Definition::counter(
-    "reckon_backup_failures_total",
-    &["reason"],
-    "Failed backups, by reason code; OTHER is an error without a reason code",
-);
 const TASK_RESTARTS: Definition = Definition::counter(
     "reckon_task_restarts_total",
     &["task"],
@@ -252,13 +218,6 @@ const ALL: &[&Definition] = &[
     &DISK_BYTES,
     &DISK_AVAILABLE_BYTES,
     &OVERLAY_BYTES,
-    &BACKUP_LAST_SUCCESS,
-    &BACKUP_DURATION,
-    &BACKUP_BYTES,
-    &BACKUP_FAILURES,
-    &BACKUP_LAG,
-    &BACKUP_INTERVAL,
-    &INCREMENT_BYTES,
     &TASK_RESTARTS,
 ];
 
@@ -352,15 +311,9 @@ struct Inner {
     disk_bytes: Gauge64,
     disk_available_bytes: Gauge64,
     overlay_bytes: Gauge64,
-    backup_last_success: Gauge,
-    backup_duration: Gauge,
-    backup_bytes: IntCounter,
-    backup_failures: CounterFamily<1>,
-    backup_lag: Gauge,
-    backup_interval: Gauge,
-    increment_bytes: IntCounter,
     task_restarts: CounterFamily<1>,
     aggregates: AggregateMetrics,
+    backups: BackupMetrics,
     changes: ChangeMetrics,
     storage: StorageMetrics,
     stalled: Gauge,
@@ -423,15 +376,9 @@ impl Metrics {
             disk_bytes: DISK_BYTES.register(&registry),
             disk_available_bytes: DISK_AVAILABLE_BYTES.register(&registry),
             overlay_bytes: OVERLAY_BYTES.register(&registry),
-            backup_last_success: BACKUP_LAST_SUCCESS.register(&registry),
-            backup_duration: BACKUP_DURATION.register(&registry),
-            backup_bytes: BACKUP_BYTES.register(&registry),
-            backup_failures: BACKUP_FAILURES.register(&registry),
-            backup_lag: BACKUP_LAG.register(&registry),
-            backup_interval: BACKUP_INTERVAL.register(&registry),
-            increment_bytes: INCREMENT_BYTES.register(&registry),
             task_restarts: TASK_RESTARTS.register(&registry),
             aggregates: AggregateMetrics::new(&registry),
+            backups: BackupMetrics::new(&registry),
             changes: ChangeMetrics::new(&registry),
             storage: StorageMetrics::new(&registry),
             stalled: STALLED.register(&registry),
@@ -463,10 +410,15 @@ impl Metrics {
 
     /// The reference page of all metrics, as Markdown.
     pub fn reference() -> String {
+        definition::reference(&Self::definitions())
+    }
+
+    fn definitions() -> Vec<&'static Definition> {
         let parts: [&[_]; _] = [
             ALL,
             &aggregates::ALL,
             &archives::ALL,
+            &backups::ALL,
             &upcasts::ALL,
             &changes::ALL,
             &connections::ALL,
@@ -484,7 +436,7 @@ impl Metrics {
             &subscriptions::ALL,
             &process::ALL,
         ];
-        definition::reference(&parts.concat())
+        parts.concat()
     }
 
     /// Records that the node belongs to a store, and its id there.
@@ -534,28 +486,6 @@ impl Metrics {
         }
     }
 
-    /// Records a successful backup. `begun_us` is its start time in microseconds since 1970 UTC.
-    pub fn record_backup(&self, begun_us: u64, uploaded_bytes: u64, took: Duration) {
-        self.0.backup_last_success.set(Duration::from_micros(begun_us).as_secs_f64());
-        self.0.backup_duration.set(took.as_secs_f64());
-        self.0.backup_bytes.inc_by(uploaded_bytes);
-    }
-
-    /// Records the state of the continuous backup.
-    pub fn set_backup_lag(&self, lag: Duration, interval: Duration) {
-        self.0.backup_lag.set(lag.as_secs_f64());
-        self.0.backup_interval.set(interval.as_secs_f64());
-    }
-
-    pub fn count_increment(&self, bytes: u64) {
-        self.0.increment_bytes.inc_by(bytes);
-    }
-
-    /// Counts a failed backup.
-    pub fn count_backup_failure(&self, status: &Status) {
-        self.0.backup_failures.with([reason(status)]).inc();
-    }
-
     /// The name of the store that this node belongs to.
     pub fn store_name(&self) -> &str {
         &self.0.store_name
@@ -573,6 +503,11 @@ impl Metrics {
     /// Sets the lag of a read replica. `None`: it has not caught up yet.
     pub fn set_replica_lag(&self, lag: Option<Duration>) {
         self.0.replica_lag.set(lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64()));
+    }
+
+    /// The metrics of backups and of a standby.
+    pub fn backups(&self) -> &BackupMetrics {
+        &self.0.backups
     }
 
     /// The counters of changes.

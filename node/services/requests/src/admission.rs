@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use reckon_api::{Reason, v1};
 use reckon_base::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
-use reckon_engine::engine::{ReadError, StateReader};
+use reckon_engine::engine::{ReadError, Refusal, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_engine::storage::without_waiting;
 use reckon_member::node::Node;
@@ -155,10 +155,13 @@ pub fn stopping_status() -> Status {
     Reason::NotReady.plain("the node is stopping; use another node")
 }
 
-/// Refuses requests and further pages if the node stops, or is a read replica that lags.
+/// Refuses requests and further pages if the node stops, its store is closed, or it is a read replica that lags.
 pub fn check_serving(node: &Node) -> Result<(), Status> {
     if node.draining() {
         return Err(stopping_status());
+    }
+    if node.is_replaced() {
+        return Err(wire::refusal_status(&Refusal::Replaced));
     }
     node.check_lag().map_err(|why| Reason::NotReady.plain(why))
 }
@@ -168,12 +171,16 @@ pub async fn interruption(node: &Node) -> Status {
     tokio::select! {
         biased;
         () = node.wait_for_drain() => stopping_status(),
+        () = node.wait_until_replaced() => wire::refusal_status(&Refusal::Replaced),
         why = node.wait_for_lag() => Reason::NotReady.plain(why),
     }
 }
 
-/// Refuses clients until the store is activated.
+/// Refuses clients until the store is activated, and once it is closed.
 pub fn check_activated(member: &Member) -> Result<(), Status> {
+    if member.is_replaced() {
+        return Err(wire::refusal_status(&Refusal::Replaced));
+    }
     if member.activated() {
         return Ok(());
     }

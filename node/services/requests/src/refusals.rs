@@ -104,9 +104,11 @@ impl IntoStatus for NodeError {
     fn into_status(self) -> Status {
         let message = self.to_string();
         match self {
-            Self::NotInitialised => Reason::NotInitialised.plain(message),
+            Self::NotInitialised | Self::NoStandby => Reason::NotInitialised.plain(message),
             Self::AlreadyInitialised { node_id, cluster_id } => Reason::AlreadyInitialised
                 .status(message, [("node_id", node_id.to_string()), ("cluster_id", cluster_id)]),
+            Self::Standby { .. } => Reason::NotActivated.plain(message),
+            Self::NotEmpty { .. } => Reason::AlreadyInitialised.plain(message),
             Self::WrongVolume { asked, own } => Reason::WrongVolume.status(
                 message,
                 [("field", "volume_id".to_owned()), ("value", asked), ("own", own)],

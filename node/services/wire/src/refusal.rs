@@ -113,6 +113,8 @@ pub fn refusal_status(refusal: &Refusal) -> Status {
         Refusal::Schema(refusal) => super::schema::schema_refusal(refusal),
         Refusal::Outdated => Reason::TooManyRequests
             .plain("schemas or keys changed during the request; it was not executed, retry"),
+        Refusal::Replaced => Reason::StoreReplaced
+            .plain("a standby has replaced this store, which is closed; use the address of the standby"),
         Refusal::Key(refusal) => super::key_refusal(refusal),
         Refusal::Snapshot(refusal) => snapshot_refusal(refusal),
         Refusal::InvalidVolumeId { bytes } => Reason::InvalidArgument.status(

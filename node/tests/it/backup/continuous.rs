@@ -1,90 +1,42 @@
 //! The continuous backup: increments, the points that they restore, and faults of their location.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use http::StatusCode;
+use reckon_api::Reason;
 use reckon_api::v1::restore_request::Point;
-use reckon_api::{Reason, v1};
-use reckon_testkit::{
-    NodeProcess, RequestFault, S3Server, Store, eventually, reckon, sorted_entries,
-};
+use reckon_testkit::{NodeProcess, RequestFault, S3Server, eventually, reckon};
 
 use super::support::{
-    BackupFolder, append, append_large_file, back_up, list, read_everything, restore,
-    start_founder, verify,
+    BackupFolder, append, append_large_file, back_up, list, read_everything, restore, verify,
+};
+use super::uploads::{
+    append_and_upload, check_point, increments, prepare, start, start_empty, uploaded,
+    wait_for_status,
 };
 
-/// Prepares nodes with a master key. `url`: the location of their continuous backup.
-fn prepare(size: usize, url: &str) -> Store {
-    let url = format!("backup.continuous_url={url}");
-    let mut store = Store::prepare(size, size, &[&url, "backup.continuous_interval_ms=100"]);
-    for node in &mut store.nodes {
-        let keys = node.data.with_extension("master-keys");
-        fs::create_dir_all(&keys).expect("a folder");
-        fs::write(keys.join("key-1"), "1".repeat(64)).expect("a master key");
-        node.set(&format!("encryption.master_keys_dir={}", keys.display()));
-    }
-    store
-}
-
-/// Starts a store, and returns its leader once the first backup exists.
-async fn start(store: &mut Store) -> usize {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn followers_report_a_leader_without_the_setting() {
+    let folder = BackupFolder::new();
+    let mut store = prepare(3, &folder.url());
+    store.nodes[0].set("backup.continuous_url=");
     store.nodes.iter_mut().for_each(NodeProcess::start);
-    let leader = store.at_newest_level().await;
-    uploaded(&store.nodes[leader]).await;
-    leader
-}
-
-async fn wait_for_status(
-    leader: &NodeProcess,
-    is_wanted: impl Fn(&v1::ContinuousBackupStatus) -> bool,
-) -> v1::ContinuousBackupStatus {
-    eventually("the continuous backup has the expected status", || async {
-        leader.status().await.ok()?.continuous_backup.filter(&is_wanted)
+    store.at_newest_level().await;
+    let (plain, other) = (&store.nodes[0], &store.nodes[1]);
+    let id = plain.status().await.expect("a status").node_id.to_string();
+    reckon(plain, &["transfer-leader", "--to", &id]);
+    append(plain, "unsent").await;
+    wait_for_status(other, |it| it.error.contains("lacks backup.continuous_url") && it.lag_ms > 0)
+        .await;
+    reckon(plain, &["transfer-leader"]);
+    uploaded(&store.nodes[store.ready().await]).await;
+    eventually("the followers report no lag", || async {
+        let status = store.nodes[1].status().await.ok()?.continuous_backup;
+        status.is_none_or(|it| it.error.is_empty()).then_some(())
     })
-    .await
-}
-
-/// Waits until the location has all events, and returns the position after them.
-async fn uploaded(leader: &NodeProcess) -> u64 {
-    let end = leader.status().await.expect("a status").next_position;
-    wait_for_status(leader, |it| it.seal > 0 && it.position >= end && it.lag_ms == 0).await.position
-}
-
-async fn append_and_upload(leader: &NodeProcess, stream: &str) -> u64 {
-    append(leader, stream).await;
-    uploaded(leader).await
-}
-
-async fn start_empty(server: Option<&S3Server>) -> Store {
-    let mut store = prepare(1, "");
-    store.nodes[0].set("formation.mode=operator");
-    if let Some(server) = server {
-        server.configure(&mut store.nodes[0]);
-    }
-    start_founder(&mut store).await;
-    store
-}
-
-/// Restores a point, which must have exactly the events below `end`.
-async fn check_point(
-    new: Store,
-    url: &str,
-    point: Option<Point>,
-    (events, end): (&[v1::Event], u64),
-) {
-    let restored = restore(&new.nodes[0], url, "new", point).await.expect("a restore");
-    assert_eq!(restored.position, end);
-    new.ready().await;
-    let expected: Vec<_> = events.iter().filter(|event| event.position < end).cloned().collect();
-    assert!(read_everything(&new.nodes[0]).await.expect("a read") == expected);
-}
-
-fn increments(folder: &BackupFolder) -> Vec<PathBuf> {
-    let groups = sorted_entries(&folder.store_folder().join("increments"));
-    groups.iter().flat_map(|group| sorted_entries(group)).collect()
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -125,6 +77,10 @@ async fn increments_continue_after_outage_of_bucket() {
     server.configure(&mut store.nodes[0]);
     start(&mut store).await;
     let node = &store.nodes[0];
+    server.delay(http::Method::PUT);
+    append(node, "first").await;
+    server.wait_for_delayed_request().await;
+    append(node, "while the bucket hangs").await;
     server.inject(|_| Some(RequestFault::Answer(StatusCode::FORBIDDEN)));
     append_large_file(node).await;
     for _ in 0..9 {

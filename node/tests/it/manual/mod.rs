@@ -4,6 +4,7 @@
 mod archives;
 mod command_line;
 mod demo;
+mod disaster;
 mod erasure;
 mod events;
 mod export;

@@ -32,3 +32,18 @@ tests:
         eval_time: 5m
         exp_samples:
           - {labels: '{store="behind"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'reckon_standby_lag_seconds{store="current"}', values: 2+0x5}
+      - {series: 'reckon_standby_source_silence_seconds{store="current"}', values: 75+0x5}
+      - {series: 'reckon_standby_fails{store="current"}', values: 0 1 0 0 0 0}
+      - {series: 'reckon_standby_lag_seconds{store="behind"}', values: 61+60x5}
+      - {series: 'reckon_standby_source_silence_seconds{store="silent"}', values: 181+60x5}
+      - {series: 'reckon_standby_fails{store="without-key"}', values: 1+0x5}
+    promql_expr_test:
+      - expr: count by (store) (ALERTS{alertname="ReckonStandbyLags", alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{store="behind"}', value: 1}
+          - {labels: '{store="silent"}', value: 1}
+          - {labels: '{store="without-key"}', value: 1}

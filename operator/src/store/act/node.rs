@@ -24,6 +24,15 @@ pub(super) async fn send_to_node(
             };
             nodes.initialise(seen.address(pod).ok_or(None)?, request).await.map(drop)
         }
+        Action::PromoteStandby { pod, volume_id, approve_loss } => {
+            let request = v1::PromoteStandbyRequest {
+                volume_id: volume_id.clone(),
+                activate: false,
+                approve_loss: approve_loss.clone(),
+                is_only_founder: true,
+            };
+            nodes.promote_standby(seen.address(pod).ok_or(None)?, request).await
+        }
         Action::Activate { pod, cluster_id } => {
             let request = v1::ActivateRequest { cluster_id: cluster_id.clone() };
             nodes.activate(seen.address(pod).ok_or(None)?, request).await.map(drop)

@@ -97,6 +97,9 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         format_version: status.format_version,
         disk: disk_view(status),
         continuous_backup: status.continuous_backup.clone(),
+        standby: status.standby.clone(),
+        replaced: status.replaced,
+        origin: status.origin.clone(),
     }
 }
 
@@ -184,7 +187,7 @@ pub(super) fn pod_view(
         image: pod::node_image(pod.spec.as_ref()),
         orphan: pod.owner_references().is_empty(),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
-        revision: revision::of_pod(pod, set, store.spec.restore_from.as_ref()),
+        revision: revision::of_pod(pod, set, revision::restore_to_outgrow(store)),
         role_label: pod.labels().get(LABEL_ROLE).cloned(),
         start_problem: start_problem(pod),
         node,
@@ -252,6 +255,7 @@ pub(super) fn desired(store: &EventStore, node_image: &str, missing: MissingForB
             missing_claim: missing.claim,
         }),
         restore_from: store.spec.restore_from.clone(),
+        standby: store.spec.standby.clone(),
         retention: store.spec.retention.as_ref().map(retention::rules),
     }
 }

@@ -18,6 +18,9 @@ pub fn assess(observed: &Observed) -> Option<Finding> {
     let (reason, message) = if let Some(object) = &view.missing {
         let message = format!("The {object} in spec.archive does not exist or is being deleted.");
         (reason::ARCHIVE_OBJECT_MISSING, message)
+    } else if observed.is_standby() {
+        let message = "Archives begin after the promotion.".to_owned();
+        return Some(Finding { status: None, reason: reason::STANDBY, message });
     } else if observed.feature_level() < Some(FEATURE_LEVEL_OF_DATA) {
         (reason::ARCHIVE_DELAYED, format!("Archives need feature level {FEATURE_LEVEL_OF_DATA}."))
     } else if let Some(pod) = &view.outdated_pod {

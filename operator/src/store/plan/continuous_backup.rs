@@ -1,17 +1,17 @@
 //! The status of a continuous backup. The leader makes it, and the operator only reports it.
 
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::SignedDuration;
 use reckon_api::v1;
 use reckon_crds::ContinuousBackupStatus;
 
 use super::verdict::{Finding, reason};
-use super::{Observed, whole_seconds};
+use super::{Observed, event_time, whole_seconds};
 
 /// The lag at which the store no longer counts as backed up. The alert of the chart has the same number.
 const LAG_INTERVALS_MAX: u64 = 12;
 
 /// The shortest time between two updates of the status, which changes with every increment.
-const UPDATE_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
+pub const UPDATE_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 /// The report of the leader.
 pub fn reported(observed: &Observed) -> Option<&v1::ContinuousBackupStatus> {
@@ -24,16 +24,11 @@ pub fn status(
     before: Option<ContinuousBackupStatus>,
 ) -> Option<ContinuousBackupStatus> {
     let Some(report) = reported(observed) else { return before };
-    let time = |time_us: u64| {
-        let time_us = i64::try_from(time_us).ok().filter(|time_us| *time_us > 0)?;
-        // Rounded up, so that the time selects this point in a restore.
-        Timestamp::from_microsecond(time_us.saturating_add(999_999)).ok().map(whole_seconds)
-    };
     let (lag_seconds, seen_at) = (report.lag_ms / 1_000, whole_seconds(observed.now));
     let next = if report.seal == 0 {
         ContinuousBackupStatus { lag_seconds, seen_at, ..before.clone()? }
     } else {
-        let (oldest, newest) = (time(report.oldest_us), time(report.newest_us));
+        let (oldest, newest) = (event_time(report.oldest_us), event_time(report.newest_us));
         ContinuousBackupStatus { oldest, newest, position: report.position, lag_seconds, seen_at }
     };
     let stays = |before: &ContinuousBackupStatus| {

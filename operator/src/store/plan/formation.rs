@@ -1,8 +1,8 @@
 //! Formation: a store is created exactly once.
 //!
-//! The steps are: record the intent, `Initialise` or `Restore`, latch the cluster id (record it in the status for
-//! good), `Activate`. Clients can write only after the last step. So data that is lost before the latch is either empty
-//! or also in a backup. After the latch this module is not used.
+//! The steps are: record the intent, `Initialise`, `Restore` or `PromoteStandby`, latch the cluster id (record it in
+//! the status for good), `Activate`. Clients can write only after the last step. So data that is lost before the latch
+//! is either empty or also in a backup. After the latch this module is not used.
 
 use k8s_openapi::jiff::SignedDuration;
 use reckon_crds::{InitialisationIntent, RestoreFrom};
@@ -10,7 +10,7 @@ use reckon_crds::{InitialisationIntent, RestoreFrom};
 use super::verdict::{Outcome, Verdict, reason};
 use super::{
     Action, Ended, JobKind, NodeView, Observed, Plan, PodView, Shape, backup, quorum, restart,
-    version,
+    standby, version,
 };
 
 /// How long a node may take to report its identity after a restore.
@@ -21,17 +21,21 @@ const REPLICATED_VOTERS_MIN: i32 = 3;
 
 /// Plans for a store that has no cluster id yet.
 pub fn plan(observed: &Observed) -> Plan {
-    let (step, verdict) = next_step(observed);
-    // After `spec.image` is corrected, Kubernetes does not replace pods that failed to start with the old image.
-    let broken =
-        (verdict.outcome == Outcome::Working).then(|| restart::replace_broken_pods(observed));
+    let of_standby = standby::plan(observed);
+    // The pods of a standby are not ready, so a budget would block every drain.
+    let voters = if of_standby.is_some() { 0 } else { observed.desired.replicas };
+    let (actions, verdict) = of_standby.unwrap_or_else(|| {
+        let (step, verdict) = next_step(observed);
+        let mut actions = Vec::from_iter(step);
+        // After `spec.image` is corrected, Kubernetes does not replace pods that failed to start with the old image.
+        if verdict.outcome == Outcome::Working {
+            actions.extend(restart::replace_broken_pods(observed));
+        }
+        (actions, verdict)
+    });
     let replicas = replicas(observed);
-    let available_min = super::membership::available_min(observed.desired.replicas, 0);
-    Plan {
-        shape: Some(Shape { replicas, available_min }),
-        actions: step.into_iter().chain(broken.into_iter().flatten()).collect(),
-        ..Plan::idle(verdict)
-    }
+    let available_min = super::membership::available_min(voters, 0);
+    Plan { shape: Some(Shape { replicas, available_min }), actions, ..Plan::idle(verdict) }
 }
 
 /// The number of pods: enough for the specification, for the pod whose initialisation has started, and for every volume
@@ -180,31 +184,10 @@ fn unplaced_pods_verdict(observed: &Observed) -> Option<Verdict> {
 
 /// Chooses the volume of the first member, and records the choice.
 fn choose_first_volume(observed: &Observed) -> (Option<Action>, Verdict) {
-    let unanswered = unanswered_pods_of_earlier_store(observed);
-    if !unanswered.is_empty() {
-        let message = format!(
-            "Volumes of an earlier store of this name exist. Waiting for pods to report their \
-             contents: {}.",
-            unanswered.join(", ")
-        );
-        let message = match version::feature_level_warning_of_image(observed) {
-            Some(warning) => format!("{message} {warning}"),
-            None => message,
-        };
-        return (None, Verdict::working(reason::ADOPTING, message));
+    if let Some(verdict) = earlier_store_verdict(observed) {
+        return (None, verdict);
     }
-    let candidate = observed.pods.iter().find_map(|pod| {
-        let node = pod.node.as_ref().filter(|node| node.node_id == 0 && !pod.deleting)?;
-        let claim = observed.claim(pod.ordinal).filter(|claim| !claim.deleting)?;
-        Some(InitialisationIntent {
-            pod: pod.name.clone(),
-            pod_uid: pod.uid.clone(),
-            volume_claim_uid: claim.uid.clone(),
-            volume_id: node.volume_id.clone(),
-            cluster_id: observed.desired.uid.clone(),
-            restore_from: observed.desired.restore_from.clone(),
-        })
-    });
+    let candidate = observed.pods.iter().find_map(|pod| intent_for(observed, pod));
     match candidate {
         Some(_) if expects_data(observed) => (None, lost_volumes_verdict()),
         Some(_) if let Some(verdict) = unplaced_pods_verdict(observed) => (None, verdict),
@@ -216,9 +199,39 @@ fn choose_first_volume(observed: &Observed) -> (Option<Action>, Verdict) {
     }
 }
 
+/// The verdict while the contents of the volumes of an earlier store are unknown.
+pub(super) fn earlier_store_verdict(observed: &Observed) -> Option<Verdict> {
+    let unanswered =
+        Some(unanswered_pods_of_earlier_store(observed)).filter(|it| !it.is_empty())?;
+    let message = format!(
+        "Volumes of an earlier store of this name exist. Waiting for pods to report their \
+         contents: {}.",
+        unanswered.join(", ")
+    );
+    let message = match version::feature_level_warning_of_image(observed) {
+        Some(warning) => format!("{message} {warning}"),
+        None => message,
+    };
+    Some(Verdict::working(reason::ADOPTING, message))
+}
+
+/// The intent that makes a pod the first member; `None` if it cannot be that.
+pub(super) fn intent_for(observed: &Observed, pod: &PodView) -> Option<InitialisationIntent> {
+    let node = pod.node.as_ref().filter(|node| node.node_id == 0 && !pod.deleting)?;
+    let claim = observed.claim(pod.ordinal).filter(|claim| !claim.deleting)?;
+    Some(InitialisationIntent {
+        pod: pod.name.clone(),
+        pod_uid: pod.uid.clone(),
+        volume_claim_uid: claim.uid.clone(),
+        volume_id: node.volume_id.clone(),
+        cluster_id: observed.desired.uid.clone(),
+        restore_from: observed.desired.restore_from.clone(),
+    })
+}
+
 /// Whether empty volumes mean a loss, as after a restore of only the Kubernetes objects. `restoreFrom` repairs it only in
 /// a new resource: in an old one it names the state from which the lost store began.
-fn expects_data(observed: &Observed) -> bool {
+pub(super) fn expects_data(observed: &Observed) -> bool {
     let has_used_claim = observed.claims.iter().any(|claim| claim.had_store && !claim.deleting);
     observed.desired.had_store || (has_used_claim && observed.desired.restore_from.is_none())
 }

@@ -26,6 +26,7 @@ mod retention;
 mod roles;
 #[cfg(test)]
 mod simulation;
+mod standby;
 #[cfg(test)]
 mod tests;
 mod verdict;
@@ -42,13 +43,14 @@ pub use backup::Backups;
 pub use observed::{
     AutoGrow, BackupWanted, Checked, ClaimView, Desired, DiskView, Ended, Failure, FenceView,
     GrowthStep, Job, JobKind, LogId, ManagementMode, Member, Membership, NodeView, Observed,
-    PodView, Resize, RetentionView, SetView, ordinal, quorum, whole_seconds,
+    PodView, Resize, RetentionView, SetView, event_time, ordinal, quorum, whole_seconds,
 };
 pub use provisioning::{ClaimClass, PendingClaim};
 pub use read_replicas::{ReplicaShape, ReplicasPlan, ReplicasView};
 pub use remediation::may_have_lost_quorum;
 pub use retention::Retention;
 pub use roles::Role;
+pub use standby::status as standby_status;
 pub use verdict::{Finding, Outcome, Verdict, reason};
 pub use version::{
     FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_INCREMENTS, FEATURE_LEVEL_OF_KURRENTDB,
@@ -122,6 +124,10 @@ pub enum Action {
     Initialise { pod: String, cluster_id: String, volume_id: String },
     /// Starts to restore a backup as the first member.
     Restore { pod: String, cluster_id: String, volume_id: String, from: Box<RestoreFrom> },
+    /// Starts to make an empty node a standby.
+    Follow { pod: String, cluster_id: String, volume_id: String, from: Box<RestoreFrom> },
+    /// Tells a node of a standby to close the source, and to become the first member.
+    PromoteStandby { pod: String, volume_id: String, approve_loss: String },
     /// Records the cluster id in the status for good: the store exists.
     Latch { cluster_id: String },
     /// Opens the store to clients.
@@ -211,6 +217,8 @@ impl Action {
             Self::RecordIntent(_) => "RecordIntent",
             Self::Initialise { .. } => "Initialise",
             Self::Restore { .. } => "Restore",
+            Self::Follow { .. } => "Follow",
+            Self::PromoteStandby { .. } => "PromoteStandby",
             Self::Latch { .. } => "Latch",
             Self::Activate { .. } => "Activate",
             Self::LockOperation(_) => "LockOperation",
@@ -287,6 +295,7 @@ fn plan_existing(observed: &Observed) -> Plan {
         (_, None) => formation::plan(observed),
         (_, Some(cluster_id)) => membership::plan(observed, cluster_id),
     };
+    standby::report_replaced(observed, &mut plan.verdict);
     // The leader Service selects pods by these labels, so they precede actions that may take long.
     plan.actions.splice(0..0, roles::plan(observed));
     volumes::plan(observed, &mut plan);

@@ -12,6 +12,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use reckon_api::v1;
 use reckon_crds::{
     BackupMade, Consistency, EventStoreStatus, Keep, ReclaimPolicy, RestoreFrom, RetentionStatus,
+    StandbySpec,
 };
 
 use super::membership::ACK_AGE_MS_MAX;
@@ -120,6 +121,8 @@ pub struct Desired {
     pub backup: Option<BackupWanted>,
     /// The backup from which the store is created.
     pub restore_from: Option<RestoreFrom>,
+    /// Set if the store follows these backups until its promotion.
+    pub standby: Option<StandbySpec>,
     /// The retention rules; absent if the specification has none.
     pub retention: Option<v1::Retention>,
 }
@@ -164,6 +167,7 @@ pub enum JobKind {
     /// Find the newest existing backup.
     LookUp,
     BackUp,
+    /// Restore a backup, or begin to follow the backups.
     Restore,
 }
 
@@ -346,7 +350,12 @@ pub struct NodeView {
     /// The file system of its data folder, if the node reports it.
     pub disk: Option<DiskView>,
     /// Only a leader reports it.
-    pub continuous_backup: Option<reckon_api::v1::ContinuousBackupStatus>,
+    pub continuous_backup: Option<v1::ContinuousBackupStatus>,
+    pub standby: Option<v1::StandbyStatus>,
+    /// The store is closed, because a standby has replaced it.
+    pub replaced: bool,
+    /// The point from which this member has restored the store.
+    pub origin: Option<v1::OriginStatus>,
 }
 
 /// The fence of a member: a fenced member takes no part in Raft.
@@ -404,6 +413,11 @@ pub struct Member {
 }
 
 impl Observed {
+    /// Whether the store is a standby whose promotion is not complete.
+    pub fn is_standby(&self) -> bool {
+        self.desired.standby.is_some() && self.status.cluster_id.is_none()
+    }
+
     /// The pod of this name.
     pub fn pod(&self, name: &str) -> Option<&PodView> {
         self.pods.iter().find(|pod| pod.name == name)
@@ -510,6 +524,13 @@ pub fn ordinal(store: &str, pod: &str) -> Option<i32> {
 /// A time in whole seconds, as Kubernetes stores it. A finer value would differ from what is read back.
 pub fn whole_seconds(moment: Timestamp) -> Time {
     Time(Timestamp::from_second(moment.as_second()).unwrap_or(moment))
+}
+
+/// The time of an event, from microseconds since 1970 UTC; `None` for 0. Rounded up, so that it selects the point with
+/// this event in a restore.
+pub fn event_time(time_us: u64) -> Option<Time> {
+    let time_us = i64::try_from(time_us).ok().filter(|time_us| *time_us > 0)?;
+    Timestamp::from_microsecond(time_us.saturating_add(999_999)).ok().map(whole_seconds)
 }
 
 /// The number of `voters` that form a quorum.

@@ -62,6 +62,9 @@ pub fn plan(observed: &Observed, may_apply: bool) -> Option<ReplicasPlan> {
         };
         return waiting(shape, "The store hibernates.");
     }
+    if observed.is_standby() {
+        return waiting(ReplicaShape::Unchanged, "Read replicas begin after the promotion.");
+    }
     if observed.feature_level() < Some(FEATURE_LEVEL_OF_REPLICAS) {
         let why = format!("Read replicas need feature level {FEATURE_LEVEL_OF_REPLICAS}.");
         return waiting(ReplicaShape::Unchanged, &why);

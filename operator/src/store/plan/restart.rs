@@ -92,14 +92,16 @@ fn next_pod_to_replace<'a>(store: &Store<'a>) -> Option<&'a PodView> {
     }
     let leader_id = store.membership.leader_id;
     let observed = store.observed;
-    let has_turn = observed.upgraded_first.is_none();
-    let due = |pod: &&PodView| {
-        (has_turn && is_outdated(observed, pod)) || volumes::waits_for_start(observed, pod)
-    };
-    observed.pods.iter().filter(due).min_by_key(|pod| {
+    observed.pods.iter().filter(|pod| is_due(observed, pod)).min_by_key(|pod| {
         let leads = pod.node.as_ref().is_some_and(|node| node.node_id == leader_id);
         (pod.node.is_some(), pod.ready, leads, -pod.ordinal)
     })
+}
+
+/// Whether a pod must be replaced.
+pub(super) fn is_due(observed: &Observed, pod: &PodView) -> bool {
+    (observed.upgraded_first.is_none() && is_outdated(observed, pod))
+        || volumes::waits_for_start(observed, pod)
 }
 
 fn is_outdated(observed: &Observed, pod: &PodView) -> bool {

@@ -19,6 +19,7 @@ mod remediation;
 mod replacement;
 mod restart;
 mod retention;
+mod standby;
 mod version;
 mod volumes;
 
@@ -51,6 +52,7 @@ fn wanted(replicas: i32) -> Observed {
             replace_after: None,
             backup: None,
             restore_from: None,
+            standby: None,
             retention: None,
         },
         status: EventStoreStatus::default(),

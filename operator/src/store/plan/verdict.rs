@@ -12,6 +12,20 @@ pub mod reason {
     pub const RESTORING: &str = "Restoring";
     /// The backup in `spec.restoreFrom` cannot be restored.
     pub const RESTORE_FAILED: &str = "RestoreFailed";
+    /// The pods of a standby have the newest point of its source.
+    pub const STANDBY: &str = "Standby";
+    /// A pod of a standby does not advance, or cannot be promoted.
+    pub const STANDBY_FAILS: &str = "StandbyFails";
+    /// A pod of a standby has not had the newest point for a minute.
+    pub const STANDBY_LAGS: &str = "StandbyLags";
+    /// The source of a standby has not written to its location for minutes.
+    pub const SOURCE_SILENT: &str = "SourceSilent";
+    /// A standby waits for its source to close.
+    pub const PROMOTING: &str = "Promoting";
+    /// The source does not close, so a person must approve the loss of its last events.
+    pub const LOSS_NOT_APPROVED: &str = "LossNotApproved";
+    /// A standby has replaced the store, which is closed.
+    pub const REPLACED: &str = "Replaced";
     /// The volumes of an earlier store of this name are being adopted.
     pub const ADOPTING: &str = "AdoptingVolumes";
     /// Pods have not started yet.

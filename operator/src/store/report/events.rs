@@ -25,6 +25,7 @@ pub async fn announce(context: &Context, store: &EventStore, action: &Action) {
         Action::Restore { pod, from, .. } => {
             ("RestoreBegun", format!("Pod {pod} is restoring a backup from {}.", from.url))
         }
+        Action::PromoteStandby { pod, approve_loss, .. } => describe_promotion(pod, approve_loss),
         Action::RecordBackup { status, outcome } => match (outcome, status) {
             (BackupOutcome::Made, BackupStatus { last_success: Some(made), .. }) => {
                 let (id, position) = (&made.id, made.position);
@@ -112,6 +113,14 @@ pub async fn announce(context: &Context, store: &EventStore, action: &Action) {
     };
     let event = event(EventType::Normal, reason, action.name(), note);
     publish(context, store, Event { secondary: related(action), ..event }).await;
+}
+
+fn describe_promotion(pod: &str, approved: &str) -> (&'static str, String) {
+    if approved.is_empty() {
+        ("PromotionBegun", format!("Pod {pod} closes the source, and becomes the first member."))
+    } else {
+        ("LossApproved", format!("Pod {pod} may give up the events with the nonce {approved}."))
+    }
 }
 
 /// The note about the backup from which the store was created, if any.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use kube::ResourceExt;
-use reckon_crds::RestoreFrom;
+use reckon_crds::{EventStore, RestoreFrom};
 use serde_json::json;
 
 use super::pod::node_image;
@@ -95,6 +95,16 @@ pub fn newest(set: &StatefulSet) -> Option<String> {
     let revision =
         status.update_revision.as_ref().filter(|revision| seen && !revision.is_empty())?;
     Some(template_annotations(set).and_then(pod_revision).unwrap_or_else(|| revision.clone()))
+}
+
+/// The restore whose Secret and claim no pod may require once the store exists. A promoted standby keeps its pods while
+/// it has `spec.standby`, so that writers do not wait a second time. But it lets go of the claim of its source.
+pub fn restore_to_outgrow(store: &EventStore) -> Option<&RestoreFrom> {
+    store
+        .spec
+        .restore_from
+        .as_ref()
+        .filter(|from| store.spec.standby.is_none() || from.volume.is_some())
 }
 
 /// The revision of a pod. Pods of older operators lack the annotation. They count as current while the image and all

@@ -209,7 +209,7 @@ fn repositories(inputs: Inputs<'_>) -> impl Iterator<Item = RepositoryVolume<'_>
         name: RESTORE_VOLUME,
         claim,
         folder: RESTORE_FOLDER,
-        read_only: true,
+        read_only: store.spec.standby.is_none(),
     });
     backup.into_iter().chain(restore)
 }
@@ -273,7 +273,9 @@ pub(super) fn depends_on_restore(pod: Option<&PodSpec>, from: &RestoreFrom) -> b
 /// credentials for scheduled backups are optional; those for the restore of a new store are required.
 fn variables_from_secrets(store: &EventStore) -> Vec<EnvFromSource> {
     let restore_from = pending_restore(store);
-    let names = credentials(store.spec.backup.as_ref(), restore_from);
+    // A promoted standby may still have to close its source.
+    let of_standby = store.spec.restore_from.as_ref().filter(|_| store.spec.standby.is_some());
+    let names = credentials(store.spec.backup.as_ref(), restore_from.or(of_standby));
     let required = restore_from.and_then(|restore| restore.credentials.as_deref());
     let secret = |name: &str| EnvFromSource {
         secret_ref: Some(SecretEnvSource {

@@ -1,6 +1,7 @@
-//! `reckon backup` and `reckon restore`: backups of a store, and new stores created from them.
+//! `reckon backup`, `reckon restore` and `reckon standby`: backups of a store, and new stores created from them.
 
 mod show;
+mod standby;
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use reckon_api::{Client, v1};
 
 pub use self::show::PrintedContinuous;
 use self::show::{Printed, print_created, print_list, print_removed, print_restored};
+pub use self::standby::{PrintedStandby, Standby};
 use crate::arguments::time::{Moment, duration};
 use crate::failure::Failure;
 use crate::output::{Output, print_status_line};
@@ -126,7 +128,7 @@ Examples:
         dry_run: bool,
     },
     /// Declare that this store has replaced the one that it was copied from. It may then change that store's backups
-    /// and delete its archives.
+    /// and delete its archives. Also opens a store that a promotion has closed.
     #[command(after_help = "Examples:\n  reckon backup take-over --to s3://backups/orders")]
     TakeOver {
         /// The location of the backups. Without it, only the archives are taken over.
@@ -140,7 +142,8 @@ Examples:
 #[command(after_help = "\
 Examples:
   reckon restore -e orders-0:7430 --from s3://backups/orders --cluster-id 9f1c --activate
-  reckon restore --from file:///backups --cluster-id 9f1c --point time:2026-03-01T12:00:00Z")]
+  reckon restore --from file:///backups --cluster-id 9f1c --point time:2026-03-01T12:00:00Z
+  reckon restore -e standby-0:7430 --from s3://backups/orders --cluster-id 9f1c --follow")]
 pub struct Restore {
     /// The location of the backups, as for `reckon backup`.
     #[arg(long, value_name = "URL")]
@@ -161,6 +164,9 @@ pub struct Restore {
     /// Open the new store to clients immediately. Otherwise it stays closed until it is activated.
     #[arg(long)]
     activate: bool,
+    /// Make the node a standby: it follows the newest point, and founds the store at `reckon standby promote`.
+    #[arg(long, conflicts_with_all = ["point", "activate"])]
+    follow: bool,
 }
 
 /// The backup to restore.
@@ -279,6 +285,16 @@ impl Restore {
         } else {
             client.ask_first_when_up(|endpoint| client.status(endpoint)).await?.volume_id
         };
+        if self.follow {
+            let from_cluster_id = self.from_cluster_id.unwrap_or_default();
+            let request = v1::FollowBackupsRequest {
+                url: self.from,
+                from_cluster_id,
+                cluster_id: self.cluster_id,
+                volume_id,
+            };
+            return standby::follow(client, request, output).await;
+        }
         let restored = wait_for_result(client.restore(v1::RestoreRequest {
             url: self.from,
             from_cluster_id: self.from_cluster_id.unwrap_or_default(),

@@ -157,7 +157,7 @@ pub fn print_list(listed: &v1::ListBackupsResponse, output: &mut Output) -> Resu
 }
 
 /// Rounds up, so that the text selects this point in a restore.
-fn last_event(time_us: u64) -> String {
+pub fn last_event(time_us: u64) -> String {
     if time_us == 0 { "-".to_owned() } else { output::time(time_us.saturating_add(999)) }
 }
 
@@ -246,7 +246,7 @@ pub fn print_removed(
 }
 
 #[derive(Debug, Serialize)]
-struct PrintedRestored<'a> {
+pub struct PrintedRestored<'a> {
     node_id: u64,
     cluster_id: &'a str,
     epoch: u64,
@@ -256,14 +256,9 @@ struct PrintedRestored<'a> {
     last_event_us: u64,
 }
 
-pub fn print_restored(restored: &v1::RestoredStore, output: &mut Output) -> Result<(), Failure> {
-    if restored.uses_archives {
-        output.notice(
-            "archived events are not in the backup: the store needs the archive.url of its origin",
-        )?;
-    }
-    if output.is_json() {
-        return output.json(&PrintedRestored {
+impl<'a> From<&'a v1::RestoredStore> for PrintedRestored<'a> {
+    fn from(restored: &'a v1::RestoredStore) -> Self {
+        Self {
             node_id: restored.node_id,
             cluster_id: &restored.cluster_id,
             epoch: restored.epoch,
@@ -271,7 +266,21 @@ pub fn print_restored(restored: &v1::RestoredStore, output: &mut Output) -> Resu
             backup_id: &restored.backup_id,
             position: restored.position,
             last_event_us: restored.last_event_us,
-        });
+        }
+    }
+}
+
+/// Says that a new store needs the archives of its origin.
+pub fn report_origin(restored: &v1::RestoredStore, output: &mut Output) -> Result<(), Failure> {
+    let notice =
+        "archived events are not in the backup: the store needs the archive.url of its origin";
+    output.notices(restored.uses_archives.then(|| notice.to_owned()))
+}
+
+pub fn print_restored(restored: &v1::RestoredStore, output: &mut Output) -> Result<(), Failure> {
+    report_origin(restored, output)?;
+    if output.is_json() {
+        return output.json(&PrintedRestored::from(restored));
     }
     output.line(&format!(
         "the store {} is restored from backup {}: all events below position {}, the last one from {}",

@@ -14,7 +14,7 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
 use self::security::{PrintedSecurity, print_security};
-use crate::commands::backup::PrintedContinuous;
+use crate::commands::backup::{PrintedContinuous, PrintedStandby};
 use crate::failure::Failure;
 use crate::output::member_health::{self, PrintedMemberHealth};
 use crate::output::progress::ProgressLine;
@@ -89,7 +89,8 @@ async fn read_statuses(client: &Client) -> Vec<Answer> {
     loop {
         let endpoints = &client.options().endpoints;
         let answers = client.ask_when_up(endpoints, |endpoint| client.status(endpoint)).await;
-        let is_forming = nodes(&answers).map(|node| node.node_id).max() == Some(0);
+        let is_forming = nodes(&answers).map(|node| node.node_id).max() == Some(0)
+            && nodes(&answers).all(|node| node.standby.is_none());
         if !is_forming || Instant::now() + POLL_INTERVAL >= until {
             return answers;
         }
@@ -200,6 +201,10 @@ struct PrintedNode<'a> {
     stall: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     continuous_backup: Option<PrintedContinuous<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    standby: Option<PrintedStandby<'a>>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    replaced: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -240,6 +245,8 @@ impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
             security: status.security.as_ref().map(PrintedSecurity::from),
             stall: status.stall.as_ref().map(|stall| stall.message.as_str()),
             continuous_backup: status.continuous_backup.as_ref().map(PrintedContinuous::from),
+            standby: status.standby.as_ref().map(PrintedStandby::from),
+            replaced: status.replaced,
             fence: status
                 .fence
                 .as_ref()
@@ -287,7 +294,12 @@ fn print_status(
         Some(vec![
             endpoint.clone(),
             id_or_dash(status.node_id),
-            if status.fence.is_some() { "fenced" } else { role(status.role()) }.to_owned(),
+            match (&status.fence, &status.standby) {
+                (Some(_), _) => "fenced",
+                (None, Some(_)) => "standby",
+                (None, None) => role(status.role()),
+            }
+            .to_owned(),
             status.term.to_string(),
             id_or_dash(status.leader_id),
             status.committed_index.to_string(),
@@ -333,6 +345,9 @@ fn print_status(
         }
         if let Some(backup) = &node.continuous_backup {
             output.line(&PrintedContinuous::from(backup).line())?;
+        }
+        if let Some(standby) = &node.standby {
+            output.line(&PrintedStandby::from(standby).line())?;
         }
         if let Some(fence) = &node.fence {
             let (since, why) = (output::time(fence.at_us), output::escape_control(&fence.reason));

@@ -79,4 +79,5 @@ export const RETRY_HELPS = {
   INTERNAL: false,
   STORE_NOT_FOUND: false,
   STORE_UNREACHABLE: true,
+  STORE_REPLACED: true,
 };

@@ -2,6 +2,7 @@
 
 mod appends;
 mod causation;
+mod closure;
 mod conditions;
 mod definition_notices;
 mod encrypted;

@@ -22,6 +22,7 @@ mod received_merge;
 mod reclaim;
 mod seal;
 mod staging;
+mod standby;
 mod trace_runs;
 mod view;
 

@@ -129,7 +129,7 @@ impl Store {
     /// already. They are only renamed, so this is fast. A checkpoint that is older than the current one is
     /// refused.
     pub fn install(&self, checkpoint: &Checkpoint) -> Result<Arc<Checkpoint>, StoreError> {
-        self.install_by(checkpoint, Catalogue::set_checkpoint)
+        self.replace_by(checkpoint, Catalogue::set_checkpoint)
     }
 
     /// As [`Store::install`], on an empty volume, which also gets an identity. After a crash, the volume has
@@ -140,14 +140,25 @@ impl Store {
         identity: &Identity,
         origin: &Origin,
     ) -> Result<Arc<Checkpoint>, StoreError> {
-        self.install_by(checkpoint, |catalogue, checkpoint| {
+        self.replace_by(checkpoint, |catalogue, checkpoint| {
             catalogue.initialise(checkpoint, identity, origin)
         })
     }
 
-    fn install_by(
+    pub(super) fn replace_by(
         &self,
         checkpoint: &Checkpoint,
+        write: impl FnOnce(&Catalogue, &Arc<Checkpoint>) -> Result<(), NotCommitted>,
+    ) -> Result<Arc<Checkpoint>, StoreError> {
+        self.shared.replacements.fetch_add(1, Ordering::Relaxed);
+        self.install_by(checkpoint, |_now| Ok(checkpoint.clone()), write)
+    }
+
+    /// `received` lists the received files. `complete` makes the new checkpoint of the current one.
+    pub(super) fn install_by(
+        &self,
+        received: &Checkpoint,
+        complete: impl FnOnce(Option<&Checkpoint>) -> Result<Checkpoint, StoreError>,
         write: impl FnOnce(&Catalogue, &Arc<Checkpoint>) -> Result<(), NotCommitted>,
     ) -> Result<Arc<Checkpoint>, StoreError> {
         let shared = &*self.shared;
@@ -158,7 +169,7 @@ impl Store {
             let parts = Parts::of(now.as_deref());
             let mut changes = shared.changes.lock();
             let mut moved = BTreeSet::new();
-            for file in checkpoint.files() {
+            for file in received.files() {
                 // A fenced file is repaired if it was received again. A file that was fenced after that stays
                 // fenced.
                 let repaired =
@@ -176,6 +187,7 @@ impl Store {
             }
         }
         let next = |now: Option<&Checkpoint>| {
+            let checkpoint = complete(now)?;
             let (last_seal, end_position) = now.map_or((0, 0), |now| (now.seal, now.end_position));
             if now.is_some_and(|now| checkpoint.applied < now.applied) {
                 let (seal, position) = (checkpoint.seal, checkpoint.end_position);
@@ -184,13 +196,8 @@ impl Store {
             // A merge may have replaced files since the first check.
             let parts = Parts::of(now);
             let there = |file: &FileMeta| parts.has(file) || moved.contains(&file.name);
-            if checkpoint.files().all(there) {
-                Ok(checkpoint.clone())
-            } else {
-                Err(StoreError::Superseded)
-            }
+            if checkpoint.files().all(there) { Ok(checkpoint) } else { Err(StoreError::Superseded) }
         };
-        shared.replacements.fetch_add(1, Ordering::Relaxed);
         let (installed, ()) = shared.commit_by(Output::new(shared), &moved, next, write, || ())?;
         // The other received files belong to older checkpoints, which will not be installed. Files that
         // cannot be removed are tried again with the next installation.

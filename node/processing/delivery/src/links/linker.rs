@@ -90,7 +90,8 @@ impl Linker {
     }
 
     fn update_tasks(&self, member: &Arc<Member>) {
-        let links = if member.leads() { member.reader().links() } else { Links::default() };
+        let links =
+            if member.leads_open_store() { member.reader().links() } else { Links::default() };
         let mut tasks = self.tasks.lock();
         tasks.retain(|name, task| links.get(name).is_some_and(|link| link.run == task.runner.run));
         for (name, link) in links.iter().filter(|(_, link)| link.running) {

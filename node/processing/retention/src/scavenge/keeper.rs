@@ -148,7 +148,9 @@ impl Keeper {
             let time = watch.check((self.clock)(), Instant::now());
             let end = self.member.reader().next_position();
             let old_position = watch.position_older_than(self.retries(), end, Instant::now());
-            if !self.member.leads() || self.member.levels().current() < FeatureLevel::SCAVENGES {
+            if !self.member.leads_open_store()
+                || self.member.levels().current() < FeatureLevel::SCAVENGES
+            {
                 *self.shared.report.lock() = Report::default();
                 self.metrics.set_held_back(Duration::ZERO);
                 progress = PassProgress::default();
@@ -289,8 +291,10 @@ impl Keeper {
     /// The end of a pass that must not continue now.
     fn postponed(&self, retention: &Retention) -> Option<PassEnd> {
         let now_us = (self.clock)();
-        (!self.member.leads() || self.pauses_for_memory() || !retention.is_open_at(now_us))
-            .then(|| PassEnd::Postponed(retention.time_until_open(now_us)))
+        (!self.member.leads_open_store()
+            || self.pauses_for_memory()
+            || !retention.is_open_at(now_us))
+        .then(|| PassEnd::Postponed(retention.time_until_open(now_us)))
     }
 
     /// The jobs of the links with limits, and the names of those whose limits are suspended.

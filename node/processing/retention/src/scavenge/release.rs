@@ -50,7 +50,8 @@ impl Releaser {
         let mut ends = [u64::MAX; limits::RELEASE_RECENT_ROUNDS];
         loop {
             sleep(limits::RELEASE_INTERVAL).await;
-            if !self.member.leads() || self.member.intake().memory().pauses_background() {
+            if !self.member.leads_open_store() || self.member.intake().memory().pauses_background()
+            {
                 continue;
             }
             self = Self::new(self.member, self.needs);

@@ -32,6 +32,9 @@ pub struct Head {
 #[derive(Debug, Clone, Copy)]
 pub enum Files<'a> {
     Stage(&'a Store),
+    /// As `Stage`, but the files of a small increment are only written. Merges replace most of them, so their syncs
+    /// would be wasted. The others do not count as received until they are finished.
+    Write(&'a Store),
     Verify(Thoroughness),
 }
 
@@ -105,6 +108,41 @@ impl<'a> Opened<'a> {
         Ok(increment)
     }
 
+    /// Reads the rest of the object, and returns the part of the increment that an earlier checkpoint lacks.
+    pub async fn receive(
+        &mut self,
+        earlier: &Checkpoint,
+        files: Files<'_>,
+        job: &mut Job,
+    ) -> Result<Increment, BackupError> {
+        if !self.head.continues(earlier.seal, &digest::hex(&earlier.digest)) {
+            return Err(self.object.damaged("it continues another history of the store"));
+        }
+        let whole = self.read_increment(job).await?;
+        let is_small = self.head.manifest.bytes() <= limits::INCREMENT_FIRST_BYTES;
+        let needed = whole.clone().only_after(earlier.end_position);
+        for (meta, file) in whole.files().zip(&self.head.manifest.files) {
+            let is_needed = needed.files().any(|it| it == meta);
+            match files {
+                Files::Write(store) if is_needed && is_small => {
+                    let contents = self.object.read_whole(file, job).await?;
+                    let mut staged = store.stage(meta)?;
+                    staged.write(&contents[staged.received() as usize..])?;
+                }
+                Files::Stage(store) | Files::Write(store) if is_needed => {
+                    self.object.stage(meta, store, job).await?;
+                }
+                Files::Stage(_) | Files::Write(_) | Files::Verify(Thoroughness::Sizes) => {
+                    self.object.skip(file.bytes, job);
+                }
+                Files::Verify(Thoroughness::Contents) => {
+                    self.object.read(file, job, |_| ()).await?;
+                }
+            }
+        }
+        Ok(needed)
+    }
+
     /// Reads the rest of the object, and returns the checkpoint that it makes of an earlier one.
     pub async fn add_to(
         mut self,
@@ -112,27 +150,11 @@ impl<'a> Opened<'a> {
         files: Files<'_>,
         job: &mut Job,
     ) -> Result<Checkpoint, BackupError> {
-        if !self.head.continues(earlier.seal, &digest::hex(&earlier.digest)) {
-            return Err(self.object.damaged("it continues another history of the store"));
-        }
-        let increment = self.read_increment(job).await?;
-        for (meta, file) in increment.files().zip(&self.head.manifest.files) {
-            match files {
-                Files::Stage(store) => self.object.stage(meta, store, job).await?,
-                Files::Verify(Thoroughness::Sizes) => self.object.skip(file.bytes, job),
-                Files::Verify(Thoroughness::Contents) => {
-                    self.object.read(file, job, |_| ()).await?;
-                }
-            }
-        }
-        let replaces_files = increment
-            .partial()
-            .runs
-            .first()
-            .is_some_and(|run| run.positions.start < earlier.end_position);
+        let increment = self.receive(&earlier, files, job).await?;
+        let replaces_files = increment.replaces_files(&earlier);
         let mut later =
             increment.complete(earlier).map_err(|it| self.object.damaged(it.to_string()))?;
-        if let Files::Stage(store) = files {
+        if let Files::Write(store) = files {
             if replaces_files {
                 store.clear_staging_for(&later)?;
             }

@@ -104,10 +104,13 @@ impl Folder {
             stream::iter(groups).flat_map(|it| self.objects.list_with_offset(Some(&it), &offset));
         let objects: Vec<_> =
             listing.try_collect().await.map_err(BackupError::repository(NOT_LISTED))?;
-        Ok(objects
+        let listed = objects
             .iter()
-            .filter_map(|it| Listed::parse(it.location.filename()?.to_owned(), it.size))
-            .collect())
+            .filter_map(|it| Listed::parse(it.location.filename()?.to_owned(), it.size));
+        let mut listed: Vec<_> = listed.collect();
+        // A file system lists in any order.
+        listed.sort_unstable_by(|one, other| one.id.cmp(&other.id));
+        Ok(listed)
     }
 
     pub(crate) async fn oldest_increment(

@@ -162,6 +162,9 @@ fn membership_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
     if !closed.is_empty() {
         findings.degraded(format!("not open to clients yet: {}", name_members(&closed)));
     }
+    if views.answered.iter().any(|view| view.replaced) {
+        findings.degraded("a standby has replaced it, so it is closed".to_owned());
+    }
     let known = views.memberships();
     for (index, one) in known.iter().enumerate() {
         for other in &known[..index] {

@@ -4,12 +4,11 @@
 //! New keys cause no update: the next backup writes them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_backup as backup;
-use reckon_backup::{BackupError, KeySource, Lineage, Repository};
+use reckon_backup::{BackupError, KeySource, Lineage};
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_engine::encryption::MasterKeyId;
@@ -129,14 +128,14 @@ async fn write_table(
     let own = incarnation::settle(node, member, Declared::Nothing)
         .await
         .map_err(|error| error.to_string())?;
-    let (identity, own_folder) = (member.identity().clone(), PathBuf::from(node.store().folder()));
+    let (identity, own_node) = (member.identity().clone(), node.clone());
     let (reader, keyring) = (member.reader(), node.environment().keyring.clone());
     // The check without a cause examines all pages.
     let last = (node.keys().copies.lock().get(&url))
         .filter(|last| last.repeat_at > Instant::now())
         .and_then(|last| Some((last.lineage?, last.result.revision)));
     let write = move || async move {
-        let folder = Repository::open(&url, &own_folder)?.folder(&identity.cluster_id);
+        let folder = own_node.open_location(&url)?.folder(&identity.cluster_id);
         let Some(generation) = folder.generation_for(own).await? else { return Ok(None) };
         let lineage = Lineage { generation, epoch: identity.epoch };
         let done = last.filter(|last| last.0 == lineage).map(|last| last.1);

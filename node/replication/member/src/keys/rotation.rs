@@ -38,7 +38,7 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
             // The next round repeats a failed attempt.
             let _ = incarnation::settle(&node, &member, Declared::Nothing).await;
         }
-        if keys.master().is_none() || !member.leads() || node.started().is_err() {
+        if keys.master().is_none() || !member.leads_open_store() || node.started().is_err() {
             continue;
         }
         // An earlier rotation is completed also while the next one cannot begin.

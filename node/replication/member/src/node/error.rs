@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use reckon_engine::storage::Identity;
+use reckon_engine::storage::{Identity, Standby};
 
 /// Why a node refuses a request, or cannot execute it.
 #[derive(Debug, thiserror::Error)]
@@ -16,6 +16,18 @@ pub enum NodeError {
          another store"
     )]
     AlreadyInitialised { node_id: u64, cluster_id: String },
+    #[error(
+        "this node is a standby of the store {from_cluster_id}, and serves no clients until it is promoted"
+    )]
+    Standby { from_cluster_id: String },
+    /// The request would discard the files or the promotion of a standby.
+    #[error(
+        "this node is a standby of the store {from_cluster_id}, and can only found or join the store {cluster_id} by a \
+         promotion; use a node with an empty volume"
+    )]
+    NotEmpty { from_cluster_id: String, cluster_id: String },
+    #[error("this node is no standby: `reckon restore --follow` makes it one")]
+    NoStandby,
     #[error("the request is for volume {asked}, but this node runs on volume {own}")]
     WrongVolume { asked: String, own: String },
     #[error("cluster_id must not be empty")]
@@ -33,6 +45,10 @@ impl NodeError {
     /// The refusal of a node that belongs to a store already.
     pub fn already_initialised(own: &Identity) -> Self {
         Self::AlreadyInitialised { node_id: own.node_id, cluster_id: own.cluster_id.clone() }
+    }
+
+    pub(crate) fn not_empty(Standby { from_cluster_id, cluster_id, .. }: Standby) -> Self {
+        Self::NotEmpty { from_cluster_id, cluster_id }
     }
 
     /// Logs an error, and returns it with the action that failed.

@@ -10,10 +10,14 @@ impl Node {
     /// Whether the state from before the restart is applied again; otherwise the reason why not. From then on the node
     /// serves clients, including stale reads while it catches up with the store.
     pub fn recovered(&self) -> Result<(), String> {
-        if self.shared.recovered.load(Ordering::SeqCst) {
+        let why = if !self.shared.recovered.load(Ordering::SeqCst) {
+            "is replaying its log or waiting for a leader to confirm it"
+        } else if self.shared.may_be_replaced.load(Ordering::SeqCst) {
+            "is checking whether a standby has replaced its store"
+        } else {
             return Ok(());
-        }
-        Err("the node has restarted, and is replaying its log or waiting for a leader to confirm it".to_owned())
+        };
+        Err(format!("the node has restarted, and {why}"))
     }
 
     /// Whether the node has joined, has caught up with the store since it started, and is not stopping; otherwise the
@@ -26,6 +30,9 @@ impl Node {
             return Err(format!("the member is fenced: {}", fence.reason));
         }
         let Some(member) = self.member() else {
+            if self.standby().is_some() {
+                return Err("the node is a standby".to_owned());
+            }
             return Err(
                 "the node has no identity: it must be initialised or join a store".to_owned()
             );

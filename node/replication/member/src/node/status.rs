@@ -19,6 +19,9 @@ impl Node {
         let mut status = self.brief_status();
         if let Some(member) = self.member() {
             describe_bytes(self, &member, &mut status).await;
+        } else if let Some((total, available)) = self.standby_disk() {
+            status.bytes.insert("disk_total".to_owned(), total);
+            status.bytes.insert("disk_available".to_owned(), available);
         }
         status
     }
@@ -39,6 +42,8 @@ impl Node {
             feature_level_max: options.member.level.newest.number(),
             security: options.security.status(),
             continuous_backup: self.continuous_backup().borrow().clone(),
+            standby: self.standby_status(),
+            replaced: self.is_replaced(),
             ..v1::StatusResponse::default()
         };
         if let Some(member) = self.member() {
@@ -96,6 +101,12 @@ fn describe_member(member: &Member, status: &mut v1::StatusResponse) {
     status.activated = engine.activated;
     status.feature_level = engine.level.number();
     describe_sealed(member, status);
+    status.origin = member.origin().map(|origin| v1::OriginStatus {
+        from_cluster_id: origin.cluster_id.clone(),
+        backup_id: origin.backup_id.clone(),
+        position: origin.position,
+        last_event_us: origin.last_event_us,
+    });
     status.recovery = member.recovery().map(|recovery| v1::RecoveryStatus {
         nonce: recovery.nonce.clone(),
         from_epoch: recovery.from_epoch,

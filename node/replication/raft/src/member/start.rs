@@ -97,7 +97,7 @@ impl Member {
         options: &Options,
     ) -> Result<Self, StartError> {
         begin_log(&identity, node, &store, &log).await.map_err(StartError::Beginning)?;
-        let recovery = store.recovery();
+        let (recovery, origin) = (store.recovery(), store.origin());
         let tail_at_start = log.last_log_id();
         let config = raft_config(&identity, options).validate()?;
         let environment = &options.environment;
@@ -120,6 +120,7 @@ impl Member {
             frozen,
         )
         .map_err(StartError::Checkpoint)?;
+        let replaced = state_machine.replaced();
         let intake = intake_of(&engine, &store, options);
         let sends = SnapshotSends::default();
         let offers = Offers::new(offload.clone(), options.checkpoint_message_bytes_max);
@@ -199,11 +200,13 @@ impl Member {
             proposer,
             applied,
             activated: AtomicBool::new(false),
+            replaced,
             checkpoints: checkpoints.subscribe(),
             seals: seals.clone(),
             failed,
             newer_epoch,
             recovery,
+            origin,
             advance,
             raft_connections,
             // Not Raft's connections: requests call peers from their own runtime.
@@ -261,7 +264,7 @@ async fn begin_log(
     new_epoch::begin_log(identity, node, store, log).await
 }
 
-fn intake_of(engine: &SharedEngine, store: &Store, options: &Options) -> Arc<Intake> {
+pub(super) fn intake_of(engine: &SharedEngine, store: &Store, options: &Options) -> Arc<Intake> {
     let intake = Intake::new(Arc::clone(engine), options.intake);
     intake.set_state_bytes(store.checkpoint().map_or(0, |checkpoint| checkpoint.state_bytes()));
     intake

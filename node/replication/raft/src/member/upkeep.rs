@@ -60,7 +60,7 @@ impl Member {
 
 /// Samples the free space of the log's disk periodically. A full disk in the middle of a write would end the node. So
 /// appends are refused earlier, while votes, membership changes and entries in flight still fit.
-async fn watch_disk(disk: Arc<dyn Disk>, offload: Offload, intake: Arc<Intake>) {
+pub(super) async fn watch_disk(disk: Arc<dyn Disk>, offload: Offload, intake: Arc<Intake>) {
     loop {
         let disk = Arc::clone(&disk);
         if let Ok(space) = offload.run(move || disk.space()).await {

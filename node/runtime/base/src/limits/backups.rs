@@ -57,6 +57,28 @@ pub const INCREMENT_CHAIN_CHECK_INTERVAL: Duration = Duration::from_hours(1);
 pub const INCREMENT_BACKUP_PAUSE: Duration = Duration::from_mins(5);
 /// Time that a stopping leader waits for the upload of its last seal.
 pub const LAST_INCREMENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often an idle leader writes its sign of life to the location.
+pub const SIGN_OF_LIFE_INTERVAL: Duration = Duration::from_mins(1);
+
+/// How often a standby lists the next increments, before and during its promotion.
+pub const STANDBY_LOOK_INTERVALS: [Duration; 2] =
+    [Duration::from_secs(2), Duration::from_millis(200)];
+/// The longest pauses of a standby after failures: if the location does not answer, and after other errors, which may
+/// repeat a download.
+pub const STANDBY_RETRY_DELAYS_MAX: [Duration; 2] =
+    [Duration::from_secs(8), Duration::from_mins(1)];
+/// One in so many of these looks also finds new backups and lineages, and reads the source's sign of life.
+pub const STANDBY_LOOKS_PER_SURVEY: u64 = 8;
+/// How often a standby checks that its master keys open the key table.
+pub const STANDBY_KEY_CHECK_INTERVAL: Duration = Duration::from_hours(1);
+/// The longest time between two looks of the leader for a promotion.
+pub const PROMOTION_LOOK_INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// Time for which a starting node refuses clients, if the location does not tell whether there is a promotion.
+pub const PROMOTION_FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time that a standby has for the file that closes its source.
+pub const PROMOTION_WRITE_TIMEOUT: Duration = Duration::from_secs(12);
+/// Time without a new point after which a promotion offers to continue with a loss.
+pub const PROMOTION_QUIET_TIME: Duration = Duration::from_secs(15);
 
 /// The time between two increments. Each seal writes the whole small state, so it has five seconds for each MiB.
 pub fn increment_interval(configured: Duration, state_bytes: u64) -> Duration {
@@ -71,5 +93,7 @@ pub const fn object_transfer_time(bytes: u64) -> Duration {
 const _: () = {
     assert!(BACKUP_PART_BYTES >= 5 * 1024 * 1024);
     assert!(BACKUP_LOCK_STALE.as_secs() > 2 * BACKUP_CALL_TIMEOUT.as_secs());
+    assert!(PROMOTION_WRITE_TIMEOUT.as_secs() > 2 * BACKUP_LOCK_SETTLE.as_secs());
+    assert!(PROMOTION_QUIET_TIME.as_secs() > 2 * PROMOTION_LOOK_INTERVAL_MAX.as_secs());
     assert!(BACKUP_LOCK_RENEWAL.as_secs() < BACKUP_CALL_TIMEOUT.as_secs());
 };

@@ -1,6 +1,6 @@
 //! Measurements of single requests, from their arrival to their end.
 
-use reckon_api::v1;
+use reckon_api::{Reason, v1};
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -22,6 +22,7 @@ pub(super) fn outcome(status: &Status) -> &'static str {
         | Code::OutOfRange
         | Code::Unauthenticated => REFUSED,
         Code::Cancelled => CANCELLED,
+        _ if Reason::of(status) == Some(Reason::StoreReplaced) => REFUSED,
         _ => FAILED,
     }
 }

@@ -47,8 +47,8 @@ fn metrics_with_all_values() -> Metrics {
     metrics.set_log_bytes(64);
     metrics.set_disk_space(1_024, 512);
     metrics.set_overlay_bytes(32);
-    metrics.record_backup(1_000_000, 64, Duration::from_secs(2));
-    metrics.count_backup_failure(&status(Reason::BackupFailed));
+    metrics.backups().record(1_000_000, 64, Duration::from_secs(2));
+    metrics.backups().count_failure(&status(Reason::BackupFailed));
     metrics.count_restart("recorder");
     for method in ["Subscriptions/Create", "Links/Stop", "Schemas/Register"] {
         metrics.changes().count_call(method);
@@ -103,24 +103,6 @@ fn metrics_with_all_values() -> Metrics {
     subscriptions.count_failure(SelectorKind::All);
     drop(subscriptions.count_follower());
     metrics
-}
-
-fn all_definitions() -> impl Iterator<Item = &'static &'static Definition> {
-    let own = ALL.iter().chain(&aggregates::ALL).chain(&archives::ALL).chain(&connections::ALL);
-    let own = own
-        .chain(&discovery::ALL)
-        .chain(&health::ALL)
-        .chain(&imports::ALL)
-        .chain(&keys::ALL)
-        .chain(&links::ALL)
-        .chain(&memory::ALL);
-    let own = own
-        .chain(&scavenges::ALL)
-        .chain(&schemas::ALL)
-        .chain(&security::ALL)
-        .chain(&snapshots::ALL);
-    let own = own.chain(&changes::ALL).chain(&storage::ALL);
-    own.chain(&subscriptions::ALL).chain(&upcasts::ALL).chain(&process::ALL)
 }
 
 #[test]
@@ -199,7 +181,8 @@ fn check(metrics: &Metrics, expect: &[&str]) {
 fn scrape_describes_exactly_the_documented_metrics() {
     let text = metrics_with_all_values().encode();
     let mut described: Vec<&str> = text.lines().filter(|line| line.starts_with('#')).collect();
-    let mut documented: Vec<String> = all_definitions()
+    let mut documented: Vec<String> = Metrics::definitions()
+        .into_iter()
         .flat_map(|definition| {
             let name = definition.name;
             let help = format!("# HELP {name} {}", definition.help());
@@ -219,7 +202,7 @@ fn every_metric_has_a_value_and_the_store() {
     for line in &values {
         assert!(line.contains("store=\"orders\""), "{line}");
     }
-    for Definition { name, .. } in all_definitions() {
+    for Definition { name, .. } in Metrics::definitions() {
         assert!(values.iter().any(|line| line.starts_with(name)), "{name} has no value");
     }
 }

@@ -1,12 +1,10 @@
 //! The continuous backup: while this node leads, it uploads an increment for each seal. No request waits for it.
 
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
 use reckon_api::{Reason, v1};
-use reckon_backup::{BackupError, Job, Thoroughness, Uploader};
+use reckon_backup::{BackupError, Job, SignOfLife, Thoroughness, Uploader};
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, Incarnation};
 use reckon_engine::storage::{Checkpoint, Sealed};
@@ -19,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
 use super::BackupsService;
+use super::lag::Lag;
 use super::location::register_location;
 
 /// A checkpoint with its files, which stay on the volume while it exists.
@@ -49,21 +48,15 @@ enum End {
 /// Never returns.
 pub(super) async fn run(service: BackupsService, url: String) {
     let apart = BackupsService { jobs: Arc::new(Semaphore::new(1)), ..service.clone() };
+    let mut lag = Lag::new(service.node.clone(), service.metrics.clone());
     loop {
-        service.node.continuous_backup().send_replace(None);
-        service.metrics.set_backup_lag(Duration::ZERO, Duration::ZERO);
-        let member = loop {
-            sleep(limits::INCREMENT_LOOK_INTERVAL).await;
-            let member = service.node.member().filter(|_| service.node.recovered().is_ok());
-            if let Some(member) = member.filter(|member| member.leads() && member.activated()) {
-                break member;
-            }
-        };
-        service.node.continuous_backup().send_replace(Some(v1::ContinuousBackupStatus::default()));
+        let member = lag.measure_until_leading().await;
         let backup =
             Continuous { service: service.clone(), apart: apart.clone(), member, url: url.clone() };
+        service.node.continuous_backup().send_replace(Some(v1::ContinuousBackupStatus::default()));
         tokio::select! {
-            () = backup.measure_lag_while_leading() => {}
+            biased;
+            () = lag.measure_while_leading(&backup.member) => {}
             never = backup.upload_with_retries() => match never {},
         }
     }
@@ -77,27 +70,6 @@ impl Continuous {
             .continuous_backup()
             .send_modify(|status| result = status.as_mut().map(change));
         result
-    }
-
-    async fn measure_lag_while_leading(&self) {
-        // The seals that the location lacks, each with the time of its first change.
-        let mut unsent = VecDeque::<(u64, Instant)>::new();
-        while self.member.leads() {
-            let seal = self.member.engine_summary().covering_seal;
-            if unsent.back().is_none_or(|last| last.0 < seal) {
-                unsent.push_back((seal, Instant::now()));
-            }
-            let options = self.service.node.options().member.checkpointer;
-            let interval = options.interval_for(self.member.intake().state_bytes());
-            self.report(|status| {
-                unsent.drain(..unsent.partition_point(|(seal, _)| *seal <= status.seal));
-                let lag = unsent.front().map_or(Duration::ZERO, |(_, since)| since.elapsed());
-                (status.lag_ms, status.interval_ms) =
-                    (lag.as_millis() as u64, interval.as_millis() as u64);
-                self.service.metrics.set_backup_lag(lag, interval);
-            });
-            sleep(limits::INCREMENT_LOOK_INTERVAL).await;
-        }
     }
 
     async fn upload_with_retries(&self) -> Infallible {
@@ -123,7 +95,7 @@ impl Continuous {
                 && made_backup != Some(true)
                 && !self.service.node.draining()
             {
-                self.service.metrics.count_backup_failure(&failure);
+                self.service.metrics.backups().count_failure(&failure);
                 if is_first {
                     tracing::warn!(error, "the continuous backup has failed and is retried");
                 }
@@ -138,7 +110,7 @@ impl Continuous {
     async fn upload(&self, backed_up_at: &mut Option<Instant>) -> Result<(), Status> {
         let Self { apart, member, url, .. } = self;
         // A prune by an earlier version would delete the keys of increments.
-        level::require(member, FeatureLevel::HOLDS)?;
+        level::require(member, FeatureLevel::INCREMENTS)?;
         apart.check_still_there(member, url).await?;
         let lineage = apart.own_lineage(member, url, true).await?;
         let own = incarnation::settle(&apart.node, member, Declared::Nothing).await.or_status()?;
@@ -152,10 +124,16 @@ impl Continuous {
                 // With a limit on its rate, a busy store would lag ever more.
                 let mut job = job.unpaced();
                 let folder = repository.folder(&source.identity.cluster_id);
-                match Uploader::open(folder, source, &mut job).await? {
-                    Ok(uploader) => backup.add_increments(uploader, own, queued, &mut job).await,
-                    Err(why) => Ok(End::NeedsBackup(why)),
+                let end = match Uploader::open(folder.clone(), source, &mut job).await? {
+                    Ok(uploader) => backup.add_increments(uploader, own, queued, &mut job).await?,
+                    Err(why) => End::NeedsBackup(why),
+                };
+                if matches!(end, End::NeedsBackup(_)) {
+                    // A standby must not close this store before that backup is complete.
+                    let time_us = (backup.service.node.environment().clock)();
+                    folder.write_sign_of_life(SignOfLife { time_us, makes_backup: true }).await?;
                 }
+                Ok(end)
             },
         );
         let end = tokio::select! {
@@ -215,7 +193,9 @@ impl Continuous {
         mut queued: mpsc::Receiver<Queued>,
         job: &mut Job,
     ) -> Result<End, BackupError> {
-        let began = Instant::now();
+        let (began, clock) = (Instant::now(), &self.service.node.environment().clock);
+        // `None` until this member has compared the newest point with its own history.
+        let mut written_at: Option<Instant> = None;
         while began.elapsed() < limits::INCREMENT_CHAIN_CHECK_INTERVAL {
             let next = timeout(limits::INCREMENT_OWNER_CHECK_INTERVAL, queued.recv()).await;
             job.check()?;
@@ -225,7 +205,14 @@ impl Continuous {
             let (checkpoint, sealed) = match next {
                 Ok(Some(files)) => files,
                 Ok(None) => return Err(BackupError::Cancelled),
-                Err(_idle) => continue,
+                Err(_idle) => {
+                    if written_at.is_some_and(|at| at.elapsed() >= limits::SIGN_OF_LIFE_INTERVAL) {
+                        let sign = SignOfLife { time_us: clock(), makes_backup: false };
+                        uploader.folder().write_sign_of_life(sign).await?;
+                        written_at = Some(Instant::now());
+                    }
+                    continue;
+                }
             };
             let tail = uploader.tail();
             // The last leader may have written a seal earlier than this member.
@@ -243,10 +230,10 @@ impl Continuous {
             }
             digests.pop();
             if !digests.is_empty() {
-                let now_us = (self.service.node.environment().clock)();
-                let bytes = uploader.add((&checkpoint, &sealed), &digests, now_us, job).await?;
-                self.service.metrics.count_increment(bytes);
+                let bytes = uploader.add((&checkpoint, &sealed), &digests, clock(), job).await?;
+                self.service.metrics.backups().count_increment(bytes);
             }
+            written_at = Some(Instant::now());
             let tail = uploader.tail();
             self.report(|status| {
                 (status.seal, status.position) = (tail.seal, tail.position);

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
-use super::{BackupsService, job_error_status};
+use super::{BackupsService, invalid, job_error_status};
 
 impl BackupsService {
     /// The lineage in which this store changes a location. Refuses the location of another incarnation, and one with a
@@ -100,11 +100,28 @@ impl BackupsService {
         }
     }
 
+    /// Each take-over opens a closed store. Unless it cancels the promotion, the store would serve until it closes
+    /// again.
+    async fn check_reopens(&self, member: &Member, url: &str) -> Result<(), Status> {
+        let (own, url) = (self.node.options().continuous_backup_url.clone(), url.to_owned());
+        let is_own = move || {
+            !url.is_empty() && own.is_none_or(|own| Repository::is_same_location(&own, &url))
+        };
+        if !member.is_replaced() || member.offload().run(is_own).await {
+            return Ok(());
+        }
+        Err(invalid(
+            "url",
+            "must be the location of the continuous backup, because a standby has closed this store there",
+        ))
+    }
+
     pub(super) async fn take_location(&self, url: String) -> Result<(), Status> {
         let member = self.member()?;
         level::require(&member, FeatureLevel::SEALED_KEYS)?;
         let own = incarnation::settle(&self.node, &member, Declared::Nothing).await.or_status()?;
         let own = own.expect("the feature level never falls");
+        self.check_reopens(&member, &url).await?;
         self.archiver.check_take_over(&member).await.or_status()?;
         if !url.is_empty() {
             consistency::ensure(&member, None, Instant::now() + limits::KEY_CALL_TIMEOUT).await?;

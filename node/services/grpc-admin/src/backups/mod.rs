@@ -3,27 +3,30 @@
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
 mod continuous;
+mod lag;
 pub(crate) mod location;
+mod messages;
 mod repetition;
+mod restores;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
 use location::register_location;
+use messages::{describe_backup, describe_chain, job_error_status, name_of};
 use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
 use reckon_backup as backup;
 use reckon_backup::{
-    BackupError, Chain, Created, Job, Keep, KeySource, Lineage, Manifest, Phase, Point, Progress,
-    Removed, Repository, Source, Thoroughness, manifest,
+    BackupError, Created, Job, Keep, KeySource, Lineage, Point, Progress, Removed, Repository,
+    Source, Thoroughness, manifest,
 };
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_engine::engine::{Command, Outcome};
-use reckon_engine::storage::{Origin, Pin};
+use reckon_engine::storage::Pin;
 use reckon_member::keys::spawn_task;
-use reckon_member::node::{Node, NodeError, Restored};
+use reckon_member::node::Node;
 use reckon_raft::Member;
 use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
@@ -31,7 +34,6 @@ use reckon_requests::forward::{Forwarder, Route};
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{consistency, outcome_or_status, serve};
 use reckon_retention::archive::Archiver;
-use repetition::Repetition;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -55,7 +57,7 @@ pub struct BackupsService {
 serve!(Backups for BackupsService, control);
 
 impl BackupsService {
-    /// Also starts the continuous backup, if the node has one, on the current runtime.
+    /// Also starts the continuous backup, if the node has one, on the current runtime, and the tasks of a standby.
     pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics, archiver: Archiver) -> Self {
         let jobs = Arc::new(Semaphore::new(limits::BACKUP_JOBS_MAX));
         let service =
@@ -66,6 +68,7 @@ impl BackupsService {
                 continuous::run(own.clone(), url.clone())
             });
         }
+        reckon_member::standby::start(&service.node, &service.metrics);
         service
     }
 
@@ -79,10 +82,6 @@ impl BackupsService {
         Arc::clone(&self.jobs).try_acquire_owned().map_err(|_taken| {
             Reason::BackupBusy.plain("this node is already working on backups; retry later")
         })
-    }
-
-    fn own_folder(&self) -> PathBuf {
-        PathBuf::from(self.node.store().folder())
     }
 
     /// Returns the requested store id, or the id of this node's store if the request has none.
@@ -109,7 +108,7 @@ impl BackupsService {
         let turn = self.start_job()?;
         let stop = CancellationToken::new();
         let _stopped_when_left = stop.clone().drop_guard();
-        let own_folder = self.own_folder();
+        let node = self.node.clone();
         let pace = self.node.options().member.fetch_bytes_per_second_max;
         let mut job = Job::new(stop, told, pace);
         if let Some(member) = self.node.member() {
@@ -118,7 +117,7 @@ impl BackupsService {
         let offload = self.node.environment().offload.clone();
         let working = backup::run_on_own_thread(&offload, move || async move {
             let _turn = turn;
-            work(Repository::open(&url, &own_folder)?, job).await
+            work(node.open_location(&url)?, job).await
         });
         tokio::select! {
             done = working => done.map_err(|error| job_error_status(&error)),
@@ -209,11 +208,11 @@ impl BackupsService {
                     took = ?begun.elapsed(),
                     "a backup was created"
                 );
-                self.metrics.record_backup(created_us, created.uploaded_bytes, begun.elapsed());
+                self.metrics.backups().record(created_us, created.uploaded_bytes, begun.elapsed());
             }
             Err(status) => {
                 tracing::warn!(error = status.message(), "a backup failed");
-                self.metrics.count_backup_failure(status);
+                self.metrics.backups().count_failure(status);
             }
         }
         created
@@ -253,97 +252,6 @@ impl BackupsService {
             Ok(v1::Backup { bytes: selection.bytes(), ..describe_backup(selection.id, &manifest) })
         })
         .await
-    }
-
-    async fn restore_backup(
-        &self,
-        request: v1::RestoreRequest,
-        told: watch::Sender<Progress>,
-    ) -> Result<v1::RestoredStore, Status> {
-        self.node.check_volume(&request.volume_id).or_status()?;
-        if request.cluster_id.is_empty() {
-            return Err(invalid("cluster_id", "must not be empty"));
-        }
-        self.node.check_not_fenced().or_status()?;
-        let asked = Some(v1::RestoreRequest { activate: false, ..request.clone() });
-        let point = match request.point {
-            None => Point::Latest,
-            Some(v1::restore_request::Point::Position(position)) => Point::Position(position),
-            Some(v1::restore_request::Point::TimeUs(time_us)) => Point::Time(time_us),
-            Some(v1::restore_request::Point::BackupId(id)) => id_or_latest(id)?,
-        };
-        if let Some(member) = self.node.member() {
-            let restored = self.describe_restored(&member, &request.cluster_id).await?;
-            let repetition = Repetition::new(&member, &restored, request.from_cluster_id, point);
-            if *self.fetched_for.lock() != asked && !repetition.names_its_backup() {
-                let comparing =
-                    self.run_job(request.url, told, |repository, _| repetition.check(repository));
-                comparing.await??;
-            }
-            if request.activate {
-                reckon_member::formation::activate(&member).await.or_status()?;
-            }
-            return Ok(restored);
-        }
-        let (store, from) = (self.node.store().clone(), request.from_cluster_id);
-        let keyring = self.node.environment().keyring.clone();
-        let new_cluster_id = request.cluster_id.clone();
-        let fetched = self.run_job(request.url, told, move |repository, mut job| async move {
-            let folder = repository.folder_of(&from).await?;
-            if folder.cluster_id() == new_cluster_id
-                || repository.folder(&new_cluster_id).check_owner().await?
-            {
-                return Err(BackupError::SameStore(new_cluster_id));
-            }
-            let selection = backup::choose(&folder, &point).await?;
-            tracing::info!(
-                id = selection.id,
-                position = selection.manifest.position,
-                "restoring a backup"
-            );
-            let checkpoint = backup::fetch(&folder, &selection, &store, &keyring, &mut job).await?;
-            Ok((selection.id, selection.manifest, checkpoint))
-        });
-        let (backup_id, manifest, checkpoint) = fetched.await?;
-        *self.fetched_for.lock() = asked;
-        let Manifest { cluster_id, position, last_event_us, epoch, .. } = manifest;
-        let origin = Origin { cluster_id, backup_id, position, last_event_us };
-        let restored = Restored { checkpoint, epoch, origin, activated: request.activate };
-        let founding = self.node.found_restored(&request.cluster_id, &request.volume_id, restored);
-        let member = founding.await.or_status()?;
-        let restored = self.describe_restored(&member, &request.cluster_id).await?;
-        tracing::info!(
-            backup = restored.backup_id,
-            position = restored.position,
-            cluster_id = restored.cluster_id,
-            "the store was restored from a backup"
-        );
-        Ok(restored)
-    }
-
-    /// Returns the answer of a node that has already restored this store from a backup. Refuses the request if the node
-    /// belongs to another store.
-    async fn describe_restored(
-        &self,
-        member: &Member,
-        cluster_id: &str,
-    ) -> Result<v1::RestoredStore, Status> {
-        let own = member.identity();
-        let origin = self.node.store().origin().filter(|_| own.cluster_id == cluster_id);
-        let Origin { cluster_id, backup_id, position, last_event_us } =
-            origin.ok_or_else(|| NodeError::already_initialised(own)).or_status()?;
-        let reader = member.reader();
-        let uses_archives = member.offload().run(move || reader.uses_archives()).await;
-        Ok(v1::RestoredStore {
-            node_id: own.node_id,
-            cluster_id: own.cluster_id.clone(),
-            epoch: own.epoch,
-            from_cluster_id: cluster_id,
-            backup_id,
-            position,
-            last_event_us,
-            uses_archives: uses_archives.map_err(reckon_requests::wire::read_failed)?,
-        })
     }
 }
 
@@ -494,6 +402,22 @@ impl BackupsService {
             move |restored| answer(Message::Restored(restored)),
         ))
     }
+
+    async fn follow_backups(
+        &self,
+        request: Request<v1::FollowBackupsRequest>,
+    ) -> Result<v1::FollowBackupsResponse, Status> {
+        self.begin_standby(request.into_inner()).await?;
+        Ok(v1::FollowBackupsResponse { standby: self.node.standby_status() })
+    }
+
+    async fn promote_standby(
+        &self,
+        request: Request<v1::PromoteStandbyRequest>,
+    ) -> Result<v1::PromoteStandbyResponse, Status> {
+        let state = self.continue_promotion(request.into_inner()).await?;
+        Ok(v1::PromoteStandbyResponse { state: Some(state) })
+    }
 }
 
 /// Runs a job and streams its progress, then its result. The job is cancelled when the caller ends the call.
@@ -529,56 +453,11 @@ where
     .boxed()
 }
 
-const fn name_of(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Preparing => "preparing",
-        Phase::Uploading => "uploading",
-        Phase::Fetching => "fetching",
-        Phase::Verifying => "verifying",
-    }
-}
-
 const fn thoroughness(verification: v1::Verification) -> Thoroughness {
     match verification {
         v1::Verification::Sizes => Thoroughness::Sizes,
         v1::Verification::Contents | v1::Verification::Unspecified => Thoroughness::Contents,
     }
-}
-
-fn describe_backup(id: String, manifest: &Manifest) -> v1::Backup {
-    v1::Backup {
-        id,
-        cluster_id: manifest.cluster_id.clone(),
-        store_name: manifest.store_name.clone(),
-        epoch: manifest.epoch,
-        node_id: manifest.node_id,
-        node_name: manifest.node_name.clone(),
-        seal: manifest.seal,
-        position: manifest.position,
-        events: manifest.events,
-        streams: manifest.streams,
-        log_term: manifest.last_log.term,
-        log_index: manifest.last_log.index,
-        created_us: manifest.created_us,
-        last_event_us: manifest.last_event_us,
-        digest: manifest.digest.clone(),
-        bytes: manifest.bytes(),
-        files: manifest.objects().count() as u64,
-        uses_archives: manifest.uses_archives,
-        increments: None,
-    }
-}
-
-fn describe_chain(backup: &v1::Backup, chain: &Chain) -> Option<v1::Increments> {
-    let last = chain.increments.last();
-    (last.is_some() || chain.is_broken).then(|| v1::Increments {
-        count: chain.increments.len() as u64,
-        bytes: chain.increments.iter().map(|increment| increment.bytes).sum(),
-        last_id: last.map_or(&backup.id, |last| &last.id).clone(),
-        position: last.map_or(backup.position, |last| last.position),
-        last_event_us: last.map_or(backup.last_event_us, |last| last.last_event_us),
-        is_broken: chain.is_broken,
-    })
 }
 
 fn id_or_latest(id: String) -> Result<Point, Status> {
@@ -594,44 +473,4 @@ fn check_id(id: &str) -> Result<(), Status> {
 
 fn invalid(field: &str, what: &str) -> Status {
     Reason::InvalidArgument.status(format!("{field} {what}"), [("field", field)])
-}
-
-/// Converts the error of a job to a status.
-fn job_error_status(error: &BackupError) -> Status {
-    let message = error.to_string();
-    match error {
-        BackupError::Url(_) => Reason::InvalidArgument.status(message, [("field", "url")]),
-        BackupError::SameStore(_) => {
-            Reason::InvalidArgument.status(message, [("field", "cluster_id")])
-        }
-        BackupError::Ambiguous(cluster_ids) => Reason::InvalidArgument.status(
-            message,
-            [("field", "cluster_id".to_owned()), ("known", cluster_ids.join(","))],
-        ),
-        BackupError::NotFound(_) => Reason::BackupNotFound.plain(message),
-        BackupError::Damaged { object, .. } | BackupError::Version { object, .. } => {
-            Reason::BackupDamaged.status(message, [("object", object)])
-        }
-        BackupError::Level { needed, known, .. } => Reason::FeatureLevel
-            .status(message, [("needed", needed.to_string()), ("known", known.to_string())]),
-        BackupError::Foreign { owner, own, .. } => {
-            Reason::BackupForeign.status(message, [("value", owner), ("own", own)])
-        }
-        BackupError::OtherHistory { .. } | BackupError::LostErasures { .. } => {
-            Reason::BackupForeign.plain(message)
-        }
-        BackupError::Read(error) => reckon_requests::wire::read_failed(error),
-        BackupError::MasterKey(_) => Reason::KeyUnavailable.plain(message),
-        BackupError::Busy(_) => Reason::BackupBusy.plain(message),
-        BackupError::OwnFile { file } => Reason::Damaged.status(message, [("file", file)]),
-        BackupError::NoSpace { needed, available } => Reason::DiskFull
-            .status(message, [("minimum", needed.to_string()), ("value", available.to_string())]),
-        BackupError::Repository { .. }
-        | BackupError::LockLost
-        | BackupError::Empty
-        | BackupError::Cancelled
-        | BackupError::Start(_) => Reason::BackupFailed.plain(message),
-        BackupError::Store(error) if error.retryable() => Reason::BackupFailed.plain(message),
-        BackupError::Store(_) => Reason::Internal.plain(message),
-    }
 }

@@ -103,7 +103,9 @@ impl ArchivesService {
                 () = self.deleted.notified() => {}
                 () = tokio::time::sleep(interval) => {}
             }
-            let Some(member) = node.member().filter(|member| member.leads()) else { continue };
+            let Some(member) = node.member().filter(|member| member.leads_open_store()) else {
+                continue;
+            };
             if self.check_not_copy(&member).is_err() {
                 continue;
             }

@@ -116,7 +116,7 @@ impl ArchivesService {
             let ended = tokio::select! {
                 biased;
                 () = answer.closed() => return,
-                () = service.admission.node().wait_for_drain() => Err(admission::stopping_status()),
+                status = admission::interruption(service.admission.node()) => Err(status),
                 ended = service.send_events(&member, &selection, from_version, &answer) => ended,
             };
             drop(slot);

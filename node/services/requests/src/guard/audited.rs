@@ -94,6 +94,8 @@ audited! {
     PruneBackupsRequest { url: without_credentials, keep_last, keep_within_ms, dry_run, window_ms }
     TakeOverRequest { url: without_credentials }
     RestoreRequest { url: without_credentials, from_cluster_id, point: as_text }
+    FollowBackupsRequest { url: without_credentials, from_cluster_id }
+    PromoteStandbyRequest { approve_loss, is_only_founder }
 
     RevokeRequest { target: without_token, reason }
     UndoRevocationRequest { target: without_token }

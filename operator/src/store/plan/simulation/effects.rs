@@ -102,6 +102,9 @@ impl World {
             | Action::Recover { .. }
             | Action::SetAside { .. }
             | Action::CompleteRemediation { .. } => return self.remediate(action),
+            Action::Follow { .. } | Action::PromoteStandby { .. } => {
+                unreachable!("no store is a standby")
+            }
             Action::Restore { .. }
             | Action::LookUpBackups { .. }
             | Action::BackUp { .. }

@@ -156,6 +156,7 @@ impl World {
             approved_nonce: self.approve.clone(),
             backup: self.backup_wanted(),
             restore_from: self.backups.restore.then(backups::restore_from),
+            standby: None,
             retention: None,
             quorum_loss_grace: SignedDuration::from_mins(5),
         }

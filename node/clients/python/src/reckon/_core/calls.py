@@ -159,7 +159,8 @@ def _is_transient(error: ReckonError) -> bool:
 
 
 def _is_ambiguous(error: ReckonError) -> bool:
-    if error.reason in ("NOT_ACTIVATED", "STORE_UNREACHABLE", "TOO_MANY_REQUESTS", "MEMORY_PRESSURE", "DISK_FULL"):
+    not_open = ("NOT_ACTIVATED", "STORE_REPLACED", "STORE_UNREACHABLE")
+    if error.reason in (*not_open, "TOO_MANY_REQUESTS", "MEMORY_PRESSURE", "DISK_FULL"):
         return False
     return not isinstance(error, NotSentError) and (error.retryable or error.reason in (None, "INTERNAL"))
 

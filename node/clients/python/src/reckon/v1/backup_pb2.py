@@ -22,10 +22,11 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from reckon.v1 import cluster_pb2 as reckon_dot_v1_dot_cluster__pb2
 from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16reckon/v1/backup.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"Q\n\x13\x43reateBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12-\n\x0cverification\x18\x02 \x01(\x0e\x32\x17.reckon.v1.Verification\"}\n\x14\x43reateBackupResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12+\n\x07\x63reated\x18\x02 \x01(\x0b\x32\x18.reckon.v1.CreatedBackupH\x00\x42\t\n\x07message\"H\n\x0e\x42\x61\x63kupProgress\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x13\n\x0b\x62ytes_total\x18\x02 \x01(\x04\x12\x12\n\nbytes_done\x18\x03 \x01(\x04\"b\n\rCreatedBackup\x12!\n\x06\x62\x61\x63kup\x18\x01 \x01(\x0b\x32\x11.reckon.v1.Backup\x12\x16\n\x0euploaded_bytes\x18\x02 \x01(\x04\x12\x16\n\x0euploaded_files\x18\x03 \x01(\x04\"\x9b\x03\n\x06\x42\x61\x63kup\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x12\n\nstore_name\x18\x03 \x01(\t\x12\r\n\x05\x65poch\x18\x04 \x01(\x04\x12\x0f\n\x07node_id\x18\x05 \x01(\x04\x12\x11\n\tnode_name\x18\x06 \x01(\t\x12\x0c\n\x04seal\x18\x07 \x01(\x04\x12\x10\n\x08position\x18\x08 \x01(\x04\x12\x0e\n\x06\x65vents\x18\t \x01(\x04\x12\x0f\n\x07streams\x18\n \x01(\x04\x12\x10\n\x08log_term\x18\x0b \x01(\x04\x12\x11\n\tlog_index\x18\x0c \x01(\x04\x12\x12\n\ncreated_us\x18\r \x01(\x04\x12\x15\n\rlast_event_us\x18\x0e \x01(\x04\x12\x0e\n\x06\x64igest\x18\x0f \x01(\t\x12\r\n\x05\x62ytes\x18\x10 \x01(\x04\x12\r\n\x05\x66iles\x18\x11 \x01(\x04\x12\x1a\n\ruses_archives\x18\x12 \x01(\x08H\x00\x88\x01\x01\x12.\n\nincrements\x18\x13 \x01(\x0b\x32\x15.reckon.v1.IncrementsH\x01\x88\x01\x01\x42\x10\n\x0e_uses_archivesB\r\n\x0b_increments\"w\n\nIncrements\x12\r\n\x05\x63ount\x18\x01 \x01(\x04\x12\r\n\x05\x62ytes\x18\x02 \x01(\x04\x12\x0f\n\x07last_id\x18\x03 \x01(\t\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x15\n\rlast_event_us\x18\x05 \x01(\x04\x12\x11\n\tis_broken\x18\x06 \x01(\x08\"5\n\x12ListBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\"\xc4\x01\n\x13ListBackupsResponse\x12\"\n\x07\x62\x61\x63kups\x18\x01 \x03(\x0b\x32\x11.reckon.v1.Backup\x12\x42\n\nunreadable\x18\x02 \x03(\x0b\x32..reckon.v1.ListBackupsResponse.UnreadableEntry\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x1a\x31\n\x0fUnreadableEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"x\n\x13VerifyBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x11\n\tbackup_id\x18\x03 \x01(\t\x12-\n\x0cverification\x18\x04 \x01(\x0e\x32\x17.reckon.v1.Verification\"w\n\x14VerifyBackupResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12%\n\x08verified\x18\x02 \x01(\x0b\x32\x11.reckon.v1.BackupH\x00\x42\t\n\x07message\"5\n\x13\x44\x65leteBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x11\n\tbackup_id\x18\x02 \x01(\t\"D\n\x14\x44\x65leteBackupResponse\x12\x15\n\rremoved_files\x18\x01 \x01(\x04\x12\x15\n\rremoved_bytes\x18\x02 \x01(\x04\"q\n\x13PruneBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x11\n\tkeep_last\x18\x02 \x01(\x04\x12\x16\n\x0ekeep_within_ms\x18\x03 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x04 \x01(\x08\x12\x11\n\twindow_ms\x18\x05 \x01(\x04\"c\n\x14PruneBackupsResponse\x12\x0f\n\x07removed\x18\x01 \x03(\t\x12\x0c\n\x04kept\x18\x02 \x01(\x04\x12\x15\n\rremoved_files\x18\x03 \x01(\x04\x12\x15\n\rremoved_bytes\x18\x04 \x01(\x04\"\x1e\n\x0fTakeOverRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\"\x12\n\x10TakeOverResponse\"\xb4\x01\n\x0eRestoreRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x17\n\x0f\x66rom_cluster_id\x18\x02 \x01(\t\x12\x12\n\x08position\x18\x03 \x01(\x04H\x00\x12\x11\n\x07time_us\x18\x04 \x01(\x04H\x00\x12\x13\n\tbackup_id\x18\x05 \x01(\tH\x00\x12\x12\n\ncluster_id\x18\x06 \x01(\t\x12\x11\n\tvolume_id\x18\x07 \x01(\t\x12\x10\n\x08\x61\x63tivate\x18\x08 \x01(\x08\x42\x07\n\x05point\"y\n\x0fRestoreResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12,\n\x08restored\x18\x02 \x01(\x0b\x32\x18.reckon.v1.RestoredStoreH\x00\x42\t\n\x07message\"\xaf\x01\n\rRestoredStore\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x17\n\x0f\x66rom_cluster_id\x18\x04 \x01(\t\x12\x11\n\tbackup_id\x18\x05 \x01(\t\x12\x10\n\x08position\x18\x06 \x01(\x04\x12\x15\n\rlast_event_us\x18\x07 \x01(\x04\x12\x15\n\ruses_archives\x18\x08 \x01(\x08*_\n\x0cVerification\x12\x1c\n\x18VERIFICATION_UNSPECIFIED\x10\x00\x12\x19\n\x15VERIFICATION_CONTENTS\x10\x01\x12\x16\n\x12VERIFICATION_SIZES\x10\x02\x32\xa1\x05\n\x07\x42\x61\x63kups\x12\x62\n\x06\x43reate\x12\x1e.reckon.v1.CreateBackupRequest\x1a\x1f.reckon.v1.CreateBackupResponse\"\x15\xb2\x85\x1c\rbackup/create\xb8\x85\x1c\x01\x30\x01\x12V\n\x04List\x12\x1d.reckon.v1.ListBackupsRequest\x1a\x1e.reckon.v1.ListBackupsResponse\"\x0f\xb2\x85\x1c\x0b\x62\x61\x63kup/read\x12`\n\x06Verify\x12\x1e.reckon.v1.VerifyBackupRequest\x1a\x1f.reckon.v1.VerifyBackupResponse\"\x13\xb2\x85\x1c\x0b\x62\x61\x63kup/read\xb8\x85\x1c\x01\x30\x01\x12`\n\x06\x44\x65lete\x12\x1e.reckon.v1.DeleteBackupRequest\x1a\x1f.reckon.v1.DeleteBackupResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12_\n\x05Prune\x12\x1e.reckon.v1.PruneBackupsRequest\x1a\x1f.reckon.v1.PruneBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Z\n\x08TakeOver\x12\x1a.reckon.v1.TakeOverRequest\x1a\x1b.reckon.v1.TakeOverResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Y\n\x07Restore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x30\x01\x42=\n\rdev.reckon.v1B\x0b\x42\x61\x63kupProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16reckon/v1/backup.proto\x12\treckon.v1\x1a\x17reckon/v1/cluster.proto\x1a\x16reckon/v1/rights.proto\"Q\n\x13\x43reateBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12-\n\x0cverification\x18\x02 \x01(\x0e\x32\x17.reckon.v1.Verification\"}\n\x14\x43reateBackupResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12+\n\x07\x63reated\x18\x02 \x01(\x0b\x32\x18.reckon.v1.CreatedBackupH\x00\x42\t\n\x07message\"H\n\x0e\x42\x61\x63kupProgress\x12\r\n\x05phase\x18\x01 \x01(\t\x12\x13\n\x0b\x62ytes_total\x18\x02 \x01(\x04\x12\x12\n\nbytes_done\x18\x03 \x01(\x04\"b\n\rCreatedBackup\x12!\n\x06\x62\x61\x63kup\x18\x01 \x01(\x0b\x32\x11.reckon.v1.Backup\x12\x16\n\x0euploaded_bytes\x18\x02 \x01(\x04\x12\x16\n\x0euploaded_files\x18\x03 \x01(\x04\"\x9b\x03\n\x06\x42\x61\x63kup\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x12\n\nstore_name\x18\x03 \x01(\t\x12\r\n\x05\x65poch\x18\x04 \x01(\x04\x12\x0f\n\x07node_id\x18\x05 \x01(\x04\x12\x11\n\tnode_name\x18\x06 \x01(\t\x12\x0c\n\x04seal\x18\x07 \x01(\x04\x12\x10\n\x08position\x18\x08 \x01(\x04\x12\x0e\n\x06\x65vents\x18\t \x01(\x04\x12\x0f\n\x07streams\x18\n \x01(\x04\x12\x10\n\x08log_term\x18\x0b \x01(\x04\x12\x11\n\tlog_index\x18\x0c \x01(\x04\x12\x12\n\ncreated_us\x18\r \x01(\x04\x12\x15\n\rlast_event_us\x18\x0e \x01(\x04\x12\x0e\n\x06\x64igest\x18\x0f \x01(\t\x12\r\n\x05\x62ytes\x18\x10 \x01(\x04\x12\r\n\x05\x66iles\x18\x11 \x01(\x04\x12\x1a\n\ruses_archives\x18\x12 \x01(\x08H\x00\x88\x01\x01\x12.\n\nincrements\x18\x13 \x01(\x0b\x32\x15.reckon.v1.IncrementsH\x01\x88\x01\x01\x42\x10\n\x0e_uses_archivesB\r\n\x0b_increments\"w\n\nIncrements\x12\r\n\x05\x63ount\x18\x01 \x01(\x04\x12\r\n\x05\x62ytes\x18\x02 \x01(\x04\x12\x0f\n\x07last_id\x18\x03 \x01(\t\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x15\n\rlast_event_us\x18\x05 \x01(\x04\x12\x11\n\tis_broken\x18\x06 \x01(\x08\"5\n\x12ListBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\"\xc4\x01\n\x13ListBackupsResponse\x12\"\n\x07\x62\x61\x63kups\x18\x01 \x03(\x0b\x32\x11.reckon.v1.Backup\x12\x42\n\nunreadable\x18\x02 \x03(\x0b\x32..reckon.v1.ListBackupsResponse.UnreadableEntry\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x1a\x31\n\x0fUnreadableEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"x\n\x13VerifyBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x11\n\tbackup_id\x18\x03 \x01(\t\x12-\n\x0cverification\x18\x04 \x01(\x0e\x32\x17.reckon.v1.Verification\"w\n\x14VerifyBackupResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12%\n\x08verified\x18\x02 \x01(\x0b\x32\x11.reckon.v1.BackupH\x00\x42\t\n\x07message\"5\n\x13\x44\x65leteBackupRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x11\n\tbackup_id\x18\x02 \x01(\t\"D\n\x14\x44\x65leteBackupResponse\x12\x15\n\rremoved_files\x18\x01 \x01(\x04\x12\x15\n\rremoved_bytes\x18\x02 \x01(\x04\"q\n\x13PruneBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x11\n\tkeep_last\x18\x02 \x01(\x04\x12\x16\n\x0ekeep_within_ms\x18\x03 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x04 \x01(\x08\x12\x11\n\twindow_ms\x18\x05 \x01(\x04\"c\n\x14PruneBackupsResponse\x12\x0f\n\x07removed\x18\x01 \x03(\t\x12\x0c\n\x04kept\x18\x02 \x01(\x04\x12\x15\n\rremoved_files\x18\x03 \x01(\x04\x12\x15\n\rremoved_bytes\x18\x04 \x01(\x04\"\x1e\n\x0fTakeOverRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\"\x12\n\x10TakeOverResponse\"\xb4\x01\n\x0eRestoreRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x17\n\x0f\x66rom_cluster_id\x18\x02 \x01(\t\x12\x12\n\x08position\x18\x03 \x01(\x04H\x00\x12\x11\n\x07time_us\x18\x04 \x01(\x04H\x00\x12\x13\n\tbackup_id\x18\x05 \x01(\tH\x00\x12\x12\n\ncluster_id\x18\x06 \x01(\t\x12\x11\n\tvolume_id\x18\x07 \x01(\t\x12\x10\n\x08\x61\x63tivate\x18\x08 \x01(\x08\x42\x07\n\x05point\"y\n\x0fRestoreResponse\x12-\n\x08progress\x18\x01 \x01(\x0b\x32\x19.reckon.v1.BackupProgressH\x00\x12,\n\x08restored\x18\x02 \x01(\x0b\x32\x18.reckon.v1.RestoredStoreH\x00\x42\t\n\x07message\"\xaf\x01\n\rRestoredStore\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x17\n\x0f\x66rom_cluster_id\x18\x04 \x01(\t\x12\x11\n\tbackup_id\x18\x05 \x01(\t\x12\x10\n\x08position\x18\x06 \x01(\x04\x12\x15\n\rlast_event_us\x18\x07 \x01(\x04\x12\x15\n\ruses_archives\x18\x08 \x01(\x08\"c\n\x14\x46ollowBackupsRequest\x12\x0b\n\x03url\x18\x01 \x01(\t\x12\x17\n\x0f\x66rom_cluster_id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x11\n\tvolume_id\x18\x04 \x01(\t\"B\n\x15\x46ollowBackupsResponse\x12)\n\x07standby\x18\x01 \x01(\x0b\x32\x18.reckon.v1.StandbyStatus\"k\n\x15PromoteStandbyRequest\x12\x11\n\tvolume_id\x18\x01 \x01(\t\x12\x10\n\x08\x61\x63tivate\x18\x02 \x01(\x08\x12\x14\n\x0c\x61pprove_loss\x18\x03 \x01(\t\x12\x17\n\x0fis_only_founder\x18\x04 \x01(\x08\"|\n\x16PromoteStandbyResponse\x12+\n\x07standby\x18\x01 \x01(\x0b\x32\x18.reckon.v1.StandbyStatusH\x00\x12,\n\x08promoted\x18\x02 \x01(\x0b\x32\x18.reckon.v1.PromotedStoreH\x00\x42\x07\n\x05state\"c\n\rPromotedStore\x12\'\n\x05store\x18\x01 \x01(\x0b\x32\x18.reckon.v1.RestoredStore\x12\x13\n\x0bis_lossless\x18\x02 \x01(\x08\x12\x14\n\x0cis_announced\x18\x03 \x01(\x08*_\n\x0cVerification\x12\x1c\n\x18VERIFICATION_UNSPECIFIED\x10\x00\x12\x19\n\x15VERIFICATION_CONTENTS\x10\x01\x12\x16\n\x12VERIFICATION_SIZES\x10\x02\x32\xfa\x06\n\x07\x42\x61\x63kups\x12\x62\n\x06\x43reate\x12\x1e.reckon.v1.CreateBackupRequest\x1a\x1f.reckon.v1.CreateBackupResponse\"\x15\xb2\x85\x1c\rbackup/create\xb8\x85\x1c\x01\x30\x01\x12V\n\x04List\x12\x1d.reckon.v1.ListBackupsRequest\x1a\x1e.reckon.v1.ListBackupsResponse\"\x0f\xb2\x85\x1c\x0b\x62\x61\x63kup/read\x12`\n\x06Verify\x12\x1e.reckon.v1.VerifyBackupRequest\x1a\x1f.reckon.v1.VerifyBackupResponse\"\x13\xb2\x85\x1c\x0b\x62\x61\x63kup/read\xb8\x85\x1c\x01\x30\x01\x12`\n\x06\x44\x65lete\x12\x1e.reckon.v1.DeleteBackupRequest\x1a\x1f.reckon.v1.DeleteBackupResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12_\n\x05Prune\x12\x1e.reckon.v1.PruneBackupsRequest\x1a\x1f.reckon.v1.PruneBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Z\n\x08TakeOver\x12\x1a.reckon.v1.TakeOverRequest\x1a\x1b.reckon.v1.TakeOverResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Y\n\x07Restore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x30\x01\x12i\n\rFollowBackups\x12\x1f.reckon.v1.FollowBackupsRequest\x1a .reckon.v1.FollowBackupsResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12l\n\x0ePromoteStandby\x12 .reckon.v1.PromoteStandbyRequest\x1a!.reckon.v1.PromoteStandbyResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x42=\n\rdev.reckon.v1B\x0b\x42\x61\x63kupProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -49,48 +50,62 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_BACKUPS'].methods_by_name['TakeOver']._serialized_options = b'\262\205\034\rbackup/delete\270\205\034\001'
   _globals['_BACKUPS'].methods_by_name['Restore']._loaded_options = None
   _globals['_BACKUPS'].methods_by_name['Restore']._serialized_options = b'\262\205\034\rcluster/admin\270\205\034\001'
-  _globals['_VERIFICATION']._serialized_start=2354
-  _globals['_VERIFICATION']._serialized_end=2449
-  _globals['_CREATEBACKUPREQUEST']._serialized_start=61
-  _globals['_CREATEBACKUPREQUEST']._serialized_end=142
-  _globals['_CREATEBACKUPRESPONSE']._serialized_start=144
-  _globals['_CREATEBACKUPRESPONSE']._serialized_end=269
-  _globals['_BACKUPPROGRESS']._serialized_start=271
-  _globals['_BACKUPPROGRESS']._serialized_end=343
-  _globals['_CREATEDBACKUP']._serialized_start=345
-  _globals['_CREATEDBACKUP']._serialized_end=443
-  _globals['_BACKUP']._serialized_start=446
-  _globals['_BACKUP']._serialized_end=857
-  _globals['_INCREMENTS']._serialized_start=859
-  _globals['_INCREMENTS']._serialized_end=978
-  _globals['_LISTBACKUPSREQUEST']._serialized_start=980
-  _globals['_LISTBACKUPSREQUEST']._serialized_end=1033
-  _globals['_LISTBACKUPSRESPONSE']._serialized_start=1036
-  _globals['_LISTBACKUPSRESPONSE']._serialized_end=1232
-  _globals['_LISTBACKUPSRESPONSE_UNREADABLEENTRY']._serialized_start=1183
-  _globals['_LISTBACKUPSRESPONSE_UNREADABLEENTRY']._serialized_end=1232
-  _globals['_VERIFYBACKUPREQUEST']._serialized_start=1234
-  _globals['_VERIFYBACKUPREQUEST']._serialized_end=1354
-  _globals['_VERIFYBACKUPRESPONSE']._serialized_start=1356
-  _globals['_VERIFYBACKUPRESPONSE']._serialized_end=1475
-  _globals['_DELETEBACKUPREQUEST']._serialized_start=1477
-  _globals['_DELETEBACKUPREQUEST']._serialized_end=1530
-  _globals['_DELETEBACKUPRESPONSE']._serialized_start=1532
-  _globals['_DELETEBACKUPRESPONSE']._serialized_end=1600
-  _globals['_PRUNEBACKUPSREQUEST']._serialized_start=1602
-  _globals['_PRUNEBACKUPSREQUEST']._serialized_end=1715
-  _globals['_PRUNEBACKUPSRESPONSE']._serialized_start=1717
-  _globals['_PRUNEBACKUPSRESPONSE']._serialized_end=1816
-  _globals['_TAKEOVERREQUEST']._serialized_start=1818
-  _globals['_TAKEOVERREQUEST']._serialized_end=1848
-  _globals['_TAKEOVERRESPONSE']._serialized_start=1850
-  _globals['_TAKEOVERRESPONSE']._serialized_end=1868
-  _globals['_RESTOREREQUEST']._serialized_start=1871
-  _globals['_RESTOREREQUEST']._serialized_end=2051
-  _globals['_RESTORERESPONSE']._serialized_start=2053
-  _globals['_RESTORERESPONSE']._serialized_end=2174
-  _globals['_RESTOREDSTORE']._serialized_start=2177
-  _globals['_RESTOREDSTORE']._serialized_end=2352
-  _globals['_BACKUPS']._serialized_start=2452
-  _globals['_BACKUPS']._serialized_end=3125
+  _globals['_BACKUPS'].methods_by_name['FollowBackups']._loaded_options = None
+  _globals['_BACKUPS'].methods_by_name['FollowBackups']._serialized_options = b'\262\205\034\rcluster/admin\270\205\034\001'
+  _globals['_BACKUPS'].methods_by_name['PromoteStandby']._loaded_options = None
+  _globals['_BACKUPS'].methods_by_name['PromoteStandby']._serialized_options = b'\262\205\034\rcluster/admin\270\205\034\001'
+  _globals['_VERIFICATION']._serialized_start=2884
+  _globals['_VERIFICATION']._serialized_end=2979
+  _globals['_CREATEBACKUPREQUEST']._serialized_start=86
+  _globals['_CREATEBACKUPREQUEST']._serialized_end=167
+  _globals['_CREATEBACKUPRESPONSE']._serialized_start=169
+  _globals['_CREATEBACKUPRESPONSE']._serialized_end=294
+  _globals['_BACKUPPROGRESS']._serialized_start=296
+  _globals['_BACKUPPROGRESS']._serialized_end=368
+  _globals['_CREATEDBACKUP']._serialized_start=370
+  _globals['_CREATEDBACKUP']._serialized_end=468
+  _globals['_BACKUP']._serialized_start=471
+  _globals['_BACKUP']._serialized_end=882
+  _globals['_INCREMENTS']._serialized_start=884
+  _globals['_INCREMENTS']._serialized_end=1003
+  _globals['_LISTBACKUPSREQUEST']._serialized_start=1005
+  _globals['_LISTBACKUPSREQUEST']._serialized_end=1058
+  _globals['_LISTBACKUPSRESPONSE']._serialized_start=1061
+  _globals['_LISTBACKUPSRESPONSE']._serialized_end=1257
+  _globals['_LISTBACKUPSRESPONSE_UNREADABLEENTRY']._serialized_start=1208
+  _globals['_LISTBACKUPSRESPONSE_UNREADABLEENTRY']._serialized_end=1257
+  _globals['_VERIFYBACKUPREQUEST']._serialized_start=1259
+  _globals['_VERIFYBACKUPREQUEST']._serialized_end=1379
+  _globals['_VERIFYBACKUPRESPONSE']._serialized_start=1381
+  _globals['_VERIFYBACKUPRESPONSE']._serialized_end=1500
+  _globals['_DELETEBACKUPREQUEST']._serialized_start=1502
+  _globals['_DELETEBACKUPREQUEST']._serialized_end=1555
+  _globals['_DELETEBACKUPRESPONSE']._serialized_start=1557
+  _globals['_DELETEBACKUPRESPONSE']._serialized_end=1625
+  _globals['_PRUNEBACKUPSREQUEST']._serialized_start=1627
+  _globals['_PRUNEBACKUPSREQUEST']._serialized_end=1740
+  _globals['_PRUNEBACKUPSRESPONSE']._serialized_start=1742
+  _globals['_PRUNEBACKUPSRESPONSE']._serialized_end=1841
+  _globals['_TAKEOVERREQUEST']._serialized_start=1843
+  _globals['_TAKEOVERREQUEST']._serialized_end=1873
+  _globals['_TAKEOVERRESPONSE']._serialized_start=1875
+  _globals['_TAKEOVERRESPONSE']._serialized_end=1893
+  _globals['_RESTOREREQUEST']._serialized_start=1896
+  _globals['_RESTOREREQUEST']._serialized_end=2076
+  _globals['_RESTORERESPONSE']._serialized_start=2078
+  _globals['_RESTORERESPONSE']._serialized_end=2199
+  _globals['_RESTOREDSTORE']._serialized_start=2202
+  _globals['_RESTOREDSTORE']._serialized_end=2377
+  _globals['_FOLLOWBACKUPSREQUEST']._serialized_start=2379
+  _globals['_FOLLOWBACKUPSREQUEST']._serialized_end=2478
+  _globals['_FOLLOWBACKUPSRESPONSE']._serialized_start=2480
+  _globals['_FOLLOWBACKUPSRESPONSE']._serialized_end=2546
+  _globals['_PROMOTESTANDBYREQUEST']._serialized_start=2548
+  _globals['_PROMOTESTANDBYREQUEST']._serialized_end=2655
+  _globals['_PROMOTESTANDBYRESPONSE']._serialized_start=2657
+  _globals['_PROMOTESTANDBYRESPONSE']._serialized_end=2781
+  _globals['_PROMOTEDSTORE']._serialized_start=2783
+  _globals['_PROMOTEDSTORE']._serialized_end=2882
+  _globals['_BACKUPS']._serialized_start=2982
+  _globals['_BACKUPS']._serialized_end=3872
 # @@protoc_insertion_point(module_scope)

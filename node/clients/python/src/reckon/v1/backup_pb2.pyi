@@ -1,3 +1,4 @@
+from reckon.v1 import cluster_pb2 as _cluster_pb2
 from reckon.v1 import rights_pb2 as _rights_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
@@ -255,3 +256,51 @@ class RestoredStore(_message.Message):
     last_event_us: int
     uses_archives: bool
     def __init__(self, node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., uses_archives: _Optional[bool] = ...) -> None: ...
+
+class FollowBackupsRequest(_message.Message):
+    __slots__ = ("url", "from_cluster_id", "cluster_id", "volume_id")
+    URL_FIELD_NUMBER: _ClassVar[int]
+    FROM_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    url: str
+    from_cluster_id: str
+    cluster_id: str
+    volume_id: str
+    def __init__(self, url: _Optional[str] = ..., from_cluster_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ...) -> None: ...
+
+class FollowBackupsResponse(_message.Message):
+    __slots__ = ("standby",)
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
+    standby: _cluster_pb2.StandbyStatus
+    def __init__(self, standby: _Optional[_Union[_cluster_pb2.StandbyStatus, _Mapping]] = ...) -> None: ...
+
+class PromoteStandbyRequest(_message.Message):
+    __slots__ = ("volume_id", "activate", "approve_loss", "is_only_founder")
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    ACTIVATE_FIELD_NUMBER: _ClassVar[int]
+    APPROVE_LOSS_FIELD_NUMBER: _ClassVar[int]
+    IS_ONLY_FOUNDER_FIELD_NUMBER: _ClassVar[int]
+    volume_id: str
+    activate: bool
+    approve_loss: str
+    is_only_founder: bool
+    def __init__(self, volume_id: _Optional[str] = ..., activate: _Optional[bool] = ..., approve_loss: _Optional[str] = ..., is_only_founder: _Optional[bool] = ...) -> None: ...
+
+class PromoteStandbyResponse(_message.Message):
+    __slots__ = ("standby", "promoted")
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
+    PROMOTED_FIELD_NUMBER: _ClassVar[int]
+    standby: _cluster_pb2.StandbyStatus
+    promoted: PromotedStore
+    def __init__(self, standby: _Optional[_Union[_cluster_pb2.StandbyStatus, _Mapping]] = ..., promoted: _Optional[_Union[PromotedStore, _Mapping]] = ...) -> None: ...
+
+class PromotedStore(_message.Message):
+    __slots__ = ("store", "is_lossless", "is_announced")
+    STORE_FIELD_NUMBER: _ClassVar[int]
+    IS_LOSSLESS_FIELD_NUMBER: _ClassVar[int]
+    IS_ANNOUNCED_FIELD_NUMBER: _ClassVar[int]
+    store: RestoredStore
+    is_lossless: bool
+    is_announced: bool
+    def __init__(self, store: _Optional[_Union[RestoredStore, _Mapping]] = ..., is_lossless: _Optional[bool] = ..., is_announced: _Optional[bool] = ...) -> None: ...

@@ -73,6 +73,16 @@ class BackupsStub:
                 request_serializer=reckon_dot_v1_dot_backup__pb2.RestoreRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_backup__pb2.RestoreResponse.FromString,
                 _registered_method=True)
+        self.FollowBackups = channel.unary_unary(
+                '/reckon.v1.Backups/FollowBackups',
+                request_serializer=reckon_dot_v1_dot_backup__pb2.FollowBackupsRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_backup__pb2.FollowBackupsResponse.FromString,
+                _registered_method=True)
+        self.PromoteStandby = channel.unary_unary(
+                '/reckon.v1.Backups/PromoteStandby',
+                request_serializer=reckon_dot_v1_dot_backup__pb2.PromoteStandbyRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_backup__pb2.PromoteStandbyResponse.FromString,
+                _registered_method=True)
 
 
 class BackupsServicer:
@@ -121,8 +131,8 @@ class BackupsServicer:
 
     def TakeOver(self, request, context):
         """Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.
-        It may then delete that store's archives and change its backups at `url`. The other store no longer can. Needs
-        feature level 7.
+        It may then delete that store's archives and change its backups at `url`. The other store no longer can. Also
+        opens a store that a promotion has closed. Needs feature level 7.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -131,6 +141,22 @@ class BackupsServicer:
     def Restore(self, request, context):
         """Creates a new store from a backup, with this node as its first member. The node must not belong to a store yet.
         Other nodes join the new store like any other store. Repeating the same request succeeds with the same answer.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FollowBackups(self, request, context):
+        """Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
+        clients. The call checks the location, that point and the master keys; Status shows the progress.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def PromoteStandby(self, request, context):
+        """Begins the promotion of a standby, which cannot be taken back. The node closes the source, waits for its last
+        increment, and founds the new store. Repeat the call for the result. The other nodes of the standby join as usual.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -173,6 +199,16 @@ def add_BackupsServicer_to_server(servicer, server):
                     servicer.Restore,
                     request_deserializer=reckon_dot_v1_dot_backup__pb2.RestoreRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_backup__pb2.RestoreResponse.SerializeToString,
+            ),
+            'FollowBackups': grpc.unary_unary_rpc_method_handler(
+                    servicer.FollowBackups,
+                    request_deserializer=reckon_dot_v1_dot_backup__pb2.FollowBackupsRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_backup__pb2.FollowBackupsResponse.SerializeToString,
+            ),
+            'PromoteStandby': grpc.unary_unary_rpc_method_handler(
+                    servicer.PromoteStandby,
+                    request_deserializer=reckon_dot_v1_dot_backup__pb2.PromoteStandbyRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_backup__pb2.PromoteStandbyResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -368,6 +404,60 @@ class Backups:
             '/reckon.v1.Backups/Restore',
             reckon_dot_v1_dot_backup__pb2.RestoreRequest.SerializeToString,
             reckon_dot_v1_dot_backup__pb2.RestoreResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FollowBackups(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Backups/FollowBackups',
+            reckon_dot_v1_dot_backup__pb2.FollowBackupsRequest.SerializeToString,
+            reckon_dot_v1_dot_backup__pb2.FollowBackupsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PromoteStandby(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Backups/PromoteStandby',
+            reckon_dot_v1_dot_backup__pb2.PromoteStandbyRequest.SerializeToString,
+            reckon_dot_v1_dot_backup__pb2.PromoteStandbyResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -106,7 +106,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("volume_id", "node_id", "cluster_id", "epoch", "pod_uid", "pod_name", "version", "role", "term", "leader_id", "last_log_index", "committed_index", "applied_index", "events", "streams", "activated", "ready", "membership", "client_address", "peer_address", "bytes", "start_time_us", "seal", "sealed_position", "digest", "fenced_files", "seals", "format_version", "last_log_term", "next_position", "last_us", "fence", "recovery", "held_index", "feature_level", "feature_level_max", "append_room", "security", "stall", "continuous_backup")
+    __slots__ = ("volume_id", "node_id", "cluster_id", "epoch", "pod_uid", "pod_name", "version", "role", "term", "leader_id", "last_log_index", "committed_index", "applied_index", "events", "streams", "activated", "ready", "membership", "client_address", "peer_address", "bytes", "start_time_us", "seal", "sealed_position", "digest", "fenced_files", "seals", "format_version", "last_log_term", "next_position", "last_us", "fence", "recovery", "held_index", "feature_level", "feature_level_max", "append_room", "security", "stall", "continuous_backup", "standby", "replaced", "origin")
     class BytesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -154,6 +154,9 @@ class StatusResponse(_message.Message):
     SECURITY_FIELD_NUMBER: _ClassVar[int]
     STALL_FIELD_NUMBER: _ClassVar[int]
     CONTINUOUS_BACKUP_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
+    REPLACED_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
     volume_id: str
     node_id: int
     cluster_id: str
@@ -194,7 +197,60 @@ class StatusResponse(_message.Message):
     security: SecurityStatus
     stall: Stall
     continuous_backup: ContinuousBackupStatus
-    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: _Optional[bool] = ..., ready: _Optional[bool] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ..., continuous_backup: _Optional[_Union[ContinuousBackupStatus, _Mapping]] = ...) -> None: ...
+    standby: StandbyStatus
+    replaced: bool
+    origin: OriginStatus
+    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: _Optional[bool] = ..., ready: _Optional[bool] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ..., continuous_backup: _Optional[_Union[ContinuousBackupStatus, _Mapping]] = ..., standby: _Optional[_Union[StandbyStatus, _Mapping]] = ..., replaced: _Optional[bool] = ..., origin: _Optional[_Union[OriginStatus, _Mapping]] = ...) -> None: ...
+
+class OriginStatus(_message.Message):
+    __slots__ = ("from_cluster_id", "backup_id", "position", "last_event_us")
+    FROM_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    LAST_EVENT_US_FIELD_NUMBER: _ClassVar[int]
+    from_cluster_id: str
+    backup_id: str
+    position: int
+    last_event_us: int
+    def __init__(self, from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ...) -> None: ...
+
+class StandbyStatus(_message.Message):
+    __slots__ = ("url", "from_cluster_id", "cluster_id", "point_id", "position", "last_event_us", "lag_ms", "source_seen_us", "error", "bytes_total", "bytes_done", "promotion")
+    URL_FIELD_NUMBER: _ClassVar[int]
+    FROM_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    POINT_ID_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    LAST_EVENT_US_FIELD_NUMBER: _ClassVar[int]
+    LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_SEEN_US_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    BYTES_TOTAL_FIELD_NUMBER: _ClassVar[int]
+    BYTES_DONE_FIELD_NUMBER: _ClassVar[int]
+    PROMOTION_FIELD_NUMBER: _ClassVar[int]
+    url: str
+    from_cluster_id: str
+    cluster_id: str
+    point_id: str
+    position: int
+    last_event_us: int
+    lag_ms: int
+    source_seen_us: int
+    error: str
+    bytes_total: int
+    bytes_done: int
+    promotion: PromotionStatus
+    def __init__(self, url: _Optional[str] = ..., from_cluster_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., point_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., lag_ms: _Optional[int] = ..., source_seen_us: _Optional[int] = ..., error: _Optional[str] = ..., bytes_total: _Optional[int] = ..., bytes_done: _Optional[int] = ..., promotion: _Optional[_Union[PromotionStatus, _Mapping]] = ...) -> None: ...
+
+class PromotionStatus(_message.Message):
+    __slots__ = ("is_announced", "loss_nonce", "approved_nonce")
+    IS_ANNOUNCED_FIELD_NUMBER: _ClassVar[int]
+    LOSS_NONCE_FIELD_NUMBER: _ClassVar[int]
+    APPROVED_NONCE_FIELD_NUMBER: _ClassVar[int]
+    is_announced: bool
+    loss_nonce: str
+    approved_nonce: str
+    def __init__(self, is_announced: _Optional[bool] = ..., loss_nonce: _Optional[str] = ..., approved_nonce: _Optional[str] = ...) -> None: ...
 
 class ContinuousBackupStatus(_message.Message):
     __slots__ = ("interval_ms", "lag_ms", "seal", "position", "oldest_us", "newest_us", "makes_backup", "error")

@@ -4,6 +4,8 @@
 
 import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { StandbyStatus } from "./cluster_pb.js";
+import { file_reckon_v1_cluster } from "./cluster_pb.js";
 import { file_reckon_v1_rights } from "./rights_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -11,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/backup.proto.
  */
 export const file_reckon_v1_backup: GenFile = /*@__PURE__*/
-  fileDesc("ChZyZWNrb24vdjEvYmFja3VwLnByb3RvEglyZWNrb24udjEiUQoTQ3JlYXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSLQoMdmVyaWZpY2F0aW9uGAIgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ9ChRDcmVhdGVCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEisKB2NyZWF0ZWQYAiABKAsyGC5yZWNrb24udjEuQ3JlYXRlZEJhY2t1cEgAQgkKB21lc3NhZ2UiSAoOQmFja3VwUHJvZ3Jlc3MSDQoFcGhhc2UYASABKAkSEwoLYnl0ZXNfdG90YWwYAiABKAQSEgoKYnl0ZXNfZG9uZRgDIAEoBCJiCg1DcmVhdGVkQmFja3VwEiEKBmJhY2t1cBgBIAEoCzIRLnJlY2tvbi52MS5CYWNrdXASFgoOdXBsb2FkZWRfYnl0ZXMYAiABKAQSFgoOdXBsb2FkZWRfZmlsZXMYAyABKAQimwMKBkJhY2t1cBIKCgJpZBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJEhIKCnN0b3JlX25hbWUYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHbm9kZV9pZBgFIAEoBBIRCglub2RlX25hbWUYBiABKAkSDAoEc2VhbBgHIAEoBBIQCghwb3NpdGlvbhgIIAEoBBIOCgZldmVudHMYCSABKAQSDwoHc3RyZWFtcxgKIAEoBBIQCghsb2dfdGVybRgLIAEoBBIRCglsb2dfaW5kZXgYDCABKAQSEgoKY3JlYXRlZF91cxgNIAEoBBIVCg1sYXN0X2V2ZW50X3VzGA4gASgEEg4KBmRpZ2VzdBgPIAEoCRINCgVieXRlcxgQIAEoBBINCgVmaWxlcxgRIAEoBBIaCg11c2VzX2FyY2hpdmVzGBIgASgISACIAQESLgoKaW5jcmVtZW50cxgTIAEoCzIVLnJlY2tvbi52MS5JbmNyZW1lbnRzSAGIAQFCEAoOX3VzZXNfYXJjaGl2ZXNCDQoLX2luY3JlbWVudHMidwoKSW5jcmVtZW50cxINCgVjb3VudBgBIAEoBBINCgVieXRlcxgCIAEoBBIPCgdsYXN0X2lkGAMgASgJEhAKCHBvc2l0aW9uGAQgASgEEhUKDWxhc3RfZXZlbnRfdXMYBSABKAQSEQoJaXNfYnJva2VuGAYgASgIIjUKEkxpc3RCYWNrdXBzUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCSLEAQoTTGlzdEJhY2t1cHNSZXNwb25zZRIiCgdiYWNrdXBzGAEgAygLMhEucmVja29uLnYxLkJhY2t1cBJCCgp1bnJlYWRhYmxlGAIgAygLMi4ucmVja29uLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UuVW5yZWFkYWJsZUVudHJ5EhIKCmNsdXN0ZXJfaWQYAyABKAkaMQoPVW5yZWFkYWJsZUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEieAoTVmVyaWZ5QmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCRIRCgliYWNrdXBfaWQYAyABKAkSLQoMdmVyaWZpY2F0aW9uGAQgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ3ChRWZXJpZnlCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEiUKCHZlcmlmaWVkGAIgASgLMhEucmVja29uLnYxLkJhY2t1cEgAQgkKB21lc3NhZ2UiNQoTRGVsZXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSEQoJYmFja3VwX2lkGAIgASgJIkQKFERlbGV0ZUJhY2t1cFJlc3BvbnNlEhUKDXJlbW92ZWRfZmlsZXMYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBCJxChNQcnVuZUJhY2t1cHNSZXF1ZXN0EgsKA3VybBgBIAEoCRIRCglrZWVwX2xhc3QYAiABKAQSFgoOa2VlcF93aXRoaW5fbXMYAyABKAQSDwoHZHJ5X3J1bhgEIAEoCBIRCgl3aW5kb3dfbXMYBSABKAQiYwoUUHJ1bmVCYWNrdXBzUmVzcG9uc2USDwoHcmVtb3ZlZBgBIAMoCRIMCgRrZXB0GAIgASgEEhUKDXJlbW92ZWRfZmlsZXMYAyABKAQSFQoNcmVtb3ZlZF9ieXRlcxgEIAEoBCIeCg9UYWtlT3ZlclJlcXVlc3QSCwoDdXJsGAEgASgJIhIKEFRha2VPdmVyUmVzcG9uc2UitAEKDlJlc3RvcmVSZXF1ZXN0EgsKA3VybBgBIAEoCRIXCg9mcm9tX2NsdXN0ZXJfaWQYAiABKAkSEgoIcG9zaXRpb24YAyABKARIABIRCgd0aW1lX3VzGAQgASgESAASEwoJYmFja3VwX2lkGAUgASgJSAASEgoKY2x1c3Rlcl9pZBgGIAEoCRIRCgl2b2x1bWVfaWQYByABKAkSEAoIYWN0aXZhdGUYCCABKAhCBwoFcG9pbnQieQoPUmVzdG9yZVJlc3BvbnNlEi0KCHByb2dyZXNzGAEgASgLMhkucmVja29uLnYxLkJhY2t1cFByb2dyZXNzSAASLAoIcmVzdG9yZWQYAiABKAsyGC5yZWNrb24udjEuUmVzdG9yZWRTdG9yZUgAQgkKB21lc3NhZ2UirwEKDVJlc3RvcmVkU3RvcmUSDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJEg0KBWVwb2NoGAMgASgEEhcKD2Zyb21fY2x1c3Rlcl9pZBgEIAEoCRIRCgliYWNrdXBfaWQYBSABKAkSEAoIcG9zaXRpb24YBiABKAQSFQoNbGFzdF9ldmVudF91cxgHIAEoBBIVCg11c2VzX2FyY2hpdmVzGAggASgIKl8KDFZlcmlmaWNhdGlvbhIcChhWRVJJRklDQVRJT05fVU5TUEVDSUZJRUQQABIZChVWRVJJRklDQVRJT05fQ09OVEVOVFMQARIWChJWRVJJRklDQVRJT05fU0laRVMQAjKhBQoHQmFja3VwcxJiCgZDcmVhdGUSHi5yZWNrb24udjEuQ3JlYXRlQmFja3VwUmVxdWVzdBofLnJlY2tvbi52MS5DcmVhdGVCYWNrdXBSZXNwb25zZSIVsoUcDWJhY2t1cC9jcmVhdGW4hRwBMAESVgoETGlzdBIdLnJlY2tvbi52MS5MaXN0QmFja3Vwc1JlcXVlc3QaHi5yZWNrb24udjEuTGlzdEJhY2t1cHNSZXNwb25zZSIPsoUcC2JhY2t1cC9yZWFkEmAKBlZlcmlmeRIeLnJlY2tvbi52MS5WZXJpZnlCYWNrdXBSZXF1ZXN0Gh8ucmVja29uLnYxLlZlcmlmeUJhY2t1cFJlc3BvbnNlIhOyhRwLYmFja3VwL3JlYWS4hRwBMAESYAoGRGVsZXRlEh4ucmVja29uLnYxLkRlbGV0ZUJhY2t1cFJlcXVlc3QaHy5yZWNrb24udjEuRGVsZXRlQmFja3VwUmVzcG9uc2UiFbKFHA1iYWNrdXAvZGVsZXRluIUcARJfCgVQcnVuZRIeLnJlY2tvbi52MS5QcnVuZUJhY2t1cHNSZXF1ZXN0Gh8ucmVja29uLnYxLlBydW5lQmFja3Vwc1Jlc3BvbnNlIhWyhRwNYmFja3VwL2RlbGV0ZbiFHAESWgoIVGFrZU92ZXISGi5yZWNrb24udjEuVGFrZU92ZXJSZXF1ZXN0GhsucmVja29uLnYxLlRha2VPdmVyUmVzcG9uc2UiFbKFHA1iYWNrdXAvZGVsZXRluIUcARJZCgdSZXN0b3JlEhkucmVja29uLnYxLlJlc3RvcmVSZXF1ZXN0GhoucmVja29uLnYxLlJlc3RvcmVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBMAFCPQoNZGV2LnJlY2tvbi52MUILQmFja3VwUHJvdG9QAVodcmVja29uLmRldi9yZWNrb24vdjE7cmVja29udjFiBnByb3RvMw", [file_reckon_v1_rights]);
+  fileDesc("ChZyZWNrb24vdjEvYmFja3VwLnByb3RvEglyZWNrb24udjEiUQoTQ3JlYXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSLQoMdmVyaWZpY2F0aW9uGAIgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ9ChRDcmVhdGVCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEisKB2NyZWF0ZWQYAiABKAsyGC5yZWNrb24udjEuQ3JlYXRlZEJhY2t1cEgAQgkKB21lc3NhZ2UiSAoOQmFja3VwUHJvZ3Jlc3MSDQoFcGhhc2UYASABKAkSEwoLYnl0ZXNfdG90YWwYAiABKAQSEgoKYnl0ZXNfZG9uZRgDIAEoBCJiCg1DcmVhdGVkQmFja3VwEiEKBmJhY2t1cBgBIAEoCzIRLnJlY2tvbi52MS5CYWNrdXASFgoOdXBsb2FkZWRfYnl0ZXMYAiABKAQSFgoOdXBsb2FkZWRfZmlsZXMYAyABKAQimwMKBkJhY2t1cBIKCgJpZBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJEhIKCnN0b3JlX25hbWUYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHbm9kZV9pZBgFIAEoBBIRCglub2RlX25hbWUYBiABKAkSDAoEc2VhbBgHIAEoBBIQCghwb3NpdGlvbhgIIAEoBBIOCgZldmVudHMYCSABKAQSDwoHc3RyZWFtcxgKIAEoBBIQCghsb2dfdGVybRgLIAEoBBIRCglsb2dfaW5kZXgYDCABKAQSEgoKY3JlYXRlZF91cxgNIAEoBBIVCg1sYXN0X2V2ZW50X3VzGA4gASgEEg4KBmRpZ2VzdBgPIAEoCRINCgVieXRlcxgQIAEoBBINCgVmaWxlcxgRIAEoBBIaCg11c2VzX2FyY2hpdmVzGBIgASgISACIAQESLgoKaW5jcmVtZW50cxgTIAEoCzIVLnJlY2tvbi52MS5JbmNyZW1lbnRzSAGIAQFCEAoOX3VzZXNfYXJjaGl2ZXNCDQoLX2luY3JlbWVudHMidwoKSW5jcmVtZW50cxINCgVjb3VudBgBIAEoBBINCgVieXRlcxgCIAEoBBIPCgdsYXN0X2lkGAMgASgJEhAKCHBvc2l0aW9uGAQgASgEEhUKDWxhc3RfZXZlbnRfdXMYBSABKAQSEQoJaXNfYnJva2VuGAYgASgIIjUKEkxpc3RCYWNrdXBzUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCSLEAQoTTGlzdEJhY2t1cHNSZXNwb25zZRIiCgdiYWNrdXBzGAEgAygLMhEucmVja29uLnYxLkJhY2t1cBJCCgp1bnJlYWRhYmxlGAIgAygLMi4ucmVja29uLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UuVW5yZWFkYWJsZUVudHJ5EhIKCmNsdXN0ZXJfaWQYAyABKAkaMQoPVW5yZWFkYWJsZUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEieAoTVmVyaWZ5QmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCRIRCgliYWNrdXBfaWQYAyABKAkSLQoMdmVyaWZpY2F0aW9uGAQgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ3ChRWZXJpZnlCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEiUKCHZlcmlmaWVkGAIgASgLMhEucmVja29uLnYxLkJhY2t1cEgAQgkKB21lc3NhZ2UiNQoTRGVsZXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSEQoJYmFja3VwX2lkGAIgASgJIkQKFERlbGV0ZUJhY2t1cFJlc3BvbnNlEhUKDXJlbW92ZWRfZmlsZXMYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBCJxChNQcnVuZUJhY2t1cHNSZXF1ZXN0EgsKA3VybBgBIAEoCRIRCglrZWVwX2xhc3QYAiABKAQSFgoOa2VlcF93aXRoaW5fbXMYAyABKAQSDwoHZHJ5X3J1bhgEIAEoCBIRCgl3aW5kb3dfbXMYBSABKAQiYwoUUHJ1bmVCYWNrdXBzUmVzcG9uc2USDwoHcmVtb3ZlZBgBIAMoCRIMCgRrZXB0GAIgASgEEhUKDXJlbW92ZWRfZmlsZXMYAyABKAQSFQoNcmVtb3ZlZF9ieXRlcxgEIAEoBCIeCg9UYWtlT3ZlclJlcXVlc3QSCwoDdXJsGAEgASgJIhIKEFRha2VPdmVyUmVzcG9uc2UitAEKDlJlc3RvcmVSZXF1ZXN0EgsKA3VybBgBIAEoCRIXCg9mcm9tX2NsdXN0ZXJfaWQYAiABKAkSEgoIcG9zaXRpb24YAyABKARIABIRCgd0aW1lX3VzGAQgASgESAASEwoJYmFja3VwX2lkGAUgASgJSAASEgoKY2x1c3Rlcl9pZBgGIAEoCRIRCgl2b2x1bWVfaWQYByABKAkSEAoIYWN0aXZhdGUYCCABKAhCBwoFcG9pbnQieQoPUmVzdG9yZVJlc3BvbnNlEi0KCHByb2dyZXNzGAEgASgLMhkucmVja29uLnYxLkJhY2t1cFByb2dyZXNzSAASLAoIcmVzdG9yZWQYAiABKAsyGC5yZWNrb24udjEuUmVzdG9yZWRTdG9yZUgAQgkKB21lc3NhZ2UirwEKDVJlc3RvcmVkU3RvcmUSDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJEg0KBWVwb2NoGAMgASgEEhcKD2Zyb21fY2x1c3Rlcl9pZBgEIAEoCRIRCgliYWNrdXBfaWQYBSABKAkSEAoIcG9zaXRpb24YBiABKAQSFQoNbGFzdF9ldmVudF91cxgHIAEoBBIVCg11c2VzX2FyY2hpdmVzGAggASgIImMKFEZvbGxvd0JhY2t1cHNSZXF1ZXN0EgsKA3VybBgBIAEoCRIXCg9mcm9tX2NsdXN0ZXJfaWQYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIRCgl2b2x1bWVfaWQYBCABKAkiQgoVRm9sbG93QmFja3Vwc1Jlc3BvbnNlEikKB3N0YW5kYnkYASABKAsyGC5yZWNrb24udjEuU3RhbmRieVN0YXR1cyJrChVQcm9tb3RlU3RhbmRieVJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEhAKCGFjdGl2YXRlGAIgASgIEhQKDGFwcHJvdmVfbG9zcxgDIAEoCRIXCg9pc19vbmx5X2ZvdW5kZXIYBCABKAgifAoWUHJvbW90ZVN0YW5kYnlSZXNwb25zZRIrCgdzdGFuZGJ5GAEgASgLMhgucmVja29uLnYxLlN0YW5kYnlTdGF0dXNIABIsCghwcm9tb3RlZBgCIAEoCzIYLnJlY2tvbi52MS5Qcm9tb3RlZFN0b3JlSABCBwoFc3RhdGUiYwoNUHJvbW90ZWRTdG9yZRInCgVzdG9yZRgBIAEoCzIYLnJlY2tvbi52MS5SZXN0b3JlZFN0b3JlEhMKC2lzX2xvc3NsZXNzGAIgASgIEhQKDGlzX2Fubm91bmNlZBgDIAEoCCpfCgxWZXJpZmljYXRpb24SHAoYVkVSSUZJQ0FUSU9OX1VOU1BFQ0lGSUVEEAASGQoVVkVSSUZJQ0FUSU9OX0NPTlRFTlRTEAESFgoSVkVSSUZJQ0FUSU9OX1NJWkVTEAIy+gYKB0JhY2t1cHMSYgoGQ3JlYXRlEh4ucmVja29uLnYxLkNyZWF0ZUJhY2t1cFJlcXVlc3QaHy5yZWNrb24udjEuQ3JlYXRlQmFja3VwUmVzcG9uc2UiFbKFHA1iYWNrdXAvY3JlYXRluIUcATABElYKBExpc3QSHS5yZWNrb24udjEuTGlzdEJhY2t1cHNSZXF1ZXN0Gh4ucmVja29uLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UiD7KFHAtiYWNrdXAvcmVhZBJgCgZWZXJpZnkSHi5yZWNrb24udjEuVmVyaWZ5QmFja3VwUmVxdWVzdBofLnJlY2tvbi52MS5WZXJpZnlCYWNrdXBSZXNwb25zZSITsoUcC2JhY2t1cC9yZWFkuIUcATABEmAKBkRlbGV0ZRIeLnJlY2tvbi52MS5EZWxldGVCYWNrdXBSZXF1ZXN0Gh8ucmVja29uLnYxLkRlbGV0ZUJhY2t1cFJlc3BvbnNlIhWyhRwNYmFja3VwL2RlbGV0ZbiFHAESXwoFUHJ1bmUSHi5yZWNrb24udjEuUHJ1bmVCYWNrdXBzUmVxdWVzdBofLnJlY2tvbi52MS5QcnVuZUJhY2t1cHNSZXNwb25zZSIVsoUcDWJhY2t1cC9kZWxldGW4hRwBEloKCFRha2VPdmVyEhoucmVja29uLnYxLlRha2VPdmVyUmVxdWVzdBobLnJlY2tvbi52MS5UYWtlT3ZlclJlc3BvbnNlIhWyhRwNYmFja3VwL2RlbGV0ZbiFHAESWQoHUmVzdG9yZRIZLnJlY2tvbi52MS5SZXN0b3JlUmVxdWVzdBoaLnJlY2tvbi52MS5SZXN0b3JlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcATABEmkKDUZvbGxvd0JhY2t1cHMSHy5yZWNrb24udjEuRm9sbG93QmFja3Vwc1JlcXVlc3QaIC5yZWNrb24udjEuRm9sbG93QmFja3Vwc1Jlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESbAoOUHJvbW90ZVN0YW5kYnkSIC5yZWNrb24udjEuUHJvbW90ZVN0YW5kYnlSZXF1ZXN0GiEucmVja29uLnYxLlByb21vdGVTdGFuZGJ5UmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcAUI9Cg1kZXYucmVja29uLnYxQgtCYWNrdXBQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_cluster, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.CreateBackupRequest
@@ -763,6 +765,161 @@ export const RestoredStoreSchema: GenMessage<RestoredStore> = /*@__PURE__*/
   messageDesc(file_reckon_v1_backup, 18);
 
 /**
+ * @generated from message reckon.v1.FollowBackupsRequest
+ */
+export type FollowBackupsRequest = Message<"reckon.v1.FollowBackupsRequest"> & {
+  /**
+   * The fields are as in RestoreRequest. A standby accepts another URL for the same source, and until its promotion
+   * another cluster id.
+   *
+   * @generated from field: string url = 1;
+   */
+  url: string;
+
+  /**
+   * @generated from field: string from_cluster_id = 2;
+   */
+  fromClusterId: string;
+
+  /**
+   * @generated from field: string cluster_id = 3;
+   */
+  clusterId: string;
+
+  /**
+   * @generated from field: string volume_id = 4;
+   */
+  volumeId: string;
+};
+
+/**
+ * Describes the message reckon.v1.FollowBackupsRequest.
+ * Use `create(FollowBackupsRequestSchema)` to create a new message.
+ */
+export const FollowBackupsRequestSchema: GenMessage<FollowBackupsRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 19);
+
+/**
+ * @generated from message reckon.v1.FollowBackupsResponse
+ */
+export type FollowBackupsResponse = Message<"reckon.v1.FollowBackupsResponse"> & {
+  /**
+   * @generated from field: reckon.v1.StandbyStatus standby = 1;
+   */
+  standby?: StandbyStatus | undefined;
+};
+
+/**
+ * Describes the message reckon.v1.FollowBackupsResponse.
+ * Use `create(FollowBackupsResponseSchema)` to create a new message.
+ */
+export const FollowBackupsResponseSchema: GenMessage<FollowBackupsResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 20);
+
+/**
+ * @generated from message reckon.v1.PromoteStandbyRequest
+ */
+export type PromoteStandbyRequest = Message<"reckon.v1.PromoteStandbyRequest"> & {
+  /**
+   * As in RestoreRequest.
+   *
+   * @generated from field: string volume_id = 1;
+   */
+  volumeId: string;
+
+  /**
+   * @generated from field: bool activate = 2;
+   */
+  activate: boolean;
+
+  /**
+   * `PromotionStatus.loss_nonce`, to continue without the last increment. Another nonce has no effect.
+   *
+   * @generated from field: string approve_loss = 3;
+   */
+  approveLoss: string;
+
+  /**
+   * The caller ensures that no other node of this standby founds the store. The node may then continue the promotion
+   * of a node that is lost.
+   *
+   * @generated from field: bool is_only_founder = 4;
+   */
+  isOnlyFounder: boolean;
+};
+
+/**
+ * Describes the message reckon.v1.PromoteStandbyRequest.
+ * Use `create(PromoteStandbyRequestSchema)` to create a new message.
+ */
+export const PromoteStandbyRequestSchema: GenMessage<PromoteStandbyRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 21);
+
+/**
+ * @generated from message reckon.v1.PromoteStandbyResponse
+ */
+export type PromoteStandbyResponse = Message<"reckon.v1.PromoteStandbyResponse"> & {
+  /**
+   * @generated from oneof reckon.v1.PromoteStandbyResponse.state
+   */
+  state: {
+    /**
+     * The promotion is in progress.
+     *
+     * @generated from field: reckon.v1.StandbyStatus standby = 1;
+     */
+    value: StandbyStatus;
+    case: "standby";
+  } | {
+    /**
+     * The node has founded the new store.
+     *
+     * @generated from field: reckon.v1.PromotedStore promoted = 2;
+     */
+    value: PromotedStore;
+    case: "promoted";
+  } | { case: undefined; value?: undefined };
+};
+
+/**
+ * Describes the message reckon.v1.PromoteStandbyResponse.
+ * Use `create(PromoteStandbyResponseSchema)` to create a new message.
+ */
+export const PromoteStandbyResponseSchema: GenMessage<PromoteStandbyResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 22);
+
+/**
+ * @generated from message reckon.v1.PromotedStore
+ */
+export type PromotedStore = Message<"reckon.v1.PromotedStore"> & {
+  /**
+   * @generated from field: reckon.v1.RestoredStore store = 1;
+   */
+  store?: RestoredStore | undefined;
+
+  /**
+   * The source was closed first, and the new store has all its events.
+   *
+   * @generated from field: bool is_lossless = 2;
+   */
+  isLossless: boolean;
+
+  /**
+   * As in PromotionStatus. Otherwise the node keeps trying, and the source accepts appends meanwhile.
+   *
+   * @generated from field: bool is_announced = 3;
+   */
+  isAnnounced: boolean;
+};
+
+/**
+ * Describes the message reckon.v1.PromotedStore.
+ * Use `create(PromotedStoreSchema)` to create a new message.
+ */
+export const PromotedStoreSchema: GenMessage<PromotedStore> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 23);
+
+/**
  * How the files of a backup are checked.
  *
  * @generated from enum reckon.v1.Verification
@@ -859,8 +1016,8 @@ export const Backups: GenService<{
   },
   /**
    * Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.
-   * It may then delete that store's archives and change its backups at `url`. The other store no longer can. Needs
-   * feature level 7.
+   * It may then delete that store's archives and change its backups at `url`. The other store no longer can. Also
+   * opens a store that a promotion has closed. Needs feature level 7.
    *
    * @generated from rpc reckon.v1.Backups.TakeOver
    */
@@ -879,6 +1036,28 @@ export const Backups: GenService<{
     methodKind: "server_streaming";
     input: typeof RestoreRequestSchema;
     output: typeof RestoreResponseSchema;
+  },
+  /**
+   * Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
+   * clients. The call checks the location, that point and the master keys; Status shows the progress.
+   *
+   * @generated from rpc reckon.v1.Backups.FollowBackups
+   */
+  followBackups: {
+    methodKind: "unary";
+    input: typeof FollowBackupsRequestSchema;
+    output: typeof FollowBackupsResponseSchema;
+  },
+  /**
+   * Begins the promotion of a standby, which cannot be taken back. The node closes the source, waits for its last
+   * increment, and founds the new store. Repeat the call for the result. The other nodes of the standby join as usual.
+   *
+   * @generated from rpc reckon.v1.Backups.PromoteStandby
+   */
+  promoteStandby: {
+    methodKind: "unary";
+    input: typeof PromoteStandbyRequestSchema;
+    output: typeof PromoteStandbyResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_reckon_v1_backup, 0);

@@ -1,0 +1,122 @@
+//! The two files by which a store and its standbys communicate.
+//!
+//! ```text
+//! alive.json                                 when the store last reached the folder without an increment
+//! promoted.json, promoted-{generation}.json  the standby that replaces the store
+//! ```
+//!
+//! Each generation has at most one promotion. So a take-over cancels it, without a deletion.
+
+use object_store::path::Path;
+use reckon_base::limits;
+use serde::{Deserialize, Serialize};
+
+use crate::error::BackupError;
+use crate::repository::Folder;
+
+const ALIVE: &str = "alive.json";
+
+/// The node that founds the successor of a store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Promotion {
+    /// The id of the successor.
+    pub cluster_id: String,
+    pub volume_id: String,
+    pub node_name: String,
+}
+
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub struct SignOfLife {
+    /// In microseconds since 1970 UTC.
+    pub time_us: u64,
+    /// The store cannot continue the newest point. Otherwise it had nothing to upload.
+    pub makes_backup: bool,
+}
+
+impl Folder {
+    pub async fn promotion(&self, generation: u64) -> Result<Option<Promotion>, BackupError> {
+        self.get_json(&self.promotion_path(generation)).await
+    }
+
+    /// Writes a promotion. Fails if another node was first, unless that is of the same standby and `replaces_own` is
+    /// set.
+    pub async fn announce(
+        &self,
+        generation: u64,
+        own: &Promotion,
+        replaces_own: bool,
+    ) -> Result<(), BackupError> {
+        let path = self.promotion_path(generation);
+        let object = serde_json::to_vec(own).expect("a promotion is plain data");
+        if self.create(&path, object.clone()).await?
+            && !self.refuses_to_replace(&path, object.clone()).await?
+        {
+            // Several nodes may have written it at the same moment. The last writer wins.
+            tokio::time::sleep(limits::BACKUP_LOCK_SETTLE).await;
+        }
+        let lost = || BackupError::damaged(path.as_ref(), "it is missing after it was written");
+        let first = self.promotion(generation).await?.ok_or_else(lost)?;
+        match (first.cluster_id == own.cluster_id, first.volume_id == own.volume_id) {
+            (true, true) => Ok(()),
+            (true, false) if replaces_own => self.put(&path, object).await,
+            _ => Err(self.promoted(generation, first, own)),
+        }
+    }
+
+    /// The error for a node that finds the promotion of another one.
+    pub fn promoted(&self, generation: u64, promotion: Promotion, own: &Promotion) -> BackupError {
+        let is_same_standby = promotion.cluster_id == own.cluster_id;
+        let file = self.promotion_path(generation).to_string();
+        BackupError::Promoted { promotion, is_same_standby, file }
+    }
+
+    /// The time is 0 if there is none.
+    pub async fn sign_of_life(&self) -> Result<SignOfLife, BackupError> {
+        Ok(self.get_json(&self.path.clone().join(ALIVE)).await?.unwrap_or_default())
+    }
+
+    pub async fn write_sign_of_life(&self, sign: SignOfLife) -> Result<(), BackupError> {
+        let object = serde_json::to_vec(&sign).expect("a sign of life is plain data");
+        self.put(&self.path.clone().join(ALIVE), object).await
+    }
+
+    fn promotion_path(&self, generation: u64) -> Path {
+        let suffix = if generation == 0 { String::new() } else { format!("-{generation}") };
+        self.path.clone().join(format!("promoted{suffix}.json"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use object_store::memory::InMemory;
+
+    use super::*;
+    use crate::Repository;
+
+    #[tokio::test]
+    async fn each_generation_has_one_founder() {
+        let folder = Repository::of(Arc::new(InMemory::new())).folder("source");
+        for (generation, cluster_id, volume_id, replaces_own, refusal) in [
+            (0, "b", "1", false, None),
+            (0, "b", "1", false, None),
+            (0, "c", "2", true, Some("the store b replaces the source")),
+            (0, "b", "3", false, Some("delete backups/source/promoted.json")),
+            (0, "b", "3", true, None),
+            (0, "b", "1", false, Some("the node node-3 of this standby")),
+            (1, "c", "2", false, None),
+        ] {
+            let own = Promotion {
+                cluster_id: cluster_id.to_owned(),
+                volume_id: volume_id.to_owned(),
+                node_name: format!("node-{volume_id}"),
+            };
+            let announced = folder.announce(generation, &own, replaces_own).await;
+            match refusal {
+                None => assert_eq!(folder.promotion(generation).await.unwrap(), Some(own)),
+                Some(text) => assert!(announced.unwrap_err().to_string().contains(text), "{text}"),
+            }
+        }
+    }
+}

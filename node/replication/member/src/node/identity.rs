@@ -1,0 +1,149 @@
+//! The three ways in which an empty volume gets its identity: it founds a store, joins one, or restores one.
+
+use std::sync::Arc;
+
+use reckon_engine::engine::{with_restore_time, with_retention_of};
+use reckon_engine::storage::{Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
+use reckon_raft::{Member, PeerNode, new_epoch, restored};
+
+use super::{FIRST_EPOCH, FIRST_NODE_ID, Node, NodeError};
+
+/// The action in the errors of a node that cannot save its identity or start its member.
+const BECOME_MEMBER: &str = "become a member";
+
+/// The backup that a store is restored from. All its files are received.
+#[derive(Debug)]
+pub struct Restored {
+    /// The checkpoint as it was backed up.
+    pub checkpoint: Checkpoint,
+    /// The epoch of the store that was backed up.
+    pub epoch: u64,
+    pub origin: Origin,
+    /// Whether the new store is open to clients at once.
+    pub activated: bool,
+    /// Whether the backup is the point of this node as a standby. The new store then continues its source.
+    pub is_promotion: bool,
+}
+
+impl Node {
+    /// Makes this node the first member of a new store. The log is created before the identity, and the identity before
+    /// the first entry. So a crash never founds two stores: the next call starts again or continues.
+    pub async fn initialise(
+        &self,
+        cluster_id: &str,
+        volume_id: &str,
+        node: PeerNode,
+    ) -> Result<Arc<Member>, NodeError> {
+        let _one_at_a_time = self.shared.forming.lock().await;
+        self.check_volume(volume_id)?;
+        self.check_not_fenced()?;
+        if cluster_id.is_empty() {
+            return Err(NodeError::EmptyClusterId);
+        }
+        let node = PeerNode { read_replica: false, ..node };
+        let member = match self.member() {
+            None => {
+                self.check_no_standby()?;
+                let identity = Identity {
+                    node_id: FIRST_NODE_ID,
+                    cluster_id: cluster_id.to_owned(),
+                    epoch: FIRST_EPOCH,
+                    format_version: FORMAT_VERSION,
+                };
+                self.become_member(identity).await?
+            }
+            Some(member) => {
+                let own = member.identity();
+                if own.cluster_id != cluster_id || own.node_id != FIRST_NODE_ID {
+                    return Err(NodeError::already_initialised(own));
+                }
+                member
+            }
+        };
+        member.initialise(node).await.map_err(|error| NodeError::Raft(error.to_string()))?;
+        Ok(member)
+    }
+
+    /// Saves an identity that the store's leader has allocated, and starts Raft with it.
+    pub async fn start_with_identity(
+        &self,
+        identity: Identity,
+        volume_id: &str,
+    ) -> Result<Arc<Member>, NodeError> {
+        self.check_volume(volume_id)?;
+        let stopped = self.stop_standby_for(&identity.cluster_id).await?;
+        let _one_at_a_time = self.shared.forming.lock().await;
+        self.check_not_fenced()?;
+        match self.member() {
+            None => {
+                self.leave_standby(stopped).await?;
+                self.become_member(identity).await
+            }
+            Some(member) if *member.identity() == identity => Ok(member),
+            Some(member) => Err(NodeError::already_initialised(member.identity())),
+        }
+    }
+
+    /// Makes this node the first member of a store that is restored from a backup, whose files are all received. Files,
+    /// checkpoint and identity take effect in one transaction, so that a crash leaves either a founder or an empty
+    /// volume.
+    pub async fn found_restored(
+        &self,
+        cluster_id: &str,
+        volume_id: &str,
+        backup: Restored,
+    ) -> Result<Arc<Member>, NodeError> {
+        let _one_at_a_time = self.shared.forming.lock().await;
+        self.check_volume(volume_id)?;
+        self.check_not_fenced()?;
+        if let Some(member) = self.member() {
+            return Err(NodeError::already_initialised(member.identity()));
+        }
+        if !backup.is_promotion {
+            self.check_no_standby()?;
+        }
+        let identity = Identity {
+            node_id: FIRST_NODE_ID,
+            cluster_id: cluster_id.to_owned(),
+            epoch: new_epoch::next_epoch(backup.epoch),
+            format_version: FORMAT_VERSION,
+        };
+        let Restored { checkpoint: backed_up, origin, activated, is_promotion, .. } = backup;
+        let node = PeerNode { read_replica: false, ..self.peer_node() };
+        let mut checkpoint = restored::checkpoint(&backed_up, FIRST_NODE_ID, node, activated)
+            .map_err(NodeError::failed(BECOME_MEMBER))?;
+        if is_promotion {
+            checkpoint.state = with_retention_of(&checkpoint.state, &backed_up.state)
+                .map_err(NodeError::failed(BECOME_MEMBER))?;
+        }
+        // The backup lacks later revocations, so the store refuses capability tokens from before this time.
+        let now_us = (self.environment().clock)();
+        checkpoint.state = with_restore_time(&checkpoint.state, now_us)
+            .map_err(NodeError::failed(BECOME_MEMBER))?;
+        self.assign_and_start(identity, move |store, identity| {
+            store.install_with_identity(&checkpoint, &identity, &origin).map(drop)
+        })
+        .await
+    }
+
+    async fn become_member(&self, identity: Identity) -> Result<Arc<Member>, NodeError> {
+        self.assign_and_start(identity, |store, identity| store.assign(identity)).await
+    }
+
+    /// Runs `assign`, which saves the identity on the volume durably, and starts the member.
+    async fn assign_and_start<E>(
+        &self,
+        identity: Identity,
+        assign: impl FnOnce(Store, Identity) -> Result<(), E> + Send + 'static,
+    ) -> Result<Arc<Member>, NodeError>
+    where
+        E: std::fmt::Display + Send + 'static,
+    {
+        let log = self.open_log(false).await.map_err(NodeError::failed(BECOME_MEMBER))?;
+        let store = self.shared.store.clone();
+        let assigned = identity.clone();
+        let assigning = self.environment().offload.run(move || assign(store, assigned));
+        assigning.await.map_err(NodeError::failed(BECOME_MEMBER))?;
+        self.start_member(identity, log).await.map_err(NodeError::failed(BECOME_MEMBER))
+    }
+}

@@ -1,0 +1,100 @@
+//! Looks for new points, and checks early what a promotion will need.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use reckon_backup::{BackupError, Job};
+use reckon_base::limits;
+use reckon_engine::encryption::MasterKeyId;
+use reckon_engine::engine::keys::Keys;
+use tokio::time::{Instant, timeout};
+
+use super::promotion::own_promotion;
+use super::task::{Running, note_error, retry_delay};
+
+/// The master keys of the source at the last successful check, and its time.
+type KeyCheck = Option<(BTreeSet<MasterKeyId>, Instant)>;
+
+pub(super) async fn run(running: &Running) -> Infallible {
+    let Running { node, follower, .. } = running;
+    let mut requests = node.shared.standby.requests.subscribe();
+    let (mut job, mut key_check, mut looks, mut pause) =
+        (running.job(), None, 0_u64, Duration::ZERO);
+    loop {
+        let began = Instant::now();
+        let is_survey = looks.is_multiple_of(limits::STANDBY_LOOKS_PER_SURVEY);
+        let looking = async {
+            if is_survey || !follower.add_next(&mut job).await? {
+                follower.catch_up(&mut job).await?;
+                let sign_of_life_us = follower.check_source().await?;
+                node.report(|report| report.sign_of_life_us = sign_of_life_us);
+            }
+            Ok(())
+        };
+        let error = looking.await.err();
+        node.report(|report| {
+            if error.is_none() {
+                report.current_at = Some(began);
+                report.surveyed_at = is_survey.then_some(began).or(report.surveyed_at);
+            }
+            note_error(
+                &mut report.following_error,
+                error.as_ref().map(describe),
+                "the standby does not advance",
+            );
+        });
+        if is_survey {
+            let error = check(running, &mut key_check, &job).await.err().map(|it| it.to_string());
+            node.report(|it| {
+                note_error(&mut it.check_error, error, "the standby cannot be promoted");
+            });
+        }
+        let is_announced =
+            node.standby().and_then(|it| it.promotion).is_some_and(|it| it.is_announced);
+        let awaits_closure = is_announced
+            && node.report(|it| it.loss_nonce.is_none() && it.promotion_error.is_none());
+        pause = match &error {
+            Some(error) => retry_delay(pause, error),
+            None => limits::STANDBY_LOOK_INTERVALS[usize::from(awaits_closure)],
+        };
+        let is_requested = timeout(pause, requests.changed()).await.is_ok();
+        looks = if is_requested || error.is_some() { 0 } else { looks + 1 };
+    }
+}
+
+/// Fails if another standby was promoted, or if the master keys do not open the key table.
+async fn check(running: &Running, last: &mut KeyCheck, job: &Job) -> Result<(), BackupError> {
+    let Running { node, follower, .. } = running;
+    let folder = &follower.folder;
+    if let Some((generation, own)) = folder.generation().await?.zip(own_promotion(node)) {
+        let rival = folder.promotion(generation).await?.filter(|it| it.volume_id != own.volume_id);
+        // The node has logged a failure, and the next survey repeats this.
+        let _ = node.note_rival(rival.is_some()).await;
+        if let Some(other) = rival.filter(|it| it.cluster_id != own.cluster_id) {
+            return Err(folder.promoted(generation, other, &own));
+        }
+    }
+    let keys = node.store().checkpoint().and_then(|it| Keys::of_state(&it.state).ok());
+    let masters: BTreeSet<_> = keys.iter().flat_map(|it| it.masters().keys().copied()).collect();
+    // A key file that the node loses is a change too.
+    let keyring = &node.environment().keyring;
+    let has_all = masters.iter().all(|id| keyring.master_keys().get(*id).is_some());
+    let is_recent = |(known, at): &(_, Instant)| {
+        *known == masters && at.elapsed() < limits::STANDBY_KEY_CHECK_INTERVAL
+    };
+    if !has_all || !last.as_ref().is_some_and(is_recent) {
+        follower.check_keys(keyring, job).await?;
+        *last = Some((masters, Instant::now()));
+    }
+    Ok(())
+}
+
+fn describe(error: &BackupError) -> String {
+    match error {
+        BackupError::Damaged { .. } => {
+            format!("{error}; the standby continues with the next backup of the source")
+        }
+        _ => error.to_string(),
+    }
+}

@@ -1,0 +1,196 @@
+//! Decides when a standby founds its store: with the last state of the closed source, or with an approved loss.
+//!
+//! The standby closes the source only if it can take over at once, or if its loss is approved.
+
+use reckon_backup::{BackupError, Followed, Promotion, Repository, digest};
+use reckon_base::limits;
+use reckon_engine::engine::closed_generation;
+use reckon_engine::storage::StandbyPromotion;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::task::{Running, note_error, retry_delay};
+use crate::node::Node;
+
+const NONCE_BYTES: usize = 8;
+
+/// The point with which the store is founded.
+#[derive(Debug)]
+pub(super) struct Decision {
+    pub point: Followed,
+    pub is_lossless: bool,
+    pub activates: bool,
+}
+
+/// Waits for the request of a promotion, and for its decision. The volume has the point when this returns.
+pub(super) async fn decide(running: &Running) -> Decision {
+    let Running { node, follower, .. } = running;
+    let interval = limits::STANDBY_LOOK_INTERVALS[1];
+    let mut requests = node.shared.standby.requests.subscribe();
+    node.report(|report| report.loss_nonce = None);
+    while request(node).is_none() {
+        node.report(|report| report.promotion_error = None);
+        let _ = requests.changed().await;
+    }
+    let asked_at = Instant::now();
+    // The survey of the follower may have begun a moment earlier.
+    node.shared.standby.requests.send_replace(());
+    let (mut announced, mut quiet_since, mut reached, mut pause) = (None, asked_at, None, interval);
+    loop {
+        let _ = timeout(pause, requests.changed()).await;
+        let last_pause = std::mem::replace(&mut pause, interval);
+        let Some((point, request)) = follower.intact_point().zip(request(node)) else { continue };
+        let (is_current, fails) =
+            node.report(|it| (it.surveyed_at >= Some(asked_at), it.following_error.is_some()));
+        // A download that fails again and again is no progress.
+        let fetched = (!fails).then(|| node.shared.standby.progress.borrow().bytes_done);
+        let (last_id, last_fetched) =
+            reached.replace((point.id.clone(), fetched)).unwrap_or_default();
+        if last_id != point.id || fetched.zip(last_fetched).is_some_and(|(now, last)| now != last) {
+            quiet_since = Instant::now();
+        }
+        let is_quiet = |since: Instant| since.elapsed() >= limits::PROMOTION_QUIET_TIME;
+        let (nonce, mut may_lose) = (loss_nonce(&point), true);
+        let is_approved = request.approved_nonce == nonce;
+        let closed = node.store().checkpoint().and_then(|it| closed_generation(&it.state).ok()?);
+        // A take-over may have opened the source again, so the announcement is repeated before a decision.
+        let is_due = match announced {
+            None => is_approved || (is_current && !fails),
+            Some(_) => closed == announced || (is_approved && is_quiet(quiet_since)),
+        };
+        if is_due {
+            let result = close_source(running, &point, is_approved, announced.is_none()).await;
+            let error = result.as_ref().err().map(ToString::to_string);
+            node.report(|it| {
+                note_error(&mut it.promotion_error, error, "the source cannot be closed");
+            });
+            match &result {
+                Ok(generation) if announced == Some(*generation) => {}
+                Ok(_) => quiet_since = Instant::now(),
+                Err(error) => {
+                    pause = retry_delay(last_pause, error);
+                    may_lose = may_go_on_after(error, running, &point);
+                }
+            }
+            announced = result.ok();
+            if follower.intact_point().is_none_or(|now| now.id != point.id) {
+                continue;
+            }
+        }
+        let is_lossless = announced.is_some() && closed == announced;
+        let is_offered = !is_lossless && may_lose && is_quiet(quiet_since);
+        node.report(|report| report.loss_nonce = is_offered.then_some(nonce));
+        if is_due && (is_lossless || (is_offered && is_approved)) {
+            return Decision { point, is_lossless, activates: request.activates };
+        }
+    }
+}
+
+/// Returns the generation of the promotion.
+async fn close_source(
+    running: &Running,
+    point: &Followed,
+    is_approved: bool,
+    checks_keys: bool,
+) -> Result<u64, BackupError> {
+    let Running { node, repository, follower } = running;
+    if !is_approved {
+        within_timeout(follower.check_source()).await?;
+    }
+    if checks_keys {
+        follower.check_keys(&node.environment().keyring, &running.job()).await?;
+    }
+    announce(node, repository, point.manifest.generation).await
+}
+
+/// Whether a loss may be approved although the source was not closed. The location may be lost together with the
+/// source. But only it has the keys, and only it decides between two nodes.
+fn may_go_on_after(error: &BackupError, running: &Running, point: &Followed) -> bool {
+    let has_rival = running.node.store().standby().is_none_or(|it| it.has_rival);
+    match error {
+        BackupError::Repository { .. } => !point.manifest.needs_keys && !has_rival,
+        other => matches!(other, BackupError::AwaitsBackup),
+    }
+}
+
+/// Closes the source of a store that was founded while the location did not answer.
+pub(super) async fn announce_late(node: &Node) {
+    let mut logged = None;
+    while let Some(standby) = node.store().standby()
+        && standby.promotion.is_some_and(|it| !it.is_announced)
+        && node.store().identity().is_some()
+    {
+        let own = node.clone();
+        let opening = node.environment().offload.run(move || own.open_location(&standby.url));
+        let generation = Followed::of(node.store()).map_or(0, |it| it.manifest.generation);
+        let announcing = async { announce(node, &opening.await?, generation).await };
+        let Err(error) = announcing.await else {
+            return tracing::info!("the location has the promotion, so the source closes");
+        };
+        note_error(
+            &mut logged,
+            Some(error.to_string()),
+            "the source of this store is not closed yet",
+        );
+        sleep(limits::PROMOTION_LOOK_INTERVAL_MAX).await;
+    }
+}
+
+/// What this node writes to the location.
+pub(super) fn own_promotion(node: &Node) -> Option<Promotion> {
+    let cluster_id = node.store().standby()?.cluster_id;
+    Some(Promotion {
+        cluster_id,
+        volume_id: node.volume_id(),
+        node_name: node.options().name.clone(),
+    })
+}
+
+fn request(node: &Node) -> Option<StandbyPromotion> {
+    node.store().standby()?.promotion
+}
+
+/// Writes the file that closes the source, and returns its generation. `known`: that of the point.
+async fn announce(node: &Node, repository: &Repository, known: u64) -> Result<u64, BackupError> {
+    let (standby, own) =
+        node.store().standby().zip(own_promotion(node)).ok_or(BackupError::Cancelled)?;
+    let folder = repository.folder(&standby.from_cluster_id);
+    let writing = async {
+        if node.member().is_none() {
+            repository.check_unused(&own.cluster_id).await?;
+        }
+        let generation = match folder.generation().await? {
+            None if standby.has_rival => {
+                let what = "another node was promoted, and the folder of the source is deleted";
+                return Err(BackupError::NotFound(what.to_owned()));
+            }
+            found => found.unwrap_or(known),
+        };
+        let replaces_own = standby.promotion.is_some_and(|it| it.is_only_founder);
+        folder.announce(generation, &own, replaces_own).await.map(|()| generation)
+    };
+    let written = within_timeout(writing).await;
+    let recording = async {
+        match &written {
+            Ok(_) => node.change_promotion(|it| it.is_announced = true).await,
+            Err(BackupError::Promoted { .. }) => node.note_rival(true).await,
+            Err(_) => Ok(()),
+        }
+    };
+    recording.await.or(Err(BackupError::Cancelled)).and(written)
+}
+
+async fn within_timeout<T>(
+    work: impl Future<Output = Result<T, BackupError>>,
+) -> Result<T, BackupError> {
+    timeout(limits::PROMOTION_WRITE_TIMEOUT, work).await.unwrap_or_else(|_elapsed| {
+        let (what, why) = ("the promotion cannot be written", "the location does not answer");
+        Err(BackupError::Repository { what: what.to_owned(), why: why.to_owned() })
+    })
+}
+
+/// Names the loss of all that follows a point. All nodes with that point have the same nonce.
+fn loss_nonce(point: &Followed) -> String {
+    let manifest = &point.manifest;
+    let facts = format!("{} {} {}", manifest.cluster_id, manifest.position, manifest.digest);
+    digest::hex(&digest::of(facts.as_bytes())[..NONCE_BYTES])
+}

@@ -1,0 +1,154 @@
+//! The task of a standby: it follows until a promotion is decided, and then founds the store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reckon_backup::{BackupError, Follower, Job, Repository, run_on_own_thread};
+use reckon_base::limits;
+use reckon_engine::storage::{Origin, Standby};
+use reckon_raft::member::StandbyUpkeep;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::{Report, following, promotion};
+use crate::node::{Node, Restored};
+
+/// The parts of a standby, on the thread of its job.
+#[derive(Debug)]
+pub(super) struct Running {
+    pub node: Node,
+    pub repository: Repository,
+    pub follower: Follower,
+}
+
+/// Never returns.
+pub(super) async fn run(node: Node) {
+    let local = &node.shared.standby;
+    let mut requests = local.requests.subscribe();
+    loop {
+        let working = local.working.lock().await;
+        requests.mark_unchanged();
+        let Some(standby) = node.standby().filter(|_| !local.leaving.lock().is_cancelled()) else {
+            drop(working);
+            promotion::announce_late(&node).await;
+            let _ = requests.changed().await;
+            continue;
+        };
+        node.report(|it| _ = it.started_at.get_or_insert_with(Instant::now));
+        let ended = follow_and_found(&node, standby).await;
+        drop(working);
+        if let Err(error) = ended {
+            tracing::warn!(error, "the standby has failed, and starts again");
+            node.report(|it| it.promotion_error = Some(error));
+            sleep(limits::STANDBY_LOOK_INTERVALS[0]).await;
+        }
+    }
+}
+
+/// Also returns when the node joins the successor, or gets another URL or cluster id.
+async fn follow_and_found(node: &Node, standby: Standby) -> Result<(), String> {
+    let (store, options) = (node.store().clone(), &node.options().member);
+    let upkeep = StandbyUpkeep::start(store, options, node.shared.restart.clone());
+    node.report(|it| it.intake = Some(Arc::clone(&upkeep.intake)));
+    let stop = node.shared.standby.leaving.lock().child_token();
+    let _stopped_when_left = stop.clone().drop_guard();
+    let (own, cluster_id) = (node.clone(), standby.cluster_id.clone());
+    let restored = run_on_own_thread(&node.environment().offload, move || async move {
+        let repository = own.open_location(&standby.url)?;
+        let follower = Follower {
+            folder: repository.folder(&standby.from_cluster_id),
+            store: own.store().clone(),
+            rewriting: Arc::clone(&upkeep.rewriting),
+            installed: upkeep.checkpoints.clone(),
+        };
+        let running = Running { node: own, repository, follower };
+        let decided = tokio::select! {
+            biased;
+            () = stop.cancelled() => None,
+            () = running.wait_for_other_target(&standby) => None,
+            decision = promotion::decide(&running) => Some(decision),
+            never = following::run(&running) => match never {},
+        };
+        upkeep.stop().await;
+        let Some(decision) = decided else { return Ok(None) };
+        stop.run_until_cancelled(running.complete(decision)).await.transpose()
+    });
+    let Some((restored, is_lossless)) = restored.await.map_err(|it| it.to_string())? else {
+        return Ok(());
+    };
+    let position = restored.origin.position;
+    let founding = async {
+        node.change_promotion(move |it| it.is_lossless = is_lossless).await?;
+        node.found_restored(&cluster_id, &node.volume_id(), restored).await
+    };
+    founding.await.map_err(|error| error.to_string())?;
+    tracing::info!(cluster_id, position, is_lossless, "the standby is promoted");
+    Ok(())
+}
+
+impl Running {
+    /// A standby serves no clients, so its rate has no limit. The task ends a job by dropping it.
+    pub fn job(&self) -> Job {
+        Job::new(CancellationToken::new(), self.node.shared.standby.progress.clone(), u64::MAX)
+    }
+
+    async fn wait_for_other_target(&self, known: &Standby) {
+        let mut requests = self.node.shared.standby.requests.subscribe();
+        while self
+            .node
+            .standby()
+            .is_some_and(|it| it.url == known.url && it.cluster_id == known.cluster_id)
+        {
+            let _ = requests.changed().await;
+        }
+    }
+
+    async fn complete(
+        &self,
+        decision: promotion::Decision,
+    ) -> Result<(Restored, bool), BackupError> {
+        let promotion::Decision { point, is_lossless, activates } = decision;
+        let keyring = &self.node.environment().keyring;
+        let checkpoint = self.follower.complete(&point, keyring, &self.job()).await?;
+        let manifest = point.manifest;
+        let origin = Origin {
+            cluster_id: manifest.cluster_id,
+            backup_id: point.id,
+            position: manifest.position,
+            last_event_us: manifest.last_event_us,
+        };
+        let restored = Restored {
+            checkpoint,
+            epoch: manifest.epoch,
+            origin,
+            activated: activates,
+            is_promotion: true,
+        };
+        Ok((restored, is_lossless))
+    }
+}
+
+impl Node {
+    pub(super) fn report<T>(&self, change: impl FnOnce(&mut Report) -> T) -> T {
+        change(&mut self.shared.standby.report.lock())
+    }
+}
+
+/// The pause after a failure that follows a pause of this length.
+pub(super) fn retry_delay(last: Duration, error: &BackupError) -> Duration {
+    let is_cheap = matches!(error, BackupError::Repository { .. } | BackupError::AwaitsBackup);
+    (last * 2).clamp(
+        limits::STANDBY_LOOK_INTERVALS[0],
+        limits::STANDBY_RETRY_DELAYS_MAX[usize::from(!is_cheap)],
+    )
+}
+
+/// Replaces an error in the report, and logs the first of a series.
+pub(super) fn note_error(known: &mut Option<String>, error: Option<String>, what: &str) {
+    if known.is_none()
+        && let Some(error) = &error
+    {
+        tracing::warn!(error, "{what}");
+    }
+    *known = error;
+}

@@ -1,0 +1,186 @@
+//! Creates a store from backups: at once by a restore, or later by the promotion of a standby.
+
+use reckon_api::{Reason, v1};
+use reckon_backup as backup;
+use reckon_backup::{BackupError, Folder, Manifest, Point, Progress, Repository};
+use reckon_engine::storage::{Origin, Standby};
+use reckon_member::node::{NodeError, Restored};
+use reckon_raft::Member;
+use reckon_requests::refusals::OrStatus as _;
+use tokio::sync::watch;
+use tonic::Status;
+use v1::promote_standby_response::State;
+
+use super::repetition::Repetition;
+use super::{BackupsService, id_or_latest, invalid};
+
+/// Longer texts are refused, because the volume records them.
+const NONCE_BYTES_MAX: usize = 64;
+
+impl BackupsService {
+    pub(super) async fn begin_standby(
+        &self,
+        request: v1::FollowBackupsRequest,
+    ) -> Result<(), Status> {
+        let v1::FollowBackupsRequest { url, from_cluster_id, cluster_id, volume_id } = request;
+        let mut wanted = Standby { url, from_cluster_id, cluster_id, ..Standby::default() };
+        self.node.check_may_follow(&volume_id, &wanted).or_status()?;
+        if let Some(known) = self.node.standby() {
+            if (&known.url, &known.cluster_id) == (&wanted.url, &wanted.cluster_id) {
+                return Ok(());
+            }
+            wanted.from_cluster_id = known.from_cluster_id;
+        }
+        let (asked, keyring) = (wanted.clone(), self.node.environment().keyring.clone());
+        let checking = self.run_job(
+            asked.url,
+            watch::Sender::default(),
+            move |repository, mut job| async move {
+                let folder =
+                    find_source(&repository, &asked.from_cluster_id, &asked.cluster_id).await?;
+                let selection = backup::choose(&folder, &Point::Latest).await?;
+                backup::check_point(&folder, &selection, &keyring, &mut job).await?;
+                Ok(folder.cluster_id().to_owned())
+            },
+        );
+        wanted.from_cluster_id = checking.await?;
+        tracing::info!(source = wanted.from_cluster_id, "this node becomes a standby");
+        self.node.follow(&volume_id, wanted).await.or_status()
+    }
+
+    pub(super) async fn continue_promotion(
+        &self,
+        request: v1::PromoteStandbyRequest,
+    ) -> Result<State, Status> {
+        let (activates, bytes) = (request.activate, request.approve_loss.len());
+        if bytes > NONCE_BYTES_MAX {
+            return Err(invalid(
+                "approve_loss",
+                &format!("has {bytes} bytes, must have at most {NONCE_BYTES_MAX}"),
+            ));
+        }
+        self.node.promote(request).await.or_status()?;
+        if let Some(standby) = self.node.standby_status() {
+            return Ok(State::Standby(standby));
+        }
+        self.node.check_not_fenced().or_status()?;
+        let founded = self.node.member().zip(self.node.store().standby());
+        let (member, standby) =
+            founded.ok_or_else(|| Reason::NotReady.plain("the new store is starting"))?;
+        if activates {
+            reckon_member::formation::activate(&member).await.or_status()?;
+        }
+        let promotion = standby.promotion.unwrap_or_default();
+        Ok(State::Promoted(v1::PromotedStore {
+            store: Some(self.describe_restored(&member, &standby.cluster_id).await?),
+            is_lossless: promotion.is_lossless,
+            is_announced: promotion.is_announced,
+        }))
+    }
+
+    pub(super) async fn restore_backup(
+        &self,
+        request: v1::RestoreRequest,
+        told: watch::Sender<Progress>,
+    ) -> Result<v1::RestoredStore, Status> {
+        self.node.check_volume(&request.volume_id).or_status()?;
+        if request.cluster_id.is_empty() {
+            return Err(invalid("cluster_id", "must not be empty"));
+        }
+        self.node.check_not_fenced().or_status()?;
+        let asked = Some(v1::RestoreRequest { activate: false, ..request.clone() });
+        let point = match request.point {
+            None => Point::Latest,
+            Some(v1::restore_request::Point::Position(position)) => Point::Position(position),
+            Some(v1::restore_request::Point::TimeUs(time_us)) => Point::Time(time_us),
+            Some(v1::restore_request::Point::BackupId(id)) => id_or_latest(id)?,
+        };
+        if let Some(member) = self.node.member() {
+            let restored = self.describe_restored(&member, &request.cluster_id).await?;
+            let repetition = Repetition::new(&member, &restored, request.from_cluster_id, point);
+            if *self.fetched_for.lock() != asked && !repetition.names_its_backup() {
+                let comparing =
+                    self.run_job(request.url, told, |repository, _| repetition.check(repository));
+                comparing.await??;
+            }
+            if request.activate {
+                reckon_member::formation::activate(&member).await.or_status()?;
+            }
+            return Ok(restored);
+        }
+        self.node.check_no_standby().or_status()?;
+        let (store, from) = (self.node.store().clone(), request.from_cluster_id);
+        let keyring = self.node.environment().keyring.clone();
+        let new_cluster_id = request.cluster_id.clone();
+        let fetched = self.run_job(request.url, told, move |repository, mut job| async move {
+            let folder = find_source(&repository, &from, &new_cluster_id).await?;
+            let selection = backup::choose(&folder, &point).await?;
+            tracing::info!(
+                id = selection.id,
+                position = selection.manifest.position,
+                "restoring a backup"
+            );
+            let checkpoint = backup::fetch(&folder, &selection, &store, &keyring, &mut job).await?;
+            Ok((selection.id, selection.manifest, checkpoint))
+        });
+        let (backup_id, manifest, checkpoint) = fetched.await?;
+        *self.fetched_for.lock() = asked;
+        let Manifest { cluster_id, position, last_event_us, epoch, .. } = manifest;
+        let origin = Origin { cluster_id, backup_id, position, last_event_us };
+        let restored = Restored {
+            checkpoint,
+            epoch,
+            origin,
+            activated: request.activate,
+            is_promotion: false,
+        };
+        let founding = self.node.found_restored(&request.cluster_id, &request.volume_id, restored);
+        let member = founding.await.or_status()?;
+        let restored = self.describe_restored(&member, &request.cluster_id).await?;
+        tracing::info!(
+            backup = restored.backup_id,
+            position = restored.position,
+            cluster_id = restored.cluster_id,
+            "the store was restored from a backup"
+        );
+        Ok(restored)
+    }
+
+    /// Returns the answer of a node that has already restored this store from a backup. Refuses the request if the node
+    /// belongs to another store.
+    async fn describe_restored(
+        &self,
+        member: &Member,
+        cluster_id: &str,
+    ) -> Result<v1::RestoredStore, Status> {
+        let own = member.identity();
+        let origin = self.node.store().origin().filter(|_| own.cluster_id == cluster_id);
+        let Origin { cluster_id, backup_id, position, last_event_us } =
+            origin.ok_or_else(|| NodeError::already_initialised(own)).or_status()?;
+        let reader = member.reader();
+        let uses_archives = member.offload().run(move || reader.uses_archives()).await;
+        Ok(v1::RestoredStore {
+            node_id: own.node_id,
+            cluster_id: own.cluster_id.clone(),
+            epoch: own.epoch,
+            from_cluster_id: cluster_id,
+            backup_id,
+            position,
+            last_event_us,
+            uses_archives: uses_archives.map_err(reckon_requests::wire::read_failed)?,
+        })
+    }
+}
+
+/// The backups from which a store with a new id is made.
+async fn find_source(
+    repository: &Repository,
+    from: &str,
+    new: &str,
+) -> Result<Folder, BackupError> {
+    let folder = repository.folder_of(from).await?;
+    if folder.cluster_id() == new {
+        return Err(BackupError::SameStore(new.to_owned()));
+    }
+    repository.check_unused(new).await.map(|()| folder)
+}

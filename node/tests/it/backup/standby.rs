@@ -1,0 +1,287 @@
+//! A standby: it follows through faults, and its promotion closes the source.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+
+use futures::StreamExt as _;
+use http::StatusCode;
+use reckon_api::client::{Client, Expect, Options};
+use reckon_api::{Reason, v1};
+use reckon_testkit::{
+    NodeProcess, RequestFault, S3Server, eventually, reckon, reckon_fails, reckon_notices,
+    sorted_entries,
+};
+use tokio::sync::watch;
+
+use super::support::{
+    BackupFolder, append, append_request, back_up, expect_events_on_all_nodes, read_everything,
+    send,
+};
+use super::uploads::{
+    append_and_upload, followed, increments, loss_nonce, prepare, start, start_empty,
+    start_standby, uploaded, wait_for_standby,
+};
+
+const PROMOTE: [&str; 2] = ["standby", "promote"];
+
+async fn refusal_of_append(node: &NodeProcess) -> Option<Reason> {
+    let refused = send(node, append_request("refused", |_| Vec::new())).await;
+    Reason::of(&refused.expect_err("the node accepts no append"))
+}
+
+/// Appends until the node says that its store is closed. No append may succeed before.
+async fn wait_until_closed(node: &NodeProcess) {
+    eventually("the store is closed", || async {
+        (refusal_of_append(node).await == Some(Reason::StoreReplaced)).then_some(())
+    })
+    .await;
+}
+
+/// Does not wait for the result. Returns the volume id.
+async fn request_promotion(node: &NodeProcess) -> String {
+    let volume_id = node.status().await.expect("a status").volume_id;
+    let request = v1::PromoteStandbyRequest { volume_id: volume_id.clone(), ..Default::default() };
+    node.backups().promote_standby(request).await.expect("a request");
+    volume_id
+}
+
+fn record_inodes(node: &NodeProcess) -> BTreeSet<u64> {
+    let files = sorted_entries(&node.data.join("records"));
+    files.iter().filter_map(|file| Some(fs::metadata(file).ok()?.ino())).collect()
+}
+
+/// Appends with expected versions, so that a lost or repeated event fails the next append.
+async fn write_forever(client: Client, acknowledged: watch::Sender<u64>) {
+    let mut expected = Expect::NoStream;
+    loop {
+        let event = v1::NewEvent {
+            event_id: Some(uuid::Uuid::now_v7().to_string()),
+            event_type: "Written".to_owned(),
+            ..Default::default()
+        };
+        let answer = loop {
+            match client.append_to("user-writer", expected, vec![event.clone()]).await {
+                Err(error) if error.retryable() => {}
+                answer => break answer.expect("an acknowledgement"),
+            }
+        };
+        expected = Expect::Version(answer.streams[0].last_version);
+        acknowledged.send_modify(|count| *count += 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn planned_promotion_loses_no_acknowledged_append() {
+    let folder = BackupFolder::new();
+    let (url, mut source) = (folder.url(), prepare(3, &folder.url()));
+    let leader = start(&mut source).await;
+    let old = &source.nodes[leader];
+    let rules = old.data.with_extension("rules");
+    fs::write(&rules, "rules: [{pattern: 'carts-*', max_events: 1000}]").expect("a file");
+    reckon(old, &["retention", "set", "--file", &rules.to_string_lossy()]);
+    reckon(old, &["key", "encrypt", "--prefix", "user-"]);
+    append_and_upload(old, "user-1").await;
+    let standby = start_standby(3, (&url, None), "successor").await;
+    let (founder, joiners) = standby.nodes.split_first().expect("three nodes");
+    assert_eq!(refusal_of_append(founder).await, Some(Reason::NotActivated));
+
+    let endpoints = source.nodes.iter().chain(&standby.nodes).map(NodeProcess::endpoint);
+    let (acknowledged, mut count) = watch::channel(0);
+    let writer = tokio::spawn(write_forever(
+        Client::new(Options::new(endpoints)).expect("a client"),
+        acknowledged,
+    ));
+    let following =
+        source.nodes[(leader + 1) % 3].subscriptions().follow(v1::FollowRequest::default()).await;
+    let following = following.expect("a follower stream").into_inner();
+    count.wait_for(|count| *count >= 20).await.expect("the writer runs");
+    let promoted = reckon(founder, &PROMOTE);
+    assert!(promoted.contains("nothing is lost"), "{promoted}");
+    let before = *count.borrow();
+    count.wait_for(|count| *count >= before + 20).await.expect("no append is refused");
+    writer.abort();
+    assert!(writer.await.expect_err("it does not end").is_cancelled());
+    assert_eq!(reckon(founder, &PROMOTE), promoted);
+    assert!(reckon(founder, &["retention", "show"]).contains("carts-*"));
+
+    request_promotion(&joiners[0]).await;
+    wait_for_standby(&joiners[0], |it| it.error.contains("of this standby was promoted")).await;
+    for node in joiners {
+        let files = record_inodes(node);
+        reckon(founder, &["members", "add", &node.endpoint(), "--timeout", "1m"]);
+        assert!(!record_inodes(node).is_disjoint(&files), "the node has fetched all files again");
+    }
+    let events = read_everything(founder).await.expect("a read");
+    expect_events_on_all_nodes(&standby, &events).await;
+
+    for node in &source.nodes {
+        wait_until_closed(node).await;
+        assert_eq!(
+            Reason::of(&read_everything(node).await.expect_err("no read")),
+            Some(Reason::StoreReplaced)
+        );
+    }
+    let ended = following.filter_map(|it| async { it.err() }).boxed().next().await;
+    assert_eq!(Reason::of(&ended.expect("the stream fails")), Some(Reason::StoreReplaced));
+    eventually("the store is not healthy", || async {
+        reckon(old, &["status"]).contains("a standby has replaced it").then_some(())
+    })
+    .await;
+    assert!(
+        reckon_fails(old, &["backup", "take-over"]).contains("location of the continuous backup")
+    );
+    reckon(old, &["backup", "take-over", "--to", &url]);
+    append_and_upload(old, "opened").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn source_closes_after_promotion_without_its_bucket() {
+    let Some(server) = S3Server::start().await else { return };
+    let (url, mut source) = (S3Server::url(), prepare(1, &S3Server::url()));
+    server.configure(&mut source.nodes[0]);
+    start(&mut source).await;
+    let end = append_and_upload(&source.nodes[0], "kept").await;
+    let events = read_everything(&source.nodes[0]).await.expect("a read");
+    let mut standby = start_standby(1, (&url, Some(&server)), "successor").await;
+    followed(&standby.nodes[0], end).await;
+    server.inject(|_| Some(RequestFault::Answer(StatusCode::FORBIDDEN)));
+    let lost_end = append(&source.nodes[0], "lost").await.last_position + 1;
+    source.nodes[0].kill();
+
+    let refusal =
+        reckon_fails(&standby.nodes[0], &["standby", "promote", "--approve-loss", "other"]);
+    assert!(
+        refusal.contains("may still serve") && refusal.contains(&format!("from position {end} on")),
+        "{refusal}"
+    );
+    let notices = reckon_notices(
+        &standby.nodes[0],
+        &["standby", "promote", "--approve-loss", loss_nonce(&refusal)],
+    );
+    assert!(notices.contains("the source is not closed"), "{notices}");
+    assert!(read_everything(&standby.nodes[0]).await.expect("a read") == events);
+
+    standby.nodes[0].kill();
+    server.release();
+    standby.nodes[0].start();
+    standby.ready().await;
+    eventually("the location has the promotion", || async {
+        (!reckon_notices(&standby.nodes[0], &PROMOTE).contains("not closed")).then_some(())
+    })
+    .await;
+    source.nodes[0].start();
+    wait_until_closed(&source.nodes[0]).await;
+    assert_eq!(uploaded(&source.nodes[0]).await, lost_end, "a restore recovers the lost events");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wrong_standby_is_refused_and_closes_nothing() {
+    let folder = BackupFolder::new();
+    let (url, mut source) = (folder.url(), prepare(1, &folder.url()));
+    start(&mut source).await;
+    let (old, mut empty) = (&source.nodes[0], start_empty(None).await);
+    let id = old.status().await.expect("a status").cluster_id;
+    let keys = empty.nodes[0].data.with_extension("master-keys").join("key-1");
+    assert!(empty.nodes[0].terminate());
+    fs::write(keys, "2".repeat(64)).expect("another master key");
+    empty.nodes[0].start();
+    let early = &empty.nodes[0];
+    let follow = |node, from: &str, more: &[&str]| {
+        reckon_fails(node, &[&["restore", "--follow", "--from", from], more].concat())
+    };
+    for (from, more, cause) in [
+        ("backups", &["--cluster-id", "new"][..], "invalid backup URL"),
+        (&format!("{url}/other"), &["--cluster-id", "new"], "has no backups"),
+        (
+            &url,
+            &["--cluster-id", "new", "--from-cluster-id", "other"],
+            "no backups of the store other",
+        ),
+        (&url, &["--cluster-id", &id], "needs another id"),
+    ] {
+        assert!(follow(early, from, more).contains(cause), "{cause}");
+    }
+    assert!(follow(old, &url, &["--cluster-id", "new"]).contains("already member"));
+    assert!(reckon_fails(early, &PROMOTE).contains("no standby"));
+
+    // The source gets its first key after the standby has begun.
+    reckon(early, &["restore", "--follow", "--from", &url, "--cluster-id", "early"]);
+    reckon(old, &["key", "encrypt", "--prefix", "user-"]);
+    append_and_upload(old, "user-1").await;
+    let volume_id = request_promotion(early).await;
+    wait_for_standby(early, |it| it.error.contains("master key")).await;
+    assert!(reckon_fails(early, &["standby", "status"]).contains("cannot be promoted"));
+    assert!(
+        reckon_fails(early, &["restore", "--from", &url, "--cluster-id", "early"])
+            .contains("is a standby")
+    );
+    let initialise =
+        v1::InitialiseRequest { cluster_id: "early".to_owned(), volume_id, ..Default::default() };
+    let refused = early.cluster().initialise(initialise).await.expect_err("no empty store");
+    assert_eq!(Reason::of(&refused), Some(Reason::AlreadyInitialised));
+    assert!(
+        reckon_fails(old, &["members", "add", &early.endpoint(), "--learner"])
+            .contains("is a standby")
+    );
+    append(old, "still open").await;
+
+    let [winner, loser] = [
+        start_standby(1, (&url, None), "first").await,
+        start_standby(1, (&url, None), "second").await,
+    ];
+    reckon(&winner.nodes[0], &PROMOTE);
+    let loser = &loser.nodes[0];
+    request_promotion(loser).await;
+    wait_for_standby(loser, |it| it.error.contains("the store first replaces the source")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn standby_survives_kills_gaps_and_damage() {
+    let folder = BackupFolder::new();
+    let (url, mut source) = (folder.url(), prepare(1, &folder.url()));
+    start(&mut source).await;
+    let (old, mut standby) = (&source.nodes[0], start_standby(1, (&url, None), "successor").await);
+    let node = &mut standby.nodes[0];
+    for round in 0..24 {
+        append(old, "removed").await;
+        old.write_checkpoint().await;
+        if round % 6 == 0 {
+            node.kill();
+            node.start();
+        }
+    }
+    followed(node, uploaded(old).await).await;
+    let bytes = node.records_bytes();
+    reckon(old, &["stream", "delete", "removed", "--yes"]);
+    append_and_upload(old, "kept").await;
+    eventually("the standby merges, and frees the space of removed events", || async {
+        let runs = sorted_entries(&node.data.join("runs")).len();
+        (runs < 16 && node.records_bytes() < bytes / 2).then_some(())
+    })
+    .await;
+
+    // Only the next backup leads over a damaged increment, and out of a pruned window.
+    node.kill();
+    let good = append_and_upload(old, "kept").await;
+    append_and_upload(old, "kept").await;
+    fs::write(increments(&folder).pop().expect("an increment"), "damaged").expect("a file");
+    node.start();
+    assert_eq!(wait_for_standby(node, |it| it.error.contains("next backup")).await.position, good);
+    node.kill();
+    append(old, "kept").await;
+    back_up(old, &url).await.expect("a backup");
+    reckon(old, &["backup", "prune", "--to", &url, "--window", "1ms"]);
+    let end = append_and_upload(old, "kept").await;
+    node.start();
+    followed(node, end).await;
+
+    node.kill();
+    for file in sorted_entries(&node.data.join("records")) {
+        fs::remove_file(file).expect("it is removed");
+    }
+    node.start();
+    let events = read_everything(old).await.expect("a read");
+    assert!(reckon(node, &PROMOTE).contains("nothing is lost"));
+    assert!(read_everything(node).await.expect("a read") == events);
+}
