@@ -86,6 +86,14 @@ impl Store {
     }
 }
 
+impl Changes {
+    /// Precedes the creation of a file. An obsolete one may have the same path, and must not be removed before the
+    /// commit.
+    pub(super) fn revive(&mut self, path: &str) {
+        self.obsolete.retain(|obsolete| obsolete.path() != path);
+    }
+}
+
 impl Shared {
     /// Adds the files that are in the view `before`, but not in the current one, to the obsolete files, and
     /// removes unused ones.

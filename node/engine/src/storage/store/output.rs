@@ -59,6 +59,7 @@ impl<'a> Output<'a> {
         }
         let name = names::finished_name(prefix, &digest);
         let path = (self.path_of)(&name);
+        self.shared.changes.lock().revive(&path);
         volume.rename(&unfinished, &path).map_err(StoreError::io(&path))?;
         self.paths.remove(&unfinished);
         self.paths.insert(path);

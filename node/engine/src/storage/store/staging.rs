@@ -258,6 +258,7 @@ pub(super) fn move_staged(
     if !changes.staged.contains(&file.name) {
         return Err(not_staged());
     }
+    changes.revive(&file.name);
     match shared.volume.rename(&names::staged_path(&file.name), &file.name) {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

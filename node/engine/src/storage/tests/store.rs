@@ -2,7 +2,7 @@
 
 use super::driven::{self, Model, named, paths};
 use crate::event::StoredRecord;
-use crate::storage::{RemovedPart, Share, Store, StoreError};
+use crate::storage::{Checkpoint, LogPosition, RemovedPart, Share, Store, StoreError};
 use crate::testing::{FaultyVolume, Survival};
 
 /// A store after a number of seals, and the model of its state.
@@ -191,6 +191,25 @@ fn installed_checkpoint_equals_sender_state() {
     assert_eq!(paths(&disk), named(&receiver));
     drop(receiver);
     model.check(&driven::open(&disk).unwrap());
+}
+
+#[test]
+fn obsolete_file_that_is_received_again_stays() {
+    let ((_, earlier, _), (_, sender, model)) = (sealed(1), sealed(2));
+    let (_disk, store, _) = sealed(2);
+    let second = Checkpoint::clone(&sender.checkpoint().unwrap());
+    let first =
+        Checkpoint { applied: second.applied, ..Checkpoint::clone(&earlier.checkpoint().unwrap()) };
+    let reader = store.sealed();
+    store.install(&first).unwrap();
+    driven::receive(&sender, &store, &second).unwrap();
+    // This attempt moves the files, and commits nothing.
+    let outdated = Checkpoint { applied: LogPosition::default(), ..second.clone() };
+    assert!(matches!(store.install(&outdated).unwrap_err(), StoreError::OutOfOrder { .. }));
+    drop(reader);
+    store.remove_obsolete();
+    store.install(&second).unwrap();
+    model.check(&store);
 }
 
 #[test]
