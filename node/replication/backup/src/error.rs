@@ -29,7 +29,7 @@ pub enum BackupError {
     #[error("{0}")]
     NotFound(String),
     /// The repository has backups of several stores, and the request does not name one.
-    #[error("the repository has backups of several stores ({}): name one of them", .0.join(", "))]
+    #[error("the repository has backups of several stores ({}): name the cluster id of one of them", .0.join(", "))]
     Ambiguous(Vec<String>),
     /// A restored store must not have the id of an earlier store. Members of that store may still run, and the backups
     /// of both would be in one folder.

@@ -98,8 +98,10 @@ pub(crate) struct Shared {
     pub(crate) current_at: parking_lot::Mutex<Option<Instant>>,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) expects: parking_lot::Mutex<Vec<String>>,
-    /// Set from the start until the node knows that no standby has replaced its store, or gives up.
+    /// Set from the start or a pause until the node knows that no standby has replaced its store, or gives up.
     pub(crate) may_be_replaced: AtomicBool,
+    /// When the task that looks for a promotion has last run.
+    pub(crate) awake_at: parking_lot::Mutex<Option<Instant>>,
     pub(crate) standby: LocalStandby,
     keys: LocalKeys,
     continuous_backup: watch::Sender<Option<v1::ContinuousBackupStatus>>,
@@ -152,6 +154,7 @@ impl Node {
                 draining: watch::Sender::new(false),
                 expects: parking_lot::Mutex::default(),
                 may_be_replaced: AtomicBool::new(may_be_replaced),
+                awake_at: parking_lot::Mutex::default(),
                 standby: LocalStandby::default(),
                 keys: LocalKeys::default(),
                 continuous_backup: watch::Sender::default(),

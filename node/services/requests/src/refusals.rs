@@ -104,7 +104,8 @@ impl IntoStatus for NodeError {
     fn into_status(self) -> Status {
         let message = self.to_string();
         match self {
-            Self::NotInitialised | Self::NoStandby => Reason::NotInitialised.plain(message),
+            Self::NotInitialised => Reason::NotInitialised.plain(message),
+            Self::NoStandby | Self::NotPromotable(_) => Reason::InvalidArgument.plain(message),
             Self::AlreadyInitialised { node_id, cluster_id } => Reason::AlreadyInitialised
                 .status(message, [("node_id", node_id.to_string()), ("cluster_id", cluster_id)]),
             Self::Standby { .. } => Reason::NotActivated.plain(message),

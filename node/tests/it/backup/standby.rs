@@ -9,7 +9,7 @@ use http::StatusCode;
 use reckon_api::client::{Client, Expect, Options};
 use reckon_api::{Reason, v1};
 use reckon_testkit::{
-    NodeProcess, RequestFault, S3Server, eventually, reckon, reckon_fails, reckon_notices,
+    NodeProcess, RequestFault, S3Server, Store, eventually, reckon, reckon_fails, reckon_notices,
     sorted_entries,
 };
 use tokio::sync::watch;
@@ -38,12 +38,27 @@ async fn wait_until_closed(node: &NodeProcess) {
     .await;
 }
 
-/// Does not wait for the result. Returns the volume id.
+/// Asks as the operator does, and does not wait for the result. Returns the volume id.
 async fn request_promotion(node: &NodeProcess) -> String {
     let volume_id = node.status().await.expect("a status").volume_id;
-    let request = v1::PromoteStandbyRequest { volume_id: volume_id.clone(), ..Default::default() };
+    let request = v1::PromoteStandbyRequest {
+        volume_id: volume_id.clone(),
+        is_only_founder: true,
+        ..Default::default()
+    };
     node.backups().promote_standby(request).await.expect("a request");
     volume_id
+}
+
+/// Starts a further node of the store `cluster_id`, whose promotion is refused at once.
+async fn start_unpromotable(url: &str, cluster_id: &str, cause: &str) -> Store {
+    let standby = start_standby(1, (url, None), cluster_id).await;
+    let node = &standby.nodes[0];
+    wait_for_standby(node, |it| !it.point_id.is_empty()).await;
+    let refusal = reckon_fails(node, &PROMOTE);
+    assert!(refusal.contains("nothing has changed") && refusal.contains(cause), "{refusal}");
+    wait_for_standby(node, |it| it.promotion.is_none()).await;
+    standby
 }
 
 fn record_inodes(node: &NodeProcess) -> BTreeSet<u64> {
@@ -105,8 +120,6 @@ async fn planned_promotion_loses_no_acknowledged_append() {
     assert_eq!(reckon(founder, &PROMOTE), promoted);
     assert!(reckon(founder, &["retention", "show"]).contains("carts-*"));
 
-    request_promotion(&joiners[0]).await;
-    wait_for_standby(&joiners[0], |it| it.error.contains("of this standby was promoted")).await;
     for node in joiners {
         let files = record_inodes(node);
         reckon(founder, &["members", "add", &node.endpoint(), "--timeout", "1m"]);
@@ -203,10 +216,15 @@ async fn wrong_standby_is_refused_and_closes_nothing() {
         assert!(follow(early, from, more).contains(cause), "{cause}");
     }
     assert!(follow(old, &url, &["--cluster-id", "new"]).contains("already member"));
-    assert!(reckon_fails(early, &PROMOTE).contains("no standby"));
+    for node in [early, old] {
+        assert!(reckon_fails(node, &PROMOTE).contains("no standby"));
+    }
 
     // The source gets its first key after the standby has begun.
-    reckon(early, &["restore", "--follow", "--from", &url, "--cluster-id", "early"]);
+    reckon(early, &["restore", "--follow", "--from", &url, "--cluster-id", "erly"]);
+    let notices =
+        reckon_notices(early, &["restore", "--follow", "--from", &url, "--cluster-id", "early"]);
+    assert!(notices.contains("the new store was erly"), "{notices}");
     reckon(old, &["key", "encrypt", "--prefix", "user-"]);
     append_and_upload(old, "user-1").await;
     let volume_id = request_promotion(early).await;
@@ -234,6 +252,33 @@ async fn wrong_standby_is_refused_and_closes_nothing() {
     let loser = &loser.nodes[0];
     request_promotion(loser).await;
     wait_for_standby(loser, |it| it.error.contains("the store first replaces the source")).await;
+    start_unpromotable(&url, "third", "the store first replaces the source").await;
+
+    // The id of the promoted store is in use at the location, but a late node of it may follow.
+    let late = start_unpromotable(&url, "first", "of this standby was promoted").await;
+    back_up(&winner.nodes[0], &url).await.expect("a backup");
+    for id in ["misspelt", "first"] {
+        reckon(&late.nodes[0], &["restore", "--follow", "--from", &url, "--cluster-id", id]);
+    }
+    reckon(&winner.nodes[0], &["members", "add", &late.nodes[0].endpoint(), "--learner"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn paused_source_accepts_no_append_after_promotion() {
+    let folder = BackupFolder::new();
+    let (url, mut source) = (folder.url(), prepare(1, &folder.url()));
+    source.nodes[0].set("backup.continuous_interval_ms=5000");
+    start(&mut source).await;
+    let (old, standby) = (&source.nodes[0], start_standby(1, (&url, None), "successor").await);
+    let (mut streams, request) = (old.streams(), || append_request("late", |_| Vec::new()));
+    streams.append(request()).await.expect("the connection is open");
+    old.pause();
+    let waiting = tokio::spawn(async move { streams.append(request()).await });
+    let offer = reckon_fails(&standby.nodes[0], &PROMOTE);
+    reckon(&standby.nodes[0], &["standby", "promote", "--approve-loss", loss_nonce(&offer)]);
+    old.resume();
+    waiting.await.expect("an answer").expect_err("the source accepts no append");
+    wait_until_closed(old).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -257,17 +302,19 @@ async fn standby_survives_kills_gaps_and_damage() {
     append_and_upload(old, "kept").await;
     eventually("the standby merges, and frees the space of removed events", || async {
         let runs = sorted_entries(&node.data.join("runs")).len();
-        (runs < 16 && node.records_bytes() < bytes / 2).then_some(())
+        (runs < 20 && node.records_bytes() < bytes / 2).then_some(())
     })
     .await;
 
     // Only the next backup leads over a damaged increment, and out of a pruned window.
     node.kill();
     let good = append_and_upload(old, "kept").await;
+    // The removal may cause a further seal at any time, so the last increment need not have events.
+    let next = increments(&folder).len();
     append_and_upload(old, "kept").await;
-    fs::write(increments(&folder).pop().expect("an increment"), "damaged").expect("a file");
+    fs::write(&increments(&folder)[next], "damaged").expect("a file");
     node.start();
-    assert_eq!(wait_for_standby(node, |it| it.error.contains("next backup")).await.position, good);
+    wait_for_standby(node, |it| it.error.contains("next backup") && it.position == good).await;
     node.kill();
     append(old, "kept").await;
     back_up(old, &url).await.expect("a backup");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use reckon_api::v1::promote_standby_response::State;
-use reckon_api::{Client, Reason, v1};
+use reckon_api::{Client, v1};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
@@ -68,16 +68,24 @@ pub async fn follow(
     request: v1::FollowBackupsRequest,
     output: &mut Output,
 ) -> Result<(), Failure> {
+    let before = client.ask_first_when_up(|node| client.status(node)).await?.standby;
     let answer =
         client.ask_first_when_up(|node| client.follow_backups(node, request.clone())).await?;
+    if let Some(before) = before.filter(|it| it.cluster_id != request.cluster_id) {
+        let old = output::escape_control(&before.cluster_id);
+        output.notice(&format!(
+            "the id of the new store was {old}: change it on all nodes of this standby"
+        ))?;
+    }
     let standby = answer.standby.unwrap_or_default();
     if output.is_json() {
         return output.json(&PrintedStandby::from(&standby));
     }
-    let source = output::escape_control(&standby.from_cluster_id);
-    output.line(&format!(
-        "the node is a standby of the store {source}; `reckon standby status` shows its progress"
-    ))
+    let v1::StandbyStatus { from_cluster_id, cluster_id, .. } = standby;
+    output.line(&output::escape_control(&format!(
+        "the node is a standby of the store {from_cluster_id}, and can found or join only the store {cluster_id}; \
+         `reckon standby status` shows its progress"
+    )))
 }
 
 async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
@@ -92,7 +100,6 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
     for (endpoint, answer) in
         client.ask_when_up(&client.options().endpoints, |it| client.status(it)).await
     {
-        let refused = |reason, what: &str| Failure::refused(reason, format!("{endpoint} {what}"));
         let problem = match answer.map(|status| (status.standby, status.cluster_id)) {
             Err(error) => Some(error.into()),
             Ok((None, id)) if id.is_empty() => {
@@ -108,8 +115,9 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
                 } else {
                     output.line(&format!("{endpoint}: {}", standby.line()))?;
                 }
-                (!status.error.is_empty()).then(|| {
-                    refused(Reason::BackupFailed, "does not advance, or cannot be promoted")
+                (!status.error.is_empty()).then(|| Failure::DecisionRefused {
+                    message: format!("{endpoint} does not advance, or cannot be promoted"),
+                    hint: "its status above names the cause",
                 })
             }
         };
@@ -153,10 +161,13 @@ async fn promote(
         };
         let printed = PrintedStandby::from(&standby);
         if printed.loss_nonce.is_some_and(|nonce| nonce != request.approve_loss) {
-            return Err(Failure::DecisionRefused {
-                message: printed.line(),
-                hint: "the promotion stays requested, and loses nothing if the source returns; or repeat it with --approve-loss and the nonce",
-            });
+            let hint = if request.approve_loss.is_empty() {
+                "the promotion stays requested, and loses nothing if the source returns; or repeat it with \
+                 --approve-loss and the nonce"
+            } else {
+                "--approve-loss has another nonce, so nothing is approved; the promotion stays requested"
+            };
+            return Err(Failure::DecisionRefused { message: printed.line(), hint });
         }
         if std::mem::replace(&mut reached, (standby.position, standby.bytes_done)) != reached
             && standby.error.is_empty()
@@ -164,10 +175,10 @@ async fn promote(
             advanced_at = Instant::now();
         }
         if advanced_at.elapsed() > patience {
-            return Err(Failure::WaitTimeout {
-                wanted: "promoted",
-                waited: patience,
-                last: printed.line(),
+            return Err(Failure::DecisionRefused {
+                message: printed.line(),
+                hint: "the promotion stays requested: once this cause is gone, the source closes without a further \
+                       command. To prevent that, stop the node and delete its data folder",
             });
         }
         progress.show(|| printed.line());
@@ -190,7 +201,9 @@ fn print_promoted(promoted: v1::PromotedStore, output: &mut Output) -> Result<()
     if !is_announced {
         output.notice("the source is not closed until this node can write to its location: keep its clients away")?;
     }
-    output.notice("erasures in the new store do not reach the source and its backups: delete these when you no longer need them")?;
+    output.notice(
+        "erasures in the new store do not reach the source and its backups: delete these when you no longer need them",
+    )?;
     if output.is_json() {
         return output.json(&Printed {
             store: PrintedRestored::from(&store),
@@ -198,7 +211,8 @@ fn print_promoted(promoted: v1::PromotedStore, output: &mut Output) -> Result<()
             is_announced,
         });
     }
-    let loss = if is_lossless { "nothing is lost" } else { "later events of the source are lost" };
+    let loss =
+        if is_lossless { "nothing is lost" } else { "any later events of the source are lost" };
     output.line(&output::escape_control(&format!(
         "the store {} replaces {}: all events below position {}, the last one from {}; {loss}",
         store.cluster_id,
@@ -254,8 +268,11 @@ impl<'a> From<&'a v1::StandbyStatus> for PrintedStandby<'a> {
 
 impl PrintedStandby<'_> {
     pub fn line(&self) -> String {
-        let Self { from_cluster_id, lag_ms, position, bytes_done, bytes_total, .. } = *self;
-        let mut parts = vec![format!("standby of the store {from_cluster_id}: lag {lag_ms} ms")];
+        let Self { from_cluster_id, cluster_id, lag_ms, position, bytes_done, bytes_total, .. } =
+            *self;
+        let mut parts = vec![format!(
+            "standby of the store {from_cluster_id}, to become {cluster_id}: lag {lag_ms} ms"
+        )];
         if !self.point_id.is_empty() {
             parts.push(format!(
                 "it has all events below position {position}, last event {}",
@@ -272,8 +289,8 @@ impl PrintedStandby<'_> {
         }
         parts.extend(match (self.loss_nonce, self.is_announced) {
             (Some(nonce), is_announced) => {
-                let why = if is_announced { "the source has not closed" } else { "the source is not told to close, and may still serve" };
-                Some(format!("{why}: the nonce {nonce} approves the loss of its events from position {position} on"))
+                let why = if is_announced { "has not closed" } else { "is not told to close, and may still serve" };
+                Some(format!("the source {why}: the nonce {nonce} approves the loss of its events from position {position} on"))
             }
             (None, true) => Some("the promotion waits for the source to close".to_owned()),
             (None, false) => self.is_promoting.then(|| "the promotion is requested".to_owned()),

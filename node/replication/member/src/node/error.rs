@@ -26,8 +26,10 @@ pub enum NodeError {
          promotion; use a node with an empty volume"
     )]
     NotEmpty { from_cluster_id: String, cluster_id: String },
-    #[error("this node is no standby: `reckon restore --follow` makes it one")]
+    #[error("this node is no standby")]
     NoStandby,
+    #[error("this node cannot be promoted, and nothing has changed: {0}")]
+    NotPromotable(String),
     #[error("the request is for volume {asked}, but this node runs on volume {own}")]
     WrongVolume { asked: String, own: String },
     #[error("cluster_id must not be empty")]

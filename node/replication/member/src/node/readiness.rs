@@ -10,14 +10,13 @@ impl Node {
     /// Whether the state from before the restart is applied again; otherwise the reason why not. From then on the node
     /// serves clients, including stale reads while it catches up with the store.
     pub fn recovered(&self) -> Result<(), String> {
-        let why = if !self.shared.recovered.load(Ordering::SeqCst) {
-            "is replaying its log or waiting for a leader to confirm it"
-        } else if self.shared.may_be_replaced.load(Ordering::SeqCst) {
-            "is checking whether a standby has replaced its store"
+        if !self.shared.recovered.load(Ordering::SeqCst) {
+            Err("the node has restarted, and is replaying its log or waiting for a leader to confirm it".to_owned())
+        } else if self.was_paused() || self.shared.may_be_replaced.load(Ordering::SeqCst) {
+            Err("the node is checking whether a standby has replaced its store".to_owned())
         } else {
-            return Ok(());
-        };
-        Err(format!("the node has restarted, and {why}"))
+            Ok(())
+        }
     }
 
     /// Whether the node has joined, has caught up with the store since it started, and is not stopping; otherwise the

@@ -1,8 +1,10 @@
 //! The source's part of a promotion: its leader finds the promotion at the location, and closes the store. The
 //! continuous backup then uploads the closed state.
 //!
-//! There is no lease. But each node looks once before it serves, so a source that returns accepts no append.
+//! There is no lease. But after its start and after a pause, each node looks once before it serves, so a source that
+//! returns accepts no append.
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 
@@ -23,6 +25,14 @@ impl Node {
         self.shared.member.borrow().as_ref().is_some_and(|member| member.is_replaced())
     }
 
+    /// Whether the process has stood still for so long that a standby may have been promoted meanwhile.
+    pub(crate) fn was_paused(&self) -> bool {
+        self.shared
+            .awake_at
+            .lock()
+            .is_some_and(|at| at.elapsed() > limits::PROMOTION_LOOK_INTERVAL_MAX)
+    }
+
     pub async fn wait_until_replaced(&self) {
         if let Some(mut replaced) = self.member().map(|member| member.watch_replaced())
             && replaced.wait_for(|is_replaced| *is_replaced).await.is_ok()
@@ -35,6 +45,27 @@ impl Node {
 
 /// Never returns.
 pub(super) async fn run(node: Node, url: String) {
+    loop {
+        // The answer to a look from before a pause would be outdated.
+        tokio::select! {
+            biased;
+            () = wait_for_pause(&node) => node.shared.may_be_replaced.store(true, Ordering::SeqCst),
+            never = look_regularly(&node, &url) => match never {},
+        }
+    }
+}
+
+async fn wait_for_pause(node: &Node) {
+    loop {
+        *node.shared.awake_at.lock() = Some(Instant::now());
+        sleep(limits::INCREMENT_LOOK_INTERVAL).await;
+        if node.was_paused() {
+            return;
+        }
+    }
+}
+
+async fn look_regularly(node: &Node, url: &str) -> Infallible {
     let may_be_replaced = &node.shared.may_be_replaced;
     let serve = || may_be_replaced.store(false, Ordering::SeqCst);
     let interval = node.options().member.checkpointer.backup_interval.unwrap_or_default();
@@ -46,7 +77,7 @@ pub(super) async fn run(node: Node, url: String) {
             Some(member) if !member.leads() && !may_be_replaced.load(Ordering::SeqCst) => {}
             Some(_) if Instant::now() < look_at => {}
             Some(member) => {
-                let mut finding = pin!(find(&node, &member, &url, &mut folder));
+                let mut finding = pin!(find(node, &member, url, &mut folder));
                 let found = if let Ok(found) =
                     timeout(limits::PROMOTION_FIRST_LOOK_TIMEOUT, &mut finding).await
                 {

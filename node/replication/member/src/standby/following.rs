@@ -45,8 +45,16 @@ pub(super) async fn run(running: &Running) -> Infallible {
             );
         });
         if is_survey {
-            let error = check(running, &mut key_check, &job).await.err().map(|it| it.to_string());
+            let error = check(running, &mut key_check, &job).await.err();
+            // A promotion may go on without the location. And it is no fault that another node is the founder.
+            let obstacle =
+                error.as_ref().filter(|it| !matches!(it, BackupError::Repository { .. }));
+            let obstacle = obstacle.map(ToString::to_string);
+            let error = error
+                .filter(|it| !matches!(it, BackupError::Promoted { is_same_standby: true, .. }));
             node.report(|it| {
+                (it.checked_at, it.obstacle) = (Some(began), obstacle);
+                let error = error.map(|it| it.to_string());
                 note_error(&mut it.check_error, error, "the standby cannot be promoted");
             });
         }
@@ -63,7 +71,7 @@ pub(super) async fn run(running: &Running) -> Infallible {
     }
 }
 
-/// Fails if another standby was promoted, or if the master keys do not open the key table.
+/// Fails if another node was promoted, or if the master keys do not open the key table.
 async fn check(running: &Running, last: &mut KeyCheck, job: &Job) -> Result<(), BackupError> {
     let Running { node, follower, .. } = running;
     let folder = &follower.folder;
@@ -71,7 +79,7 @@ async fn check(running: &Running, last: &mut KeyCheck, job: &Job) -> Result<(), 
         let rival = folder.promotion(generation).await?.filter(|it| it.volume_id != own.volume_id);
         // The node has logged a failure, and the next survey repeats this.
         let _ = node.note_rival(rival.is_some()).await;
-        if let Some(other) = rival.filter(|it| it.cluster_id != own.cluster_id) {
+        if let Some(other) = rival {
             return Err(folder.promoted(generation, other, &own));
         }
     }

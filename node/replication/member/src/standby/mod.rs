@@ -14,11 +14,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use reckon_api::v1;
 use reckon_backup::{Followed, Phase, Progress};
+use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_engine::storage::{Standby, StandbyPromotion};
 use reckon_raft::Intake;
 use tokio::sync::{OwnedMutexGuard, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::keys::spawn_task;
@@ -67,6 +68,9 @@ struct Report {
     promotion_error: Option<String>,
     following_error: Option<String>,
     check_error: Option<String>,
+    /// When the last check has begun, and why it has ruled out a promotion of this node.
+    checked_at: Option<Instant>,
+    obstacle: Option<String>,
     intake: Option<Arc<Intake>>,
 }
 
@@ -127,11 +131,13 @@ impl Node {
     pub async fn promote(&self, request: v1::PromoteStandbyRequest) -> Result<(), NodeError> {
         let _one_at_a_time = self.shared.forming.lock().await;
         self.check_volume(&request.volume_id)?;
-        if self.store().standby().is_none() {
-            return Err(self
-                .store()
-                .identity()
-                .map_or(NodeError::NoStandby, |own| NodeError::already_initialised(&own)));
+        let is_new = self.store().standby().ok_or(NodeError::NoStandby)?.promotion.is_none();
+        // The request of a person must not take effect at some later time. That of a resource lasts anyway.
+        if is_new
+            && !request.is_only_founder
+            && let Some(why) = self.find_obstacle().await
+        {
+            return Err(NodeError::NotPromotable(why));
         }
         self.change_promotion(move |promotion| {
             promotion.activates |= request.activate;
@@ -141,6 +147,18 @@ impl Node {
             }
         })
         .await
+    }
+
+    /// The result of a new check, or of the last one if the location is slow.
+    async fn find_obstacle(&self) -> Option<String> {
+        let asked_at = Instant::now();
+        self.shared.standby.requests.send_replace(());
+        while self.report(|it| it.checked_at < Some(asked_at))
+            && asked_at.elapsed() < limits::PROMOTION_FIRST_LOOK_TIMEOUT
+        {
+            sleep(limits::INCREMENT_LOOK_INTERVAL).await;
+        }
+        self.report(|it| it.obstacle.clone())
     }
 
     pub fn standby_status(&self) -> Option<v1::StandbyStatus> {

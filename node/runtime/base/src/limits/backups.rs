@@ -71,7 +71,7 @@ pub const STANDBY_RETRY_DELAYS_MAX: [Duration; 2] =
 pub const STANDBY_LOOKS_PER_SURVEY: u64 = 8;
 /// How often a standby checks that its master keys open the key table.
 pub const STANDBY_KEY_CHECK_INTERVAL: Duration = Duration::from_hours(1);
-/// The longest time between two looks of the leader for a promotion.
+/// The longest time between two looks of the leader for a promotion. After a longer pause, each node looks first.
 pub const PROMOTION_LOOK_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// Time for which a starting node refuses clients, if the location does not tell whether there is a promotion.
 pub const PROMOTION_FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(3);

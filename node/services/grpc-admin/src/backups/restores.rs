@@ -36,8 +36,13 @@ impl BackupsService {
             asked.url,
             watch::Sender::default(),
             move |repository, mut job| async move {
-                let folder =
-                    find_source(&repository, &asked.from_cluster_id, &asked.cluster_id).await?;
+                let mut folder = repository.folder_of(&asked.from_cluster_id).await?;
+                // A node may also begin to follow in order to join a store that was promoted already.
+                let promotion = folder.promotion(folder.generation().await?.unwrap_or(0)).await?;
+                if promotion.is_none_or(|it| it.cluster_id != asked.cluster_id) {
+                    folder =
+                        find_source(&repository, folder.cluster_id(), &asked.cluster_id).await?;
+                }
                 let selection = backup::choose(&folder, &Point::Latest).await?;
                 backup::check_point(&folder, &selection, &keyring, &mut job).await?;
                 Ok(folder.cluster_id().to_owned())
