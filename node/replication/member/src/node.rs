@@ -348,13 +348,7 @@ impl Node {
         let member = Arc::new(started.await.expect("starting a member does not panic")?);
         let node = self.clone();
         let recovering = Arc::clone(&member);
-        self.shared.upkeep.spawn(async move {
-            // Until then reads could return an older state than before the restart.
-            match recovering.recovered().await {
-                Ok(()) => node.shared.recovered.store(true, Ordering::SeqCst),
-                Err(error) => tracing::error!(%error, "the state was not recovered"),
-            }
-        });
+        self.shared.upkeep.spawn(async move { node.wait_until_recovered(&recovering).await });
         let (node, lagging) = (self.clone(), Arc::clone(&member));
         self.shared.upkeep.spawn(async move {
             reads::wait_until_caught_up(&lagging).await;

@@ -3,10 +3,24 @@
 use std::sync::atomic::Ordering;
 
 use reckon_base::limits;
+use reckon_raft::Member;
 
 use super::Node;
 
 impl Node {
+    /// Waits for the state from before the restart. Until then reads could return an older one.
+    pub(crate) async fn wait_until_recovered(&self, member: &Member) {
+        match member.recovered().await {
+            Ok(()) => self.shared.recovered.store(true, Ordering::SeqCst),
+            Err(error) => tracing::error!(%error, "the state was not recovered"),
+        }
+    }
+
+    /// Returns false if a member that has just started does not serve clients in time.
+    pub async fn recovers_soon(&self, member: &Member) -> bool {
+        tokio::time::timeout(limits::LEADER_WAIT, self.wait_until_recovered(member)).await.is_ok()
+    }
+
     /// Whether the state from before the restart is applied again; otherwise the reason why not. From then on the node
     /// serves clients, including stale reads while it catches up with the store.
     pub fn recovered(&self) -> Result<(), String> {

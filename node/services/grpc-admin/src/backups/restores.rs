@@ -73,7 +73,7 @@ impl BackupsService {
         let (member, standby) =
             founded.ok_or_else(|| Reason::NotReady.plain("the new store is starting"))?;
         if activates {
-            reckon_member::formation::activate(&member).await.or_status()?;
+            reckon_member::formation::activate(&self.node, &member).await.or_status()?;
         }
         let promotion = standby.promotion.unwrap_or_default();
         Ok(State::Promoted(v1::PromotedStore {
@@ -109,7 +109,7 @@ impl BackupsService {
                 comparing.await??;
             }
             if request.activate {
-                reckon_member::formation::activate(&member).await.or_status()?;
+                reckon_member::formation::activate(&self.node, &member).await.or_status()?;
             }
             return Ok(restored);
         }
@@ -141,6 +141,8 @@ impl BackupsService {
         };
         let founding = self.node.found_restored(&request.cluster_id, &request.volume_id, restored);
         let member = founding.await.or_status()?;
+        // The restore is complete in any case, and clients retry.
+        self.node.recovers_soon(&member).await;
         let restored = self.describe_restored(&member, &request.cluster_id).await?;
         tracing::info!(
             backup = restored.backup_id,
