@@ -67,7 +67,8 @@ async fn failing_event_is_parked_after_max_retries() {
     let listed = parked(&client).await;
     assert_eq!((listed[0].stream_id.as_str(), listed[0].version), ("a", 0));
     assert_eq!((listed[0].reason.as_str(), listed[0].attempts), ("no such customer", 3));
-    drop(consumer);
+    // Otherwise the kill could precede the last acknowledgements.
+    consumer.close().await;
 
     store.nodes[0].kill();
     store.nodes[0].start();
