@@ -138,6 +138,10 @@ impl Compactor {
         if matches!(error, StoreError::Stopped) {
             return false;
         }
+        if matches!(error, StoreError::Interrupted) {
+            tracing::debug!(%error, "maintenance of sealed files gives way");
+            return true;
+        }
         if error.retryable() {
             tracing::warn!(%error, "maintenance of sealed files is postponed");
             return true;
