@@ -1687,7 +1687,7 @@ type PromoteStandbyRequest struct {
 	// `PromotionStatus.loss_nonce`, to continue without the last increment. Another nonce has no effect.
 	ApproveLoss string `protobuf:"bytes,3,opt,name=approve_loss,json=approveLoss,proto3" json:"approve_loss,omitempty"`
 	// The caller ensures that no other node of this standby founds the store. The node may then continue the promotion
-	// of a node that is lost.
+	// of a node that is lost, and the request does not lapse.
 	IsOnlyFounder bool `protobuf:"varint,4,opt,name=is_only_founder,json=isOnlyFounder,proto3" json:"is_only_founder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -60,8 +60,9 @@ type BackupsClient interface {
 	// Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
 	// clients. The call checks the location, that point and the master keys; Status shows the progress.
 	FollowBackups(ctx context.Context, in *FollowBackupsRequest, opts ...grpc.CallOption) (*FollowBackupsResponse, error)
-	// Begins the promotion of a standby, which cannot be taken back. The node closes the source, waits for its last
-	// increment, and founds the new store. Repeat the call for the result. The other nodes of the standby join as usual.
+	// Begins the promotion of a standby. The node closes the source, waits for its last increment, and founds the new
+	// store. Repeat the call for the result: until `is_announced`, the request lapses after 3 s without a call. From then
+	// on it cannot be taken back. The other nodes of the standby join as usual.
 	PromoteStandby(ctx context.Context, in *PromoteStandbyRequest, opts ...grpc.CallOption) (*PromoteStandbyResponse, error)
 }
 
@@ -221,8 +222,9 @@ type BackupsServer interface {
 	// Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
 	// clients. The call checks the location, that point and the master keys; Status shows the progress.
 	FollowBackups(context.Context, *FollowBackupsRequest) (*FollowBackupsResponse, error)
-	// Begins the promotion of a standby, which cannot be taken back. The node closes the source, waits for its last
-	// increment, and founds the new store. Repeat the call for the result. The other nodes of the standby join as usual.
+	// Begins the promotion of a standby. The node closes the source, waits for its last increment, and founds the new
+	// store. Repeat the call for the result: until `is_announced`, the request lapses after 3 s without a call. From then
+	// on it cannot be taken back. The other nodes of the standby join as usual.
 	PromoteStandby(context.Context, *PromoteStandbyRequest) (*PromoteStandbyResponse, error)
 	mustEmbedUnimplementedBackupsServer()
 }

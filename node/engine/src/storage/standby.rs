@@ -14,6 +14,8 @@ pub struct Standby {
     /// Describes the backup or increment whose state the checkpoint is, in the encoding of the backups.
     pub point: Option<String>,
     pub promotion: Option<StandbyPromotion>,
+    /// The last request that was given up before it was announced. Its file may still reach the location.
+    pub lapsed_promotion: Option<StandbyPromotion>,
     /// Whether the location had the promotion of another node at the last look.
     pub has_rival: bool,
 }
@@ -28,6 +30,8 @@ pub struct StandbyPromotion {
     pub activates: bool,
     /// The caller ensures that no other node of this standby founds the store.
     pub is_only_founder: bool,
+    /// Whether the request stays without further calls: it is that of the only founder, or was announced at any time.
+    pub is_lasting: bool,
     /// Whether the location has the file that closes the source.
     pub is_announced: bool,
     /// Whether the store was founded with the last state of the closed source.

@@ -25,6 +25,13 @@ pub struct Promotion {
     pub node_name: String,
 }
 
+impl Promotion {
+    /// The name of a node may change.
+    pub fn is_of_same_node(&self, other: &Self) -> bool {
+        self.cluster_id == other.cluster_id && self.volume_id == other.volume_id
+    }
+}
+
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct SignOfLife {
     /// In microseconds since 1970 UTC.
@@ -56,10 +63,12 @@ impl Folder {
         }
         let lost = || BackupError::damaged(path.as_ref(), "it is missing after it was written");
         let first = self.promotion(generation).await?.ok_or_else(lost)?;
-        match (first.cluster_id == own.cluster_id, first.volume_id == own.volume_id) {
-            (true, true) => Ok(()),
-            (true, false) if replaces_own => self.put(&path, object).await,
-            _ => Err(self.promoted(generation, first, own)),
+        if first.is_of_same_node(own) {
+            Ok(())
+        } else if replaces_own && first.cluster_id == own.cluster_id {
+            self.put(&path, object).await
+        } else {
+            Err(self.promoted(generation, first, own))
         }
     }
 

@@ -5,13 +5,14 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 
 use futures::StreamExt as _;
-use http::StatusCode;
+use http::{Method, StatusCode};
 use reckon_api::client::{Client, Expect, Options};
 use reckon_api::{Reason, v1};
 use reckon_testkit::{
     NodeProcess, RequestFault, S3Server, Store, eventually, reckon, reckon_fails, reckon_notices,
     sorted_entries,
 };
+use serde_json::json;
 use tokio::sync::watch;
 
 use super::support::{
@@ -38,12 +39,13 @@ async fn wait_until_closed(node: &NodeProcess) {
     .await;
 }
 
-/// Asks as the operator does, and does not wait for the result. Returns the volume id.
-async fn request_promotion(node: &NodeProcess) -> String {
+/// Asks once, and does not wait for the result. Returns the volume id. The operator sets `is_only_founder`.
+async fn request_promotion(node: &NodeProcess, is_only_founder: bool) -> String {
     let volume_id = node.status().await.expect("a status").volume_id;
     let request = v1::PromoteStandbyRequest {
         volume_id: volume_id.clone(),
-        is_only_founder: true,
+        activate: true,
+        is_only_founder,
         ..Default::default()
     };
     node.backups().promote_standby(request).await.expect("a request");
@@ -168,6 +170,7 @@ async fn source_closes_after_promotion_without_its_bucket() {
         refusal.contains("may still serve") && refusal.contains(&format!("from position {end} on")),
         "{refusal}"
     );
+    wait_for_standby(&standby.nodes[0], |it| it.promotion.is_none()).await;
     let notices = reckon_notices(
         &standby.nodes[0],
         &["standby", "promote", "--approve-loss", loss_nonce(&refusal)],
@@ -186,6 +189,39 @@ async fn source_closes_after_promotion_without_its_bucket() {
     source.nodes[0].start();
     wait_until_closed(&source.nodes[0]).await;
     assert_eq!(uploaded(&source.nodes[0]).await, lost_end, "a restore recovers the lost events");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn abandoned_promotion_lapses_unless_it_was_written() {
+    let Some(server) = S3Server::start().await else { return };
+    let (url, mut source) = (S3Server::url(), prepare(1, &S3Server::url()));
+    server.configure(&mut source.nodes[0]);
+    start(&mut source).await;
+    let (old, mut standby) =
+        (&source.nodes[0], start_standby(1, (&url, Some(&server)), "successor").await);
+    let node = &mut standby.nodes[0];
+    followed(node, append_and_upload(old, "kept").await).await;
+    server.inject(|request| {
+        let closes = request.method == Method::PUT && request.uri.path().contains("promoted");
+        closes.then_some(RequestFault::Answer(StatusCode::FORBIDDEN))
+    });
+    let volume_id = request_promotion(node, false).await;
+    wait_for_standby(node, |it| it.promotion.is_none()).await;
+    server.release();
+    node.kill();
+    node.start();
+    followed(node, append_and_upload(old, "kept").await).await;
+    let events = read_everything(old).await.expect("the source is open");
+
+    // The bucket has stored the file, but its answer was lost.
+    node.kill();
+    let id = old.status().await.expect("a status").cluster_id;
+    let file = json!({"cluster_id": "successor", "volume_id": volume_id, "node_name": ""});
+    server.write_object(&format!("{id}/promoted.json"), &file.to_string());
+    node.start();
+    standby.ready().await;
+    assert!(read_everything(&standby.nodes[0]).await.expect("a read") == events);
+    wait_until_closed(old).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -227,7 +263,7 @@ async fn wrong_standby_is_refused_and_closes_nothing() {
     assert!(notices.contains("the new store was erly"), "{notices}");
     reckon(old, &["key", "encrypt", "--prefix", "user-"]);
     append_and_upload(old, "user-1").await;
-    let volume_id = request_promotion(early).await;
+    let volume_id = request_promotion(early, true).await;
     wait_for_standby(early, |it| it.error.contains("master key")).await;
     assert!(reckon_fails(early, &["standby", "status"]).contains("cannot be promoted"));
     assert!(
@@ -250,7 +286,7 @@ async fn wrong_standby_is_refused_and_closes_nothing() {
     ];
     reckon(&winner.nodes[0], &PROMOTE);
     let loser = &loser.nodes[0];
-    request_promotion(loser).await;
+    request_promotion(loser, true).await;
     wait_for_standby(loser, |it| it.error.contains("the store first replaces the source")).await;
     start_unpromotable(&url, "third", "the store first replaces the source").await;
 

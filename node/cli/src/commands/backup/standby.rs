@@ -38,8 +38,8 @@ Examples:
   reckon standby status -e standby-0:7430 -e standby-1:7430
   reckon standby status --output json | jq .lag_ms")]
     Status,
-    /// Close the source, and make the first endpoint the founder of the store that replaces it. This cannot be taken
-    /// back.
+    /// Close the source, and make the first endpoint the founder of the store that replaces it. Once the source is
+    /// told to close, this cannot be taken back. Until then the request ends with the command.
     #[command(after_help = "\
 Examples:
   reckon standby promote -e standby-0:7430
@@ -161,13 +161,18 @@ async fn promote(
         };
         let printed = PrintedStandby::from(&standby);
         if printed.loss_nonce.is_some_and(|nonce| nonce != request.approve_loss) {
-            let hint = if request.approve_loss.is_empty() {
+            let mut message = printed.line();
+            if !request.approve_loss.is_empty() {
+                message += "; --approve-loss has another nonce, so nothing is approved";
+            }
+            let hint = if printed.is_announced {
                 "the promotion stays requested, and loses nothing if the source returns; or repeat it with \
                  --approve-loss and the nonce"
             } else {
-                "--approve-loss has another nonce, so nothing is approved; the promotion stays requested"
+                "repeat it later, or with --approve-loss and the nonce; the request ends with this command, unless a \
+                 write without an answer has reached the location: `reckon standby status` shows that"
             };
-            return Err(Failure::DecisionRefused { message: printed.line(), hint });
+            return Err(Failure::DecisionRefused { message, hint });
         }
         if std::mem::replace(&mut reached, (standby.position, standby.bytes_done)) != reached
             && standby.error.is_empty()
@@ -175,11 +180,13 @@ async fn promote(
             advanced_at = Instant::now();
         }
         if advanced_at.elapsed() > patience {
-            return Err(Failure::DecisionRefused {
-                message: printed.line(),
-                hint: "the promotion stays requested: once this cause is gone, the source closes without a further \
-                       command. To prevent that, stop the node and delete its data folder",
-            });
+            let hint = if printed.is_announced {
+                "the source is told to close, so the promotion continues once this cause is gone"
+            } else {
+                "repeat it once this cause is gone; the request ends with this command, unless a write without an \
+                 answer has reached the location: `reckon standby status` shows that"
+            };
+            return Err(Failure::DecisionRefused { message: printed.line(), hint });
         }
         progress.show(|| printed.line());
         sleep(POLL_INTERVAL).await;

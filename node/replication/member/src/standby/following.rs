@@ -10,6 +10,7 @@ use reckon_engine::encryption::MasterKeyId;
 use reckon_engine::engine::keys::Keys;
 use tokio::time::{Instant, timeout};
 
+use super::Founder;
 use super::promotion::own_promotion;
 use super::task::{Running, note_error, retry_delay};
 
@@ -76,10 +77,15 @@ async fn check(running: &Running, last: &mut KeyCheck, job: &Job) -> Result<(), 
     let Running { node, follower, .. } = running;
     let folder = &follower.folder;
     if let Some((generation, own)) = folder.generation().await?.zip(own_promotion(node)) {
-        let rival = folder.promotion(generation).await?.filter(|it| it.volume_id != own.volume_id);
+        let found = folder.promotion(generation).await?;
+        let founder = match &found {
+            None => Founder::None,
+            Some(it) if it.is_of_same_node(&own) => Founder::Own,
+            Some(_) => Founder::Rival,
+        };
         // The node has logged a failure, and the next survey repeats this.
-        let _ = node.note_rival(rival.is_some()).await;
-        if let Some(other) = rival {
+        let _ = node.note_founder(founder).await;
+        if let Some(other) = found.filter(|_| founder == Founder::Rival) {
             return Err(folder.promoted(generation, other, &own));
         }
     }

@@ -53,6 +53,14 @@ impl Drop for Stopped {
     }
 }
 
+/// The node whose promotion the location has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Founder {
+    None,
+    Own,
+    Rival,
+}
+
 /// What the task of a standby has found.
 #[derive(Debug, Default)]
 struct Report {
@@ -62,6 +70,8 @@ struct Report {
     surveyed_at: Option<Instant>,
     /// When the task has begun.
     started_at: Option<Instant>,
+    /// The last call for a promotion.
+    called_at: Option<Instant>,
     sign_of_life_us: u64,
     loss_nonce: Option<String>,
     /// The last errors of the promotion, of the following, and of the checks.
@@ -132,21 +142,24 @@ impl Node {
         let _one_at_a_time = self.shared.forming.lock().await;
         self.check_volume(&request.volume_id)?;
         let is_new = self.store().standby().ok_or(NodeError::NoStandby)?.promotion.is_none();
-        // The request of a person must not take effect at some later time. That of a resource lasts anyway.
+        // A request that lasts shows its obstacle in the status.
         if is_new
             && !request.is_only_founder
             && let Some(why) = self.find_obstacle().await
         {
             return Err(NodeError::NotPromotable(why));
         }
-        self.change_promotion(move |promotion| {
+        let renew = || self.report(|it| it.called_at = Some(Instant::now()));
+        renew();
+        let recording = self.change_promotion(move |promotion| {
+            promotion.is_lasting |= request.is_only_founder;
             promotion.activates |= request.activate;
             promotion.is_only_founder |= request.is_only_founder;
             if !request.approve_loss.is_empty() {
                 promotion.approved_nonce = request.approve_loss;
             }
-        })
-        .await
+        });
+        recording.await.map(|()| renew())
     }
 
     /// The result of a new check, or of the last one if the location is slow.
@@ -244,10 +257,29 @@ impl Node {
         leaving.await.map_err(NodeError::failed("end its standby"))
     }
 
-    /// Records whether another node was promoted. The standby must also know that when the location is gone.
-    async fn note_rival(&self, has_rival: bool) -> Result<(), NodeError> {
-        self.change_standby(move |record| record.iter_mut().for_each(|it| it.has_rival = has_rival))
-            .await
+    /// Records which node the location names as promoted. The standby must also know that when the location is gone.
+    async fn note_founder(&self, founder: Founder) -> Result<(), NodeError> {
+        self.change_standby(move |record| {
+            let Some(standby) = record else { return };
+            standby.has_rival = founder == Founder::Rival;
+            if founder == Founder::Own {
+                // The source closes, so its clients need the successor.
+                standby.promotion = standby.promotion.take().or(standby.lapsed_promotion.take());
+                if let Some(promotion) = &mut standby.promotion {
+                    (promotion.is_announced, promotion.is_lasting) = (true, true);
+                }
+            }
+        })
+        .await
+    }
+
+    async fn let_promotion_lapse(&self) -> Result<(), NodeError> {
+        self.change_standby(|record| {
+            if let Some(standby) = record {
+                standby.lapsed_promotion = standby.promotion.take_if(|it| !it.is_lasting);
+            }
+        })
+        .await
     }
 
     async fn change_promotion(

@@ -8,6 +8,7 @@ use reckon_engine::engine::closed_generation;
 use reckon_engine::storage::StandbyPromotion;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::Founder;
 use super::task::{Running, note_error, retry_delay};
 use crate::node::Node;
 
@@ -23,14 +24,41 @@ pub(super) struct Decision {
 
 /// Waits for the request of a promotion, and for its decision. The volume has the point when this returns.
 pub(super) async fn decide(running: &Running) -> Decision {
+    let node = &running.node;
+    let mut requests = node.shared.standby.requests.subscribe();
+    loop {
+        node.report(|report| report.loss_nonce = None);
+        while request(node).is_none() {
+            node.report(|report| report.promotion_error = None);
+            let _ = requests.changed().await;
+        }
+        tokio::select! {
+            biased;
+            () = wait_until_given_up(node) => {}
+            decision = pursue(running) => return decision,
+        }
+        if node.let_promotion_lapse().await.is_ok() {
+            tracing::info!("the promotion is no longer requested");
+        } else {
+            sleep(limits::STANDBY_LOOK_INTERVALS[0]).await;
+        }
+    }
+}
+
+/// The request of a person must not close the source after the command has ended.
+async fn wait_until_given_up(node: &Node) {
+    let is_recent = |at: Instant| at.elapsed() < limits::PROMOTION_REQUEST_LIFETIME;
+    while request(node).is_some_and(|it| it.is_lasting)
+        || node.report(|it| it.called_at.is_some_and(is_recent))
+    {
+        sleep(limits::STANDBY_LOOK_INTERVALS[1]).await;
+    }
+}
+
+async fn pursue(running: &Running) -> Decision {
     let Running { node, follower, .. } = running;
     let interval = limits::STANDBY_LOOK_INTERVALS[1];
     let mut requests = node.shared.standby.requests.subscribe();
-    node.report(|report| report.loss_nonce = None);
-    while request(node).is_none() {
-        node.report(|report| report.promotion_error = None);
-        let _ = requests.changed().await;
-    }
     let asked_at = Instant::now();
     // The survey of the follower may have begun a moment earlier.
     node.shared.standby.requests.send_replace(());
@@ -77,7 +105,11 @@ pub(super) async fn decide(running: &Running) -> Decision {
             }
         }
         let is_lossless = announced.is_some() && closed == announced;
-        let is_offered = !is_lossless && may_lose && is_quiet(quiet_since);
+        // An approval follows an offer, so after a lapse one more look for new points suffices.
+        let has_looked = node.report(|it| it.checked_at >= Some(asked_at));
+        let has_waited =
+            is_quiet(quiet_since) || (is_approved && announced.is_none() && has_looked);
+        let is_offered = !is_lossless && may_lose && has_waited;
         node.report(|report| report.loss_nonce = is_offered.then_some(nonce));
         if is_due && (is_lossless || (is_offered && is_approved)) {
             return Decision { point, is_lossless, activates: request.activates };
@@ -171,8 +203,8 @@ async fn announce(node: &Node, repository: &Repository, known: u64) -> Result<u6
     let written = within_timeout(writing).await;
     let recording = async {
         match &written {
-            Ok(_) => node.change_promotion(|it| it.is_announced = true).await,
-            Err(BackupError::Promoted { .. }) => node.note_rival(true).await,
+            Ok(_) => node.note_founder(Founder::Own).await,
+            Err(BackupError::Promoted { .. }) => node.note_founder(Founder::Rival).await,
             Err(_) => Ok(()),
         }
     };

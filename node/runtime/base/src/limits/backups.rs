@@ -77,6 +77,8 @@ pub const PROMOTION_LOOK_INTERVAL_MAX: Duration = Duration::from_secs(5);
 pub const PROMOTION_FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time that a standby has for the file that closes its source.
 pub const PROMOTION_WRITE_TIMEOUT: Duration = Duration::from_secs(12);
+/// Time for which a promotion by hand lasts without a further call, until the source is told to close.
+pub const PROMOTION_REQUEST_LIFETIME: Duration = Duration::from_secs(3);
 /// Time without a new point after which a promotion offers to continue with a loss.
 pub const PROMOTION_QUIET_TIME: Duration = Duration::from_secs(15);
 

@@ -155,8 +155,9 @@ class BackupsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def PromoteStandby(self, request, context):
-        """Begins the promotion of a standby, which cannot be taken back. The node closes the source, waits for its last
-        increment, and founds the new store. Repeat the call for the result. The other nodes of the standby join as usual.
+        """Begins the promotion of a standby. The node closes the source, waits for its last increment, and founds the new
+        store. Repeat the call for the result: until `is_announced`, the request lapses after 3 s without a call. From then
+        on it cannot be taken back. The other nodes of the standby join as usual.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -841,7 +841,7 @@ export type PromoteStandbyRequest = Message<"reckon.v1.PromoteStandbyRequest"> &
 
   /**
    * The caller ensures that no other node of this standby founds the store. The node may then continue the promotion
-   * of a node that is lost.
+   * of a node that is lost, and the request does not lapse.
    *
    * @generated from field: bool is_only_founder = 4;
    */
@@ -1049,8 +1049,9 @@ export const Backups: GenService<{
     output: typeof FollowBackupsResponseSchema;
   },
   /**
-   * Begins the promotion of a standby, which cannot be taken back. The node closes the source, waits for its last
-   * increment, and founds the new store. Repeat the call for the result. The other nodes of the standby join as usual.
+   * Begins the promotion of a standby. The node closes the source, waits for its last increment, and founds the new
+   * store. Repeat the call for the result: until `is_announced`, the request lapses after 3 s without a call. From then
+   * on it cannot be taken back. The other nodes of the standby join as usual.
    *
    * @generated from rpc reckon.v1.Backups.PromoteStandby
    */
