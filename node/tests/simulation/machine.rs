@@ -467,6 +467,13 @@ impl Machine {
         self.node.as_ref().and_then(Node::member).map_or(0, |it| it.applied().borrow().next_index)
     }
 
+    /// `None`: the node has not applied the feature level of holds.
+    pub fn next_position_with_holds(&self) -> Option<u64> {
+        let member = self.node.as_ref()?.member()?;
+        let engine = member.engine().try_read()?;
+        (engine.level() >= FeatureLevel::HOLDS).then(|| engine.next_position())
+    }
+
     /// Whether the node is ready.
     pub fn is_ready(&self) -> bool {
         self.node.as_ref().is_some_and(|node| node.ready().is_ok())

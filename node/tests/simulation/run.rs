@@ -73,6 +73,8 @@ pub struct Run<'s> {
     pub machines: Machines,
     pub operator: Operator,
     pub history: History,
+    /// A position from which the store has the feature level of holds. A fault may stop the level of a new store early.
+    holds_from: Option<u64>,
     deliveries: Deliveries,
     snapshots: Snapshots,
     retention: Retention,
@@ -156,6 +158,7 @@ impl Run<'_> {
             machines,
             operator,
             history,
+            holds_from: None,
             deliveries: Deliveries::default(),
             snapshots: Snapshots::default(),
             retention: Retention::default(),
@@ -277,7 +280,7 @@ impl Run<'_> {
             &self.history,
             contents,
             &delivered,
-            !self.scenario.versions,
+            self.holds_from.filter(|_| !self.scenario.versions).unwrap_or(u64::MAX),
         ));
         let (forbidden, expired) =
             retention::check(&self.history, contents, self.scenario.retained_events_min);
@@ -309,6 +312,10 @@ impl Run<'_> {
 
     fn step(&mut self) -> Result<(), Violation> {
         world::set_now(self.sim.elapsed());
+        self.holds_from = self.holds_from.or_else(|| {
+            let find = |name: &String| self.machines.with(name, |it| it.next_position_with_holds());
+            self.machines.names().iter().find_map(find)
+        });
         match self.sim.step() {
             Ok(_) => match self.machines.describe_early_readiness() {
                 None => Ok(()),

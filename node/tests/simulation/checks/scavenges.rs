@@ -9,13 +9,14 @@ use crate::delivery::ledger::{Note, Settlement};
 use crate::history::{History, Seen};
 
 /// Checks the removed events of all subscriptions that existed at that time: each event must have been settled by a
-/// consumer, or parked. Without `has_holds`, the store may have been at a level at which only scavenges wait.
+/// consumer, or parked. Before the position `holds_from`, the store may have been at a level at which only scavenges
+/// wait.
 pub fn check(
     subscriptions: &[SubscriptionRun],
     history: &History,
     contents: &[Seen],
     delivered: &[Seen],
-    has_holds: bool,
+    holds_from: u64,
 ) -> Vec<Violation> {
     let operations = history.operations();
     // `order::check` reports the contradictions.
@@ -34,7 +35,7 @@ pub fn check(
             }
             let notice = order.removal(*position, known, u64::MAX);
             if let Some((at, notice)) =
-                notice.filter(|(at, it)| (it.is_scavenge || has_holds) && *at > created)
+                notice.filter(|(at, it)| (it.is_scavenge || *at >= holds_from) && *at > created)
             {
                 let what = format!(
                     "{}: {known:?} at {position} was never settled, but {notice:?} at {at} removed it",
