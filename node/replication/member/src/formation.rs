@@ -49,8 +49,16 @@ pub enum JoinError {
 }
 
 /// Opens a store to clients, and returns when this node serves them. Idempotent.
-pub async fn activate(node: &Node, member: &Member) -> Result<(), ActivateError> {
+pub async fn begin_serving(node: &Node, member: &Member) -> Result<(), ActivateError> {
     if !member.wait_for_leader(limits::LEADER_WAIT).await || !node.recovers_soon(member).await {
+        return Err(ActivateError::NoLeader);
+    }
+    activate(member).await
+}
+
+/// Opens a store to clients. Idempotent.
+pub async fn activate(member: &Member) -> Result<(), ActivateError> {
+    if !member.wait_for_leader(limits::LEADER_WAIT).await {
         return Err(ActivateError::NoLeader);
     }
     if member.activated() {
@@ -238,7 +246,7 @@ async fn advance_member(
             if !member.activated() {
                 member.levels().raise_if_automatic().await;
             }
-            activate(node, member).await.map_err(|error| error.to_string())?;
+            begin_serving(node, member).await.map_err(|error| error.to_string())?;
             Ok(RoundEnd::Formed)
         }
         Some(_learner) if voters < expect as usize => {

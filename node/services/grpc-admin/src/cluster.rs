@@ -97,7 +97,7 @@ impl ClusterService {
                 .await
                 .or_status()?;
             if request.activate {
-                formation::activate(&self.node, &member).await.or_status()?;
+                formation::begin_serving(&self.node, &member).await.or_status()?;
             }
             let identity = member.identity();
             Ok(v1::InitialiseResponse {
@@ -115,7 +115,7 @@ impl ClusterService {
         let member = self.member()?;
         check_cluster(&member, &request.get_ref().cluster_id)?;
         decide!(self, request, activate, |member, _message| async {
-            formation::activate(&self.node, &member).await.or_status()?;
+            formation::begin_serving(&self.node, &member).await.or_status()?;
             Ok(v1::ActivateResponse {})
         })
     }

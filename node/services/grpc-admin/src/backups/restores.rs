@@ -73,7 +73,7 @@ impl BackupsService {
         let (member, standby) =
             founded.ok_or_else(|| Reason::NotReady.plain("the new store is starting"))?;
         if activates {
-            reckon_member::formation::activate(&self.node, &member).await.or_status()?;
+            reckon_member::formation::begin_serving(&self.node, &member).await.or_status()?;
         }
         let promotion = standby.promotion.unwrap_or_default();
         Ok(State::Promoted(v1::PromotedStore {
@@ -109,7 +109,7 @@ impl BackupsService {
                 comparing.await??;
             }
             if request.activate {
-                reckon_member::formation::activate(&self.node, &member).await.or_status()?;
+                reckon_member::formation::begin_serving(&self.node, &member).await.or_status()?;
             }
             return Ok(restored);
         }
