@@ -486,6 +486,16 @@ impl Metrics {
         }
     }
 
+    /// The same as [`BackupMetrics::record`].
+    pub fn record_backup(&self, begun_us: u64, uploaded_bytes: u64, took: Duration) {
+        self.backups().record(begun_us, uploaded_bytes, took);
+    }
+
+    /// The same as [`BackupMetrics::count_failure`].
+    pub fn count_backup_failure(&self, status: &Status) {
+        self.backups().count_failure(status);
+    }
+
     /// The name of the store that this node belongs to.
     pub fn store_name(&self) -> &str {
         &self.0.store_name
