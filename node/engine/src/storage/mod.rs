@@ -57,8 +57,9 @@ pub use run::{RunEntries, RunReader, RunWriter};
 pub use sealed::{Sealed, SealedLayer, SealedRecords};
 pub use standby::{Standby, StandbyPromotion};
 pub use store::{
-    CACHE_BYTES_DEFAULT, Interruption, KeyEntries, MergePlan, OpenError, Options, Pin, Reclaimed,
-    RemovedPart, RemovedPartOf, SealHash, SealInput, SealedFile, Share, Staged, Store, StoreError,
+    CACHE_BYTES_DEFAULT, FileCheck, Interruption, KeyEntries, MergePlan, OpenError, Options, Pin,
+    Reclaimed, RemovedPart, RemovedPartOf, SealHash, SealInput, SealedFile, Share, Staged, Store,
+    StoreError,
 };
 pub use table::Summary;
 pub(crate) use waiting::read_lock;

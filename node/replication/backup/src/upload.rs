@@ -7,16 +7,14 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStoreExt as _, PutPayload};
 use reckon_base::limits;
-use reckon_engine::storage::{FileMeta, Store};
-use ring::digest::Context;
+use reckon_engine::storage::{FileCheck, FileMeta, Store};
 
-use crate::digest;
 use crate::error::BackupError;
 use crate::job::Job;
 use crate::repository::Folder;
 
 /// A part of an object.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum Contents<'a> {
     /// A file that a pin or a view keeps.
     Sealed(&'a FileMeta),
@@ -28,9 +26,9 @@ pub enum Contents<'a> {
 struct Reader<'a> {
     store: &'a Store,
     contents: VecDeque<Contents<'a>>,
-    /// The offset in the first of the contents, and the digest up to there.
+    /// The offset in the first of the contents, and its check up to there.
     offset: u64,
-    digest: Context,
+    check: Option<FileCheck>,
 }
 
 /// Writes the contents to one object, and returns its size in bytes. Runs on a thread that may wait for the disk.
@@ -43,8 +41,7 @@ pub async fn upload(
 ) -> Result<u64, BackupError> {
     let failed = || BackupError::repository(format!("{path} cannot be written"));
     let bytes: u64 = contents.iter().map(Contents::bytes).sum();
-    let mut reader =
-        Reader { store, contents: contents.into(), offset: 0, digest: digest::begin() };
+    let mut reader = Reader { store, contents: contents.into(), offset: 0, check: None };
     if bytes <= limits::BACKUP_PART_BYTES {
         let whole = reader.read(bytes)?;
         let length = whole.content_length();
@@ -67,12 +64,13 @@ pub async fn upload(
         while let Some(part) = parts.next().await {
             part.map_err(failed())?;
         }
+        upload.complete().await.map_err(failed())?;
         Ok(bytes)
     };
     let sent: Result<_, BackupError> = sent.await;
-    if sent.is_ok() {
-        upload.complete().await.map_err(failed())?;
-    } else if let Err(error) = upload.abort().await {
+    if sent.is_err()
+        && let Err(error) = upload.abort().await
+    {
         // An object store removes incomplete uploads after some days, if it is configured to.
         tracing::warn!(%path, error = %failed()(error), "an incomplete upload could not be removed");
     }
@@ -116,11 +114,9 @@ impl Reader<'_> {
             .open_for_sending(meta)?
             .ok_or_else(own_file)?
             .read_at(self.offset, &mut piece)?;
-        self.digest.update(&piece);
+        self.check.get_or_insert_with(|| self.store.begin_check(meta)).add(&piece);
         let is_last = self.offset + bytes == meta.bytes;
-        if is_last
-            && digest::finish(std::mem::replace(&mut self.digest, digest::begin())) != meta.digest
-        {
+        if is_last && self.check.take().is_some_and(|check| !check.is_intact()) {
             self.store.fence(&meta.name);
             return Err(own_file());
         }

@@ -14,7 +14,6 @@ use reckon_raft::installer::InstallError;
 use reckon_raft::offers::Offers;
 use reckon_raft::{Member, offers, wire};
 use reckon_requests::refusals::OrStatus as _;
-use ring::digest;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
@@ -126,8 +125,8 @@ async fn fetch_sealed(member: &Member, request: v1::FetchFileRequest) -> Result<
     };
     let sent = Arc::new(sent);
     let store = member.store().clone();
-    let digest = (request.offset == 0).then(|| digest::Context::new(&digest::SHA256));
-    let chunks = stream::try_unfold((request.offset, digest), move |(offset, mut digest)| {
+    let check = (request.offset == 0).then(|| store.begin_check(sent.meta()));
+    let chunks = stream::try_unfold((request.offset, check), move |(offset, mut check)| {
         let (store, sent, offload) = (store.clone(), Arc::clone(&sent), offload.clone());
         async move {
             let left = sent.meta().bytes.saturating_sub(offset);
@@ -139,18 +138,17 @@ async fn fetch_sealed(member: &Member, request: v1::FetchFileRequest) -> Result<
             let read = offload.run(move || {
                 let mut chunk = vec![0; length as usize];
                 reading.read_at(offset, &mut chunk)?;
-                if let Some(digest) = &mut digest {
-                    digest.update(&chunk);
+                if let Some(check) = &mut check {
+                    check.add(&chunk);
                 }
-                Ok((Bytes::from(chunk), digest))
+                Ok((Bytes::from(chunk), check))
             });
-            let (chunk, digest) = read.await.map_err(internal)?;
+            let (chunk, check) = read.await.map_err(internal)?;
             // Check before the last chunk is sent, because the receiver does not wait for anything after it.
-            let differs = |whole: digest::Context| whole.finish().as_ref() != sent.meta().digest;
-            if length == left && digest.clone().is_some_and(differs) {
+            if length == left && check.as_ref().is_some_and(|check| !check.is_intact()) {
                 return Err(damaged(&store, sent.meta()));
             }
-            Ok(Some((v1::FetchFileResponse { chunk }, (offset + length, digest))))
+            Ok(Some((v1::FetchFileResponse { chunk }, (offset + length, check))))
         }
     });
     Ok(chunks.boxed())

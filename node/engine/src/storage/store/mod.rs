@@ -11,6 +11,7 @@ mod commit;
 mod content_digest;
 mod error;
 mod fence;
+mod file_check;
 mod key_runs;
 mod merge;
 mod obsolete;
@@ -48,6 +49,8 @@ use super::sealed::Sealed;
 use super::volume::{DirectoryVolume, Volume};
 pub use content_digest::SealHash;
 pub use error::{OpenError, StoreError};
+pub use file_check::FileCheck;
+use file_check::RecentFiles;
 pub use key_runs::KeyEntries;
 pub use merge::{Interruption, MergePlan};
 use obsolete::Obsolete;
@@ -98,6 +101,7 @@ struct Shared {
     /// Damaged files of the state. They change only under the lock of `changes`. That lock is also held while files are
     /// removed, and a status must not wait for the disk.
     fenced: Mutex<BTreeMap<String, FileMeta>>,
+    recent_files: Mutex<RecentFiles>,
     /// Allows one seal at a time.
     sealing: Mutex<()>,
     /// Merges of different seals share it. Reclaims and other replacements of files run alone.
@@ -215,6 +219,7 @@ impl Store {
             committing: Mutex::default(),
             changes: Mutex::new(Changes { inherited, ..Changes::default() }),
             fenced: Mutex::new(missing),
+            recent_files: Mutex::default(),
             sealing: Mutex::default(),
             rewriting: RwLock::default(),
             interruptions: Arc::default(),

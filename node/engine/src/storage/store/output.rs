@@ -57,6 +57,7 @@ impl<'a> Output<'a> {
         if found.finalize() != quick_digest {
             return Err(StoreError::Contents { file: unfinished });
         }
+        self.shared.recent_files.lock().add(digest, quick_digest);
         let name = names::finished_name(prefix, &digest);
         let path = (self.path_of)(&name);
         self.shared.changes.lock().revive(&path);
