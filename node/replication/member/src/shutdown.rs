@@ -104,6 +104,11 @@ pub async fn drain(node: &Node, until: Instant, clients: impl Future<Output = ()
     if let Some(member) = node.member()
         && !fenced
     {
+        if node.options().continuous_backup_url.is_some() && !node.is_read_replica() {
+            // Requests in progress keep half of the time.
+            let limit = limits::LAST_SEAL_TIMEOUT.min((until - Instant::now()) / 2);
+            let _ = tokio::time::timeout(limit, wait_for_seal_of_leader(&member)).await;
+        }
         if tokio::time::timeout(limits::LAST_SEAL_TIMEOUT, seal(&member)).await.is_err() {
             tracing::warn!(
                 "the store was not sealed in time: the next start replays more of the log"
@@ -126,12 +131,26 @@ pub async fn drain(node: &Node, until: Instant, clients: impl Future<Output = ()
 /// The timeout for closing the log, which takes one last sync.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The leader needs a quorum for the seal that its continuous backup uploads, and the other voters may be stopping too.
+/// A stopping leader seals at once, any other within its interval.
+async fn wait_for_seal_of_leader(member: &Member) -> Option<()> {
+    member.other_leader()?;
+    let index = member.reads().next().await.ok()?;
+    let end = member.applied().wait_for(|it| it.next_index > index).await.ok()?.next_position;
+    while sealed_position(member) < end && !member.leads() {
+        tokio::time::sleep(limits::INCREMENT_LOOK_INTERVAL).await;
+    }
+    Some(())
+}
+
+fn sealed_position(member: &Member) -> u64 {
+    member.store().checkpoint().map_or(0, |checkpoint| checkpoint.end_position)
+}
+
 /// Seals the store on all members if this member is the leader, so that the next start replays little.
 async fn seal(member: &Member) {
-    let store = member.store();
-    let sealed = store.checkpoint().map_or(0, |checkpoint| checkpoint.end_position);
-    let nothing_new = member.reader().next_position() == sealed;
-    if !member.leads() || nothing_new || store.poison().is_some() {
+    let nothing_new = member.reader().next_position() == sealed_position(member);
+    if !member.leads() || nothing_new || member.store().poison().is_some() {
         return;
     }
     let mut checkpoints = member.checkpoints();
