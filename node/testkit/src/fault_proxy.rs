@@ -1,4 +1,4 @@
-//! An HTTP proxy that delays, slows down or refuses requests to a server.
+//! An HTTP proxy that delays, slows down, damages or refuses requests to a server.
 
 use std::error::Error;
 use std::net::{IpAddr, SocketAddr};
@@ -22,6 +22,8 @@ pub enum RequestFault {
     Delay,
     /// Reads its body at this number of bytes per second.
     Throttle(u32),
+    /// Changes the last byte of its body.
+    Damage,
     /// Answers instead of the server.
     Answer(StatusCode),
 }
@@ -79,6 +81,7 @@ async fn forward(
             return Ok(Response::builder().status(status).body(Either::Right(Empty::new()))?);
         }
         Some(RequestFault::Delay) => rules.changed().await?,
+        Some(RequestFault::Damage) => body.iter_mut().rev().take(1).for_each(|byte| *byte ^= 1),
         Some(RequestFault::Throttle(_)) | None => {}
     }
     let socket = TokioIo::new(TcpStream::connect(server).await?);

@@ -2,6 +2,7 @@
 //! backup, and a prune removes none after the newest backup.
 
 use futures::try_join;
+use object_store::path::Path;
 use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::{KEY_PAGE_KEYS, Keys};
 use reckon_engine::storage::{Checkpoint, Increment, Sealed, StoreError};
@@ -31,6 +32,8 @@ pub struct Tail {
 #[derive(Debug)]
 pub struct Uploader {
     folder: Folder,
+    /// Writes the increments, until it fails for the first time.
+    with_checksums: Option<Folder>,
     source: Source,
     /// The backup at which the chain begins.
     backup_id: String,
@@ -80,7 +83,8 @@ impl Uploader {
         let at_tail =
             (manifest.id_prefix(), listed.iter().filter(|it| it.seal == manifest.seal).count());
         let (tail, backup_id) = (Tail::of(manifest, &checkpoint), selection.backup_id);
-        Ok(Ok(Self { folder, source, backup_id, tail, at_tail, keys, oldest_us }))
+        let with_checksums = folder.with_checksums();
+        Ok(Ok(Self { folder, with_checksums, source, backup_id, tail, at_tail, keys, oldest_us }))
     }
 
     pub const fn folder(&self) -> &Folder {
@@ -133,10 +137,29 @@ impl Uploader {
         let contents = [beginning, encoded].into_iter().map(Contents::Encoded);
         let contents = contents.chain(increment.files().map(Contents::Sealed)).collect();
         let path = self.folder.increment_path(&listed);
-        let bytes = upload(&self.folder, &path, &self.source.store, contents, job).await?;
+        let bytes = self.write_increment(&path, contents, job).await?;
         (self.tail, self.keys) = (Tail::of(&head.manifest, &checkpoint), keys);
         self.at_tail = (head.manifest.id_prefix(), 1);
         Ok(bytes)
+    }
+
+    /// The signed name of an increment has the digest of its contents, so a checksum suffices for the transfer.
+    async fn write_increment(
+        &mut self,
+        path: &Path,
+        contents: Vec<Contents<'_>>,
+        job: &mut Job,
+    ) -> Result<u64, BackupError> {
+        if let Some(folder) = &self.with_checksums {
+            match upload(folder, path, &self.source.store, contents.clone(), job).await {
+                Err(error @ BackupError::Repository { .. }) => {
+                    tracing::debug!(%error, "the next increments are signed with their SHA-256");
+                    self.with_checksums = None;
+                }
+                ended => return ended,
+            }
+        }
+        upload(&self.folder, path, &self.source.store, contents, job).await
     }
 
     /// Writes the pages with new and erased keys. Otherwise the point could lack a key, or restore an erased one.

@@ -28,7 +28,7 @@ use reckon_base::limits;
 use serde::de::DeserializeOwned;
 use url::Url;
 
-use crate::connection::connect;
+use crate::connection::{connect, connect_with_checksums};
 use crate::error::BackupError;
 use crate::manifest::{File, Manifest};
 
@@ -45,6 +45,7 @@ pub struct Repository {
     objects: Arc<dyn ObjectStore>,
     prefix: Path,
     is_local: bool,
+    s3_url: Option<Arc<Url>>,
 }
 
 /// The backups of one store.
@@ -56,6 +57,7 @@ pub struct Folder {
     /// Whether the repository has turned out to have no conditional writes.
     pub(super) lacks_conditions: Arc<AtomicBool>,
     has_versions: Arc<AtomicBool>,
+    s3_url: Option<Arc<Url>>,
 }
 
 impl Repository {
@@ -80,6 +82,7 @@ impl Repository {
             return Err(refused("it must not have a user name"));
         }
         let is_local = scheme == ObjectStoreScheme::Local;
+        let s3_url = (scheme == ObjectStoreScheme::AmazonS3).then(|| Arc::new(url.clone()));
         let objects: Arc<dyn ObjectStore> = match scheme {
             ObjectStoreScheme::Local => {
                 let folder = url
@@ -90,7 +93,7 @@ impl Repository {
             }
             remote => connect(&remote, &url)?,
         };
-        Ok(Self { objects, prefix, is_local })
+        Ok(Self { objects, prefix, is_local, s3_url })
     }
 
     /// Whether two URLs name the same repository, however they are spelled. Reads the file system.
@@ -108,7 +111,7 @@ impl Repository {
 
     /// A repository in any object store.
     pub fn of(objects: Arc<dyn ObjectStore>) -> Self {
-        Self { objects, prefix: Path::from("backups"), is_local: false }
+        Self { objects, prefix: Path::from("backups"), is_local: false, s3_url: None }
     }
 
     /// Whether it is a folder. A write creates that, also where a volume should be mounted.
@@ -125,6 +128,7 @@ impl Repository {
             cluster_id: cluster_id.to_owned(),
             lacks_conditions: Arc::default(),
             has_versions: Arc::default(),
+            s3_url: self.s3_url.clone(),
         }
     }
 
@@ -168,6 +172,11 @@ impl Repository {
 impl Folder {
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
+    }
+
+    /// The same folder with writes that take less processor time, on both sides. Not every server supports them.
+    pub(crate) fn with_checksums(&self) -> Option<Self> {
+        Some(Self { objects: connect_with_checksums(self.s3_url.as_ref()?)?, ..self.clone() })
     }
 
     /// The ids of all backups, oldest first.

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use http::StatusCode;
 use reckon_api::Reason;
@@ -98,6 +100,63 @@ async fn increments_continue_after_outage_of_bucket() {
     reckon(node, &["backup", "prune", "--to", &S3Server::url(), "--window", "1ms"]);
     let listed = list(node, &S3Server::url()).await.expect("a list").backups;
     assert!(listed.len() == 1 && listed[0].position > end, "{listed:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn increments_are_signed_unless_checksums_are_confirmed() {
+    let (damage, refusal) = (RequestFault::Damage, RequestFault::Answer(StatusCode::BAD_REQUEST));
+    // The old server ignores the checksum.
+    for (is_old, fault) in [(false, damage), (true, damage), (true, refusal)] {
+        let server = if is_old { S3Server::start_old().await } else { S3Server::start().await };
+        let Some(server) = server else { return };
+        let mut store = prepare(1, &S3Server::url());
+        server.configure(&mut store.nodes[0]);
+        let mut writes = count_increment_writes(&server, is_old.then_some(fault));
+        start(&mut store).await;
+        let node = &store.nodes[0];
+        if !is_old {
+            append_and_upload(node, "intact").await;
+            assert!(matches!(writes(), [0, 1..]), "{:?}", writes());
+            writes = count_increment_writes(&server, Some(fault));
+        }
+        append_and_upload(node, "first").await;
+        let end = append_and_upload(node, "second").await;
+        assert!(matches!(writes(), [2.., 1]), "{fault:?}: {:?}", writes());
+        assert_eq!(verify(node, &S3Server::url(), "").await.expect("a verification").position, end);
+    }
+}
+
+/// Counts the writes without and with a checksum, and gives the latter a fault.
+fn count_increment_writes(
+    server: &S3Server,
+    fault: Option<RequestFault>,
+) -> impl Fn() -> [usize; 2] + use<> {
+    let counts = Arc::<[AtomicUsize; 2]>::default();
+    let counted = Arc::clone(&counts);
+    server.inject(move |request| {
+        let has_checksum = request.headers.contains_key("x-amz-checksum-crc64nvme");
+        if request.method == http::Method::PUT && request.uri.path().contains("/increments/") {
+            counted[usize::from(has_checksum)].fetch_add(1, Ordering::SeqCst);
+        }
+        fault.filter(|_| has_checksum)
+    });
+    move || counts.each_ref().map(|count| count.load(Ordering::SeqCst))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_events_are_uploaded_if_followers_stop_first() {
+    let folder = BackupFolder::new();
+    let mut store = prepare(3, &folder.url());
+    store.nodes.iter_mut().for_each(|node| node.set("backup.continuous_interval_ms=1500"));
+    let leader = start(&mut store).await;
+    assert!(store.nodes[(leader + 1) % 3].terminate());
+    append_and_upload(&store.nodes[leader], "begins an interval").await;
+    append(&store.nodes[leader], "last").await;
+    let end = store.nodes[leader].status().await.expect("a status").next_position;
+    assert!(store.nodes[(leader + 2) % 3].terminate());
+    assert!(store.nodes[leader].terminate());
+    let verified = verify(&start_empty(None).await.nodes[0], &folder.url(), "").await;
+    assert_eq!(verified.expect("a verification").position, end);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

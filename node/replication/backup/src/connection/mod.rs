@@ -2,6 +2,7 @@
 
 mod addresses;
 pub mod aws;
+mod checksums;
 mod environment;
 mod external_account;
 mod timeouts;
@@ -9,7 +10,7 @@ mod timeouts;
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig};
@@ -17,6 +18,7 @@ use reckon_base::limits;
 use url::Url;
 
 use crate::error::{BackupError, full_message};
+use checksums::ConfirmingConnector;
 use external_account::ExternalAccount;
 use timeouts::TimedConnector;
 
@@ -53,6 +55,23 @@ pub fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectSt
     };
     let unusable = "it cannot be used with the variables in the environment of the node";
     built.map_err(|error| BackupError::Url(format!("{unusable}: {}", full_message(&error))))
+}
+
+/// A connection to S3 whose writes sign a CRC-64 of their contents instead of the SHA-256. `None`: the environment
+/// chooses how contents are checked.
+pub fn connect_with_checksums(url: &Url) -> Option<Arc<dyn ObjectStore>> {
+    let variables: Vec<_> = std::env::vars_os().collect();
+    if variables.iter().any(|it| it.0 == "AWS_UNSIGNED_PAYLOAD" || it.0 == "AWS_CHECKSUM_ALGORITHM")
+    {
+        return None;
+    }
+    let builder = configure_s3(url, &variables)
+        .with_unsigned_payload(true)
+        .with_checksum_algorithm(Checksum::CRC64NVME)
+        .with_http_connector(ConfirmingConnector)
+        // The caller repeats a failed write on its ordinary connection.
+        .with_retry(RetryConfig { max_retries: 0, ..retries() });
+    Some(Arc::new(builder.build().ok()?))
 }
 
 fn configure_s3(url: &Url, variables: &Variables) -> AmazonS3Builder {
