@@ -2,7 +2,6 @@
 //! backup, and a prune removes none after the newest backup.
 
 use futures::try_join;
-use object_store::path::Path;
 use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::{KEY_PAGE_KEYS, Keys};
 use reckon_engine::storage::{Checkpoint, Increment, Sealed, StoreError};
@@ -10,13 +9,13 @@ use reckon_engine::storage::{Checkpoint, Increment, Sealed, StoreError};
 use crate::create::{Source, create_manifest, without_keys};
 use crate::digest;
 use crate::error::BackupError;
-use crate::increments::Head;
+use crate::increments::{Head, IncrementWriter};
 use crate::job::Job;
 use crate::manifest::{File, Manifest};
 use crate::repository::Folder;
 use crate::restore::fetch_last_checkpoint;
 use crate::select::{Point, choose};
-use crate::upload::{Contents, upload};
+use crate::upload::Contents;
 
 /// The newest point of a folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,8 +31,7 @@ pub struct Tail {
 #[derive(Debug)]
 pub struct Uploader {
     folder: Folder,
-    /// Writes the increments, until it fails for the first time.
-    with_checksums: Option<Folder>,
+    writer: IncrementWriter,
     source: Source,
     /// The backup at which the chain begins.
     backup_id: String,
@@ -83,8 +81,8 @@ impl Uploader {
         let at_tail =
             (manifest.id_prefix(), listed.iter().filter(|it| it.seal == manifest.seal).count());
         let (tail, backup_id) = (Tail::of(manifest, &checkpoint), selection.backup_id);
-        let with_checksums = folder.with_checksums();
-        Ok(Ok(Self { folder, with_checksums, source, backup_id, tail, at_tail, keys, oldest_us }))
+        let writer = IncrementWriter::open(&folder).await?;
+        Ok(Ok(Self { folder, writer, source, backup_id, tail, at_tail, keys, oldest_us }))
     }
 
     pub const fn folder(&self) -> &Folder {
@@ -137,29 +135,10 @@ impl Uploader {
         let contents = [beginning, encoded].into_iter().map(Contents::Encoded);
         let contents = contents.chain(increment.files().map(Contents::Sealed)).collect();
         let path = self.folder.increment_path(&listed);
-        let bytes = self.write_increment(&path, contents, job).await?;
+        let bytes = self.writer.write(&path, &self.source.store, contents, job).await?;
         (self.tail, self.keys) = (Tail::of(&head.manifest, &checkpoint), keys);
         self.at_tail = (head.manifest.id_prefix(), 1);
         Ok(bytes)
-    }
-
-    /// The signed name of an increment has the digest of its contents, so a checksum suffices for the transfer.
-    async fn write_increment(
-        &mut self,
-        path: &Path,
-        contents: Vec<Contents<'_>>,
-        job: &mut Job,
-    ) -> Result<u64, BackupError> {
-        if let Some(folder) = &self.with_checksums {
-            match upload(folder, path, &self.source.store, contents.clone(), job).await {
-                Err(error @ BackupError::Repository { .. }) => {
-                    tracing::debug!(%error, "the next increments are signed with their SHA-256");
-                    self.with_checksums = None;
-                }
-                ended => return ended,
-            }
-        }
-        upload(&self.folder, path, &self.source.store, contents, job).await
     }
 
     /// Writes the pages with new and erased keys. Otherwise the point could lack a key, or restore an erased one.

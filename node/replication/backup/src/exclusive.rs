@@ -31,6 +31,14 @@ impl Folder {
         self.objects.put(path, object).await.map(|_| true).map_err(not_written(path))
     }
 
+    /// Sends the write of [`Self::create`] for an empty JSON object, also if the object exists.
+    pub(crate) async fn check_may_create(&self, path: &Path) -> Result<(), BackupError> {
+        match self.put_if_absent(path, "{}".into()).await? {
+            Some(_) => Ok(()),
+            None => self.put(path, "{}".into()).await,
+        }
+    }
+
     /// Whether the repository refuses to replace an object that was just created. Some object stores accept
     /// the condition, but ignore it.
     pub async fn refuses_to_replace(

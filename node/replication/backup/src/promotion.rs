@@ -72,6 +72,17 @@ impl Folder {
         }
     }
 
+    /// Fails if this node could not write a promotion.
+    pub async fn check_may_announce(&self) -> Result<(), BackupError> {
+        self.check_may_create(&self.probe_path()).await.map_err(|error| match error {
+            BackupError::Repository { what, why } => {
+                let what = format!("a promotion must write to the location, but {what}");
+                BackupError::Repository { what, why }
+            }
+            other => other,
+        })
+    }
+
     /// The error for a node that finds the promotion of another one.
     pub fn promoted(&self, generation: u64, promotion: Promotion, own: &Promotion) -> BackupError {
         let is_same_standby = promotion.cluster_id == own.cluster_id;

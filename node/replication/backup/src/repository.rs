@@ -8,6 +8,7 @@
 //! {prefix}/{cluster id}/damaged/{digest}         marks a file that the next backup must write again
 //! {prefix}/{cluster id}/increments               the seals after the backups; see `increments`
 //! {prefix}/{cluster id}/alive.json, promoted.json  what the store and its standbys tell each other; see `promotion.rs`
+//! {prefix}/{cluster id}/probe.json               written only to test writes
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
 //! {prefix}/{cluster id}/keys, key-pages          the key tables; see `keys`
 //! ```
@@ -28,11 +29,12 @@ use reckon_base::limits;
 use serde::de::DeserializeOwned;
 use url::Url;
 
-use crate::connection::{connect, connect_with_checksums};
+use crate::connection::{Purpose, connect};
 use crate::error::BackupError;
 use crate::manifest::{File, Manifest};
 
 const LOCK: &str = "lock.json";
+const PROBE: &str = "probe.json";
 const MANIFESTS: &str = "manifests";
 const FILES: &str = "files";
 const DAMAGED: &str = "damaged";
@@ -45,7 +47,7 @@ pub struct Repository {
     objects: Arc<dyn ObjectStore>,
     prefix: Path,
     is_local: bool,
-    s3_url: Option<Arc<Url>>,
+    remote: Option<Arc<(ObjectStoreScheme, Url)>>,
 }
 
 /// The backups of one store.
@@ -57,7 +59,7 @@ pub struct Folder {
     /// Whether the repository has turned out to have no conditional writes.
     pub(super) lacks_conditions: Arc<AtomicBool>,
     has_versions: Arc<AtomicBool>,
-    s3_url: Option<Arc<Url>>,
+    pub(super) remote: Option<Arc<(ObjectStoreScheme, Url)>>,
 }
 
 impl Repository {
@@ -82,7 +84,6 @@ impl Repository {
             return Err(refused("it must not have a user name"));
         }
         let is_local = scheme == ObjectStoreScheme::Local;
-        let s3_url = (scheme == ObjectStoreScheme::AmazonS3).then(|| Arc::new(url.clone()));
         let objects: Arc<dyn ObjectStore> = match scheme {
             ObjectStoreScheme::Local => {
                 let folder = url
@@ -91,9 +92,9 @@ impl Repository {
                 check_folder(&folder, own_folder)?;
                 Arc::new(LocalFileSystem::new().with_fsync(true))
             }
-            remote => connect(&remote, &url)?,
+            _ => connect(&scheme, &url, Purpose::General)?,
         };
-        Ok(Self { objects, prefix, is_local, s3_url })
+        Ok(Self { objects, prefix, is_local, remote: (!is_local).then(|| Arc::new((scheme, url))) })
     }
 
     /// Whether two URLs name the same repository, however they are spelled. Reads the file system.
@@ -111,7 +112,7 @@ impl Repository {
 
     /// A repository in any object store.
     pub fn of(objects: Arc<dyn ObjectStore>) -> Self {
-        Self { objects, prefix: Path::from("backups"), is_local: false, s3_url: None }
+        Self { objects, prefix: Path::from("backups"), is_local: false, remote: None }
     }
 
     /// Whether it is a folder. A write creates that, also where a volume should be mounted.
@@ -128,7 +129,7 @@ impl Repository {
             cluster_id: cluster_id.to_owned(),
             lacks_conditions: Arc::default(),
             has_versions: Arc::default(),
-            s3_url: self.s3_url.clone(),
+            remote: self.remote.clone(),
         }
     }
 
@@ -174,9 +175,15 @@ impl Folder {
         &self.cluster_id
     }
 
-    /// The same folder with writes that take less processor time, on both sides. Not every server supports them.
-    pub(crate) fn with_checksums(&self) -> Option<Self> {
-        Some(Self { objects: connect_with_checksums(self.s3_url.as_ref()?)?, ..self.clone() })
+    /// The same folder with a connection of its own, if it has one.
+    pub(crate) fn connect_for(&self, purpose: Purpose) -> Result<Self, BackupError> {
+        let Some((scheme, url)) = self.remote.as_deref() else { return Ok(self.clone()) };
+        Ok(Self { objects: connect(scheme, url, purpose)?, ..self.clone() })
+    }
+
+    /// The path of an object that only tests a write.
+    pub(crate) fn probe_path(&self) -> Path {
+        self.path.clone().join(PROBE)
     }
 
     /// The ids of all backups, oldest first.

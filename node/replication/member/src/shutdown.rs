@@ -11,6 +11,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use crate::fitness::Fitness;
+use crate::formation::probe;
 use crate::node::Node;
 use reckon_raft::{Member, checkpointer};
 
@@ -104,12 +105,16 @@ pub async fn drain(node: &Node, until: Instant, clients: impl Future<Output = ()
     if let Some(member) = node.member()
         && !fenced
     {
-        if node.options().continuous_backup_url.is_some() && !node.is_read_replica() {
+        let is_uploaded = node.options().continuous_backup_url.is_some();
+        if is_uploaded && !node.is_read_replica() {
             // Requests in progress keep half of the time.
             let limit = limits::LAST_SEAL_TIMEOUT.min((until - Instant::now()) / 2);
-            let _ = tokio::time::timeout(limit, wait_for_seal_of_leader(&member)).await;
+            let _ = tokio::time::timeout(limit, wait_for_upload_of_leader(&member)).await;
         }
-        if tokio::time::timeout(limits::LAST_SEAL_TIMEOUT, seal(&member)).await.is_err() {
+        if tokio::time::timeout(limits::LAST_SEAL_TIMEOUT, seal(&member, is_uploaded))
+            .await
+            .is_err()
+        {
             tracing::warn!(
                 "the store was not sealed in time: the next start replays more of the log"
             );
@@ -133,24 +138,28 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The leader needs a quorum for the seal that its continuous backup uploads, and the other voters may be stopping too.
 /// A stopping leader seals at once, any other within its interval.
-async fn wait_for_seal_of_leader(member: &Member) -> Option<()> {
+async fn wait_for_upload_of_leader(member: &Member) -> Option<()> {
     member.other_leader()?;
     let index = member.reads().next().await.ok()?;
-    let end = member.applied().wait_for(|it| it.next_index > index).await.ok()?.next_position;
-    while sealed_position(member) < end && !member.leads() {
+    member.applied().wait_for(|it| it.next_index > index).await.ok()?;
+    let seal = member.engine_summary().covering_seal;
+    loop {
+        let (_, leader) = member.other_leader()?;
+        if probe(member.connections(), &leader.peer_address).await?.uploaded_seal? >= seal {
+            return Some(());
+        }
         tokio::time::sleep(limits::INCREMENT_LOOK_INTERVAL).await;
     }
-    Some(())
 }
 
-fn sealed_position(member: &Member) -> u64 {
-    member.store().checkpoint().map_or(0, |checkpoint| checkpoint.end_position)
-}
-
-/// Seals the store on all members if this member is the leader, so that the next start replays little.
-async fn seal(member: &Member) {
-    let nothing_new = member.reader().next_position() == sealed_position(member);
-    if !member.leads() || nothing_new || member.store().poison().is_some() {
+/// Seals the store on all members if this member is the leader, so that the next start replays little. A continuous
+/// backup also needs the changes that add no event.
+async fn seal(member: &Member, is_uploaded: bool) {
+    let store = member.store();
+    let (seal, end) = store.checkpoint().map_or((0, 0), |it| (it.seal, it.end_position));
+    let has_changed = member.reader().next_position() != end
+        || (is_uploaded && member.engine_summary().covering_seal > seal);
+    if !member.leads() || !has_changed || store.poison().is_some() {
         return;
     }
     let mut checkpoints = member.checkpoints();

@@ -103,34 +103,44 @@ async fn increments_continue_after_outage_of_bucket() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn increments_are_signed_unless_checksums_are_confirmed() {
-    let (damage, refusal) = (RequestFault::Damage, RequestFault::Answer(StatusCode::BAD_REQUEST));
-    // The old server ignores the checksum.
-    for (is_old, fault) in [(false, damage), (true, damage), (true, refusal)] {
-        let server = if is_old { S3Server::start_old().await } else { S3Server::start().await };
-        let Some(server) = server else { return };
-        let mut store = prepare(1, &S3Server::url());
-        server.configure(&mut store.nodes[0]);
-        let mut writes = count_increment_writes(&server, is_old.then_some(fault));
-        start(&mut store).await;
-        let node = &store.nodes[0];
-        if !is_old {
-            append_and_upload(node, "intact").await;
-            assert!(matches!(writes(), [0, 1..]), "{:?}", writes());
-            writes = count_increment_writes(&server, Some(fault));
-        }
-        append_and_upload(node, "first").await;
-        let end = append_and_upload(node, "second").await;
-        assert!(matches!(writes(), [2.., 1]), "{fault:?}: {:?}", writes());
-        assert_eq!(verify(node, &S3Server::url(), "").await.expect("a verification").position, end);
-    }
+async fn increments_are_signed_once_a_checksum_fails() {
+    let Some(server) = S3Server::start().await else { return };
+    let mut store = prepare(1, &S3Server::url());
+    server.configure(&mut store.nodes[0]);
+    // One increment then has the whole large file, in several parts.
+    store.nodes[0].set("backup.continuous_interval_ms=60000");
+    start(&mut store).await;
+    let node = &store.nodes[0];
+    let writes = count_increment_writes(&server, None);
+    append_large_file(node).await;
+    uploaded(node).await;
+    assert!(matches!(writes(), (0, 2..)), "{:?}", writes());
+
+    let writes = count_increment_writes(&server, Some(RequestFault::Damage));
+    append(node, "damaged on its way").await;
+    node.write_checkpoint().await;
+    let end = uploaded(node).await;
+    assert!(matches!(writes(), (1.., 1..)), "{:?}", writes());
+    assert_eq!(verify(node, &S3Server::url(), "").await.expect("a verification").position, end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a check before a release"]
+async fn old_minio_gets_only_signed_increments() {
+    let Some(server) = S3Server::start_old().await else { return };
+    let mut store = prepare(1, &S3Server::url());
+    server.configure(&mut store.nodes[0]);
+    let writes = count_increment_writes(&server, None);
+    start(&mut store).await;
+    append_and_upload(&store.nodes[0], "signed").await;
+    assert!(matches!(writes(), (1.., 0)), "{:?}", writes());
 }
 
 /// Counts the writes without and with a checksum, and gives the latter a fault.
 fn count_increment_writes(
     server: &S3Server,
     fault: Option<RequestFault>,
-) -> impl Fn() -> [usize; 2] + use<> {
+) -> impl Fn() -> (usize, usize) + use<> {
     let counts = Arc::<[AtomicUsize; 2]>::default();
     let counted = Arc::clone(&counts);
     server.inject(move |request| {
@@ -140,7 +150,7 @@ fn count_increment_writes(
         }
         fault.filter(|_| has_checksum)
     });
-    move || counts.each_ref().map(|count| count.load(Ordering::SeqCst))
+    move || counts.each_ref().map(|count| count.load(Ordering::SeqCst)).into()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -225,6 +225,21 @@ async fn abandoned_promotion_lapses_unless_it_was_written() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn standby_reports_that_it_may_not_write() {
+    let Some(server) = S3Server::start().await else { return };
+    let (url, mut source) = (S3Server::url(), prepare(1, &S3Server::url()));
+    server.configure(&mut source.nodes[0]);
+    start(&mut source).await;
+    server.deny(&["s3:PutObject"], "*");
+    let standby = start_standby(1, (&url, Some(&server)), "successor").await;
+    let status = wait_for_standby(&standby.nodes[0], |it| !it.error.is_empty()).await;
+    assert!(
+        status.error.contains("a promotion must write") && !status.point_id.is_empty(),
+        "{status:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_standby_is_refused_and_closes_nothing() {
     let folder = BackupFolder::new();
     let (url, mut source) = (folder.url(), prepare(1, &folder.url()));

@@ -148,9 +148,12 @@ fn founder(observed: &Observed) -> Option<&PodView> {
     let able = observed.pods.iter().filter(|pod| formation::intent_for(observed, pod).is_some());
     let reports = able
         .filter_map(|pod| Some((pod, report(observed, pod).filter(|it| !it.point_id.is_empty())?)));
-    // A pod without an error catches up before it closes the source.
+    // A pod without an error catches up before it closes the source. But one that has just started has no error yet.
+    let is_current = |it: &v1::StandbyStatus| it.error.is_empty() && it.lag_ms <= LAG_MS_MAX;
     reports
-        .max_by_key(|(pod, it)| (it.error.is_empty(), it.position, Reverse(pod.ordinal)))
+        .max_by_key(|(pod, it)| {
+            (is_current(it), it.position, it.error.is_empty(), Reverse(pod.ordinal))
+        })
         .map(|(pod, _)| pod)
 }
 
@@ -186,6 +189,12 @@ fn promote(observed: &Observed, wanted: &StandbySpec) -> Option<(Option<Action>,
         .as_ref()
         .is_some_and(|it| approve_loss.is_empty() || it.approved_nonce == approve_loss);
     let is_announced = report.promotion.as_ref().is_some_and(|it| it.is_announced);
+    // New credentials or keys may be the cure.
+    let is_stuck = !is_announced && !report.error.is_empty() && approve_loss.is_empty();
+    let due = observed.pod(name).filter(|pod| is_stuck && restart::is_due(observed, pod));
+    if let Some(step) = due.and_then(|pod| restart_step(observed, pod)) {
+        return Some(step);
+    }
     let error =
         if report.error.is_empty() { String::new() } else { format!(" {name}: {}.", report.error) };
     let verdict = match loss_nonce(report).filter(|nonce| *nonce != approve_loss) {
@@ -197,7 +206,7 @@ fn promote(observed: &Observed, wanted: &StandbySpec) -> Option<(Option<Action>,
         }
         Some(nonce) => {
             let why = if is_announced {
-                "has not closed"
+                "has not sent its last increment (if it runs, its status shows why)"
             } else {
                 "is not told to close, and may still serve"
             };
@@ -228,7 +237,10 @@ fn next_restart(observed: &Observed) -> Option<(Option<Action>, Verdict)> {
     };
     // A pod that does not follow protects nothing, and the change may be its cure.
     let failing = due.iter().rfind(|pod| !follows(pod));
-    let pod = failing.or(due.last().filter(|_| replaced.iter().all(follows)))?;
+    restart_step(observed, failing.or(due.last().filter(|_| replaced.iter().all(follows)))?)
+}
+
+fn restart_step(observed: &Observed, pod: &PodView) -> Option<(Option<Action>, Verdict)> {
     let restart = Action::RestartPod { pod: pod.name.clone(), uid: pod.uid.clone() };
     let verdict =
         Verdict::working(reason::ROLLING_UPDATE, format!("Pod {} is being replaced.", pod.name));
@@ -257,12 +269,15 @@ fn judge(observed: &Observed) -> Verdict {
             &absent.iter().map(String::as_str).collect::<Vec<_>>(),
         );
         let message = format!("Waiting for pods: {}. {problems}", absent.join(", "));
-        let mut conditions = observed.status.conditions.iter();
-        let is_overdue = conditions.any(|it| {
+        let is_old = |time| observed.now.duration_since(time) > ABSENCE_MAX;
+        // The standby may have been unready for another reason until a pod was replaced, or missed a request.
+        let is_overdue = observed.status.conditions.iter().any(|it| {
             it.type_ == condition::READY
-                && it.status == "False"
-                && observed.now.duration_since(it.last_transition_time.0) > ABSENCE_MAX
-        });
+                && it.reason == reason::WAITING_FOR_PODS
+                && is_old(it.last_transition_time.0)
+        }) && absent
+            .iter()
+            .any(|name| observed.pod(name).and_then(|it| it.created_at).is_none_or(is_old));
         let outcome = if is_overdue { Outcome::Stalled } else { Outcome::Working };
         return Verdict {
             outcome,

@@ -296,7 +296,7 @@ impl PrintedStandby<'_> {
         }
         parts.extend(match (self.loss_nonce, self.is_announced) {
             (Some(nonce), is_announced) => {
-                let why = if is_announced { "has not closed" } else { "is not told to close, and may still serve" };
+                let why = if is_announced { "has not sent its last increment (if it runs, its status shows why)" } else { "is not told to close, and may still serve" };
                 Some(format!("the source {why}: the nonce {nonce} approves the loss of its events from position {position} on"))
             }
             (None, true) => Some("the promotion waits for the source to close".to_owned()),

@@ -2,27 +2,15 @@
 //! other servers ignore it.
 
 use async_trait::async_trait;
-use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+    HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
-
-use super::timeouts::TimedConnector;
 
 const CHECKSUM: &str = "x-amz-checksum-crc64nvme";
 
 /// Lets a write fail if its answer does not confirm its checksum. The object may exist nevertheless.
 #[derive(Debug)]
-pub(super) struct ConfirmingConnector;
-
-impl HttpConnector for ConfirmingConnector {
-    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(ConfirmingClient(TimedConnector.connect(options)?)))
-    }
-}
-
-#[derive(Debug)]
-struct ConfirmingClient(HttpClient);
+pub(super) struct ConfirmingClient(pub HttpClient);
 
 #[async_trait]
 impl HttpService for ConfirmingClient {

@@ -5,6 +5,7 @@ pub mod aws;
 mod checksums;
 mod environment;
 mod external_account;
+mod hedging;
 mod timeouts;
 
 use std::ffi::OsString;
@@ -12,19 +13,45 @@ use std::sync::Arc;
 
 use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
+use object_store::client::{HttpClient, HttpConnector};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig};
 use reckon_base::limits;
 use url::Url;
 
 use crate::error::{BackupError, full_message};
-use checksums::ConfirmingConnector;
+use checksums::ConfirmingClient;
 use external_account::ExternalAccount;
+use hedging::HedgingClient;
 use timeouts::TimedConnector;
 
 type Variables = [(OsString, OsString)];
 
-pub fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectStore>, BackupError> {
+/// What a connection is used for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    General,
+    /// It writes only objects whose names determine their contents.
+    Increments,
+    /// The same on S3, with a signed CRC-64 of the contents instead of their SHA-256.
+    IncrementsWithChecksums,
+}
+
+impl HttpConnector for Purpose {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let mut client = TimedConnector.connect(options)?;
+        if *self == Self::IncrementsWithChecksums {
+            client = HttpClient::new(ConfirmingClient(client));
+        }
+        Ok(HttpClient::new(HedgingClient::new(client, *self != Self::General)))
+    }
+}
+
+pub fn connect(
+    scheme: &ObjectStoreScheme,
+    url: &Url,
+    purpose: Purpose,
+) -> Result<Arc<dyn ObjectStore>, BackupError> {
     // This fails if another part of the process has set the provider before. All parts use ring.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let variables: Vec<_> = std::env::vars_os().collect();
@@ -35,17 +62,28 @@ pub fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectSt
     let built = match scheme {
         ObjectStoreScheme::AmazonS3 => {
             check("AWS_")?;
-            configure_s3(url, &variables).build().map(|store| Arc::new(store) as _)
+            let mut builder = configure_s3(url, &variables).with_http_connector(purpose);
+            if purpose == Purpose::IncrementsWithChecksums {
+                builder = builder
+                    .with_unsigned_payload(true)
+                    .with_checksum_algorithm(Checksum::CRC64NVME)
+                    // The caller repeats a failed write without checksums.
+                    .with_retry(RetryConfig { max_retries: 1, ..retries() });
+            }
+            builder.build().map(|store| Arc::new(store) as _)
         }
         ObjectStoreScheme::GoogleCloudStorage => {
             check("GOOGLE_")?;
             configure_google(url, &variables)
-                .and_then(GoogleCloudStorageBuilder::build)
+                .and_then(|builder| builder.with_http_connector(purpose).build())
                 .map(|store| Arc::new(store) as _)
         }
         ObjectStoreScheme::MicrosoftAzure => {
             check("AZURE_")?;
-            configure_azure(url, &variables).build().map(|store| Arc::new(store) as _)
+            configure_azure(url, &variables)
+                .with_http_connector(purpose)
+                .build()
+                .map(|store| Arc::new(store) as _)
         }
         _ => {
             let known = "it must begin with file://, s3://, gs:// or az://, \
@@ -57,21 +95,12 @@ pub fn connect(scheme: &ObjectStoreScheme, url: &Url) -> Result<Arc<dyn ObjectSt
     built.map_err(|error| BackupError::Url(format!("{unusable}: {}", full_message(&error))))
 }
 
-/// A connection to S3 whose writes sign a CRC-64 of their contents instead of the SHA-256. `None`: the environment
-/// chooses how contents are checked.
-pub fn connect_with_checksums(url: &Url) -> Option<Arc<dyn ObjectStore>> {
-    let variables: Vec<_> = std::env::vars_os().collect();
-    if variables.iter().any(|it| it.0 == "AWS_UNSIGNED_PAYLOAD" || it.0 == "AWS_CHECKSUM_ALGORITHM")
-    {
-        return None;
-    }
-    let builder = configure_s3(url, &variables)
-        .with_unsigned_payload(true)
-        .with_checksum_algorithm(Checksum::CRC64NVME)
-        .with_http_connector(ConfirmingConnector)
-        // The caller repeats a failed write on its ordinary connection.
-        .with_retry(RetryConfig { max_retries: 0, ..retries() });
-    Some(Arc::new(builder.build().ok()?))
+/// Whether a location may support [`Purpose::IncrementsWithChecksums`], and the environment leaves that choice.
+pub fn may_use_checksums(scheme: &ObjectStoreScheme) -> bool {
+    let is_unset = |name| std::env::var_os(name).is_none();
+    *scheme == ObjectStoreScheme::AmazonS3
+        && is_unset("AWS_UNSIGNED_PAYLOAD")
+        && is_unset("AWS_CHECKSUM_ALGORITHM")
 }
 
 fn configure_s3(url: &Url, variables: &Variables) -> AmazonS3Builder {
@@ -81,7 +110,6 @@ fn configure_s3(url: &Url, variables: &Variables) -> AmazonS3Builder {
     aws::set_endpoints(builder, url)
         .with_url(url.as_str())
         .with_client_options(client_options(variables, "AWS_"))
-        .with_http_connector(TimedConnector)
         .with_retry(retries())
 }
 
@@ -96,11 +124,7 @@ fn configure_google(
     if let Some(account) = ExternalAccount::find(&builder, &options)? {
         builder = builder.with_credentials(Arc::new(account));
     }
-    Ok(builder
-        .with_url(url.as_str())
-        .with_client_options(options)
-        .with_http_connector(TimedConnector)
-        .with_retry(retries()))
+    Ok(builder.with_url(url.as_str()).with_client_options(options).with_retry(retries()))
 }
 
 fn configure_azure(url: &Url, variables: &Variables) -> MicrosoftAzureBuilder {
@@ -108,7 +132,6 @@ fn configure_azure(url: &Url, variables: &Variables) -> MicrosoftAzureBuilder {
     environment::apply(builder, variables, "AZURE_", MicrosoftAzureBuilder::with_config)
         .with_url(url.as_str())
         .with_client_options(client_options(variables, "AZURE_"))
-        .with_http_connector(TimedConnector)
         .with_retry(retries())
 }
 

@@ -9,12 +9,14 @@
 
 mod chain;
 mod format;
+mod writer;
 
 pub use chain::Chain;
 pub(crate) use format::{Files, Head, Opened};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use reckon_base::limits;
+pub(crate) use writer::IncrementWriter;
 
 use crate::error::BackupError;
 use crate::job::Job;

@@ -14,14 +14,19 @@ use super::Founder;
 use super::promotion::own_promotion;
 use super::task::{Running, note_error, retry_delay};
 
-/// The master keys of the source at the last successful check, and its time.
-type KeyCheck = Option<(BTreeSet<MasterKeyId>, Instant)>;
+/// The times of the last successful checks.
+#[derive(Debug, Default)]
+struct Checked {
+    /// With the master keys of the source at that time.
+    keys: Option<(BTreeSet<MasterKeyId>, Instant)>,
+    write: Option<Instant>,
+}
 
 pub(super) async fn run(running: &Running) -> Infallible {
     let Running { node, follower, .. } = running;
     let mut requests = node.shared.standby.requests.subscribe();
-    let (mut job, mut key_check, mut looks, mut pause) =
-        (running.job(), None, 0_u64, Duration::ZERO);
+    let (mut job, mut checked, mut looks, mut pause) =
+        (running.job(), Checked::default(), 0_u64, Duration::ZERO);
     loop {
         let began = Instant::now();
         let is_survey = looks.is_multiple_of(limits::STANDBY_LOOKS_PER_SURVEY);
@@ -46,7 +51,7 @@ pub(super) async fn run(running: &Running) -> Infallible {
             );
         });
         if is_survey {
-            let error = check(running, &mut key_check, &job).await.err();
+            let error = check(running, &mut checked, &job).await.err();
             // A promotion may go on without the location. And it is no fault that another node is the founder.
             let obstacle =
                 error.as_ref().filter(|it| !matches!(it, BackupError::Repository { .. }));
@@ -72,11 +77,12 @@ pub(super) async fn run(running: &Running) -> Infallible {
     }
 }
 
-/// Fails if another node was promoted, or if the master keys do not open the key table.
-async fn check(running: &Running, last: &mut KeyCheck, job: &Job) -> Result<(), BackupError> {
+/// Fails if another node was promoted, if the master keys do not open the key table, or if the node may not write.
+async fn check(running: &Running, last: &mut Checked, job: &Job) -> Result<(), BackupError> {
     let Running { node, follower, .. } = running;
     let folder = &follower.folder;
-    if let Some((generation, own)) = folder.generation().await?.zip(own_promotion(node)) {
+    let generation = folder.generation().await?;
+    if let Some((generation, own)) = generation.zip(own_promotion(node)) {
         let found = folder.promotion(generation).await?;
         let founder = match &found {
             None => Founder::None,
@@ -94,12 +100,15 @@ async fn check(running: &Running, last: &mut KeyCheck, job: &Job) -> Result<(), 
     // A key file that the node loses is a change too.
     let keyring = &node.environment().keyring;
     let has_all = masters.iter().all(|id| keyring.master_keys().get(*id).is_some());
-    let is_recent = |(known, at): &(_, Instant)| {
-        *known == masters && at.elapsed() < limits::STANDBY_KEY_CHECK_INTERVAL
-    };
-    if !has_all || !last.as_ref().is_some_and(is_recent) {
+    let is_recent = |at: Instant| at.elapsed() < limits::STANDBY_KEY_CHECK_INTERVAL;
+    if !has_all || !last.keys.as_ref().is_some_and(|it| it.0 == masters && is_recent(it.1)) {
         follower.check_keys(keyring, job).await?;
-        *last = Some((masters, Instant::now()));
+        last.keys = Some((masters, Instant::now()));
+    }
+    // The write would create a deleted folder again.
+    if generation.is_some() && !last.write.is_some_and(is_recent) {
+        folder.check_may_announce().await?;
+        last.write = Some(Instant::now());
     }
     Ok(())
 }

@@ -15,6 +15,8 @@ pub const BACKUP_CALL_RETRIES_MAX: usize = 5;
 pub const BACKUP_CALL_TIMEOUT: Duration = Duration::from_mins(1);
 /// Longest wait for the answer of an object store, and for each further piece of it.
 pub const OBJECT_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time without an answer after which a read, or the write of an increment, is also sent on a second connection.
+pub const OBJECT_HEDGE_DELAY: Duration = Duration::from_secs(2);
 /// The slowest transfer of one object or part that timeouts permit.
 pub const OBJECT_BYTES_PER_SECOND_MIN: u64 = 32 * 1024;
 /// Files of a backup whose first byte is read at once.
@@ -69,7 +71,7 @@ pub const STANDBY_RETRY_DELAYS_MAX: [Duration; 2] =
     [Duration::from_secs(8), Duration::from_mins(1)];
 /// One in so many of these looks also finds new backups and lineages, and reads the source's sign of life.
 pub const STANDBY_LOOKS_PER_SURVEY: u64 = 8;
-/// How often a standby checks that its master keys open the key table.
+/// How often a standby checks that its master keys open the key table, and that it may write.
 pub const STANDBY_KEY_CHECK_INTERVAL: Duration = Duration::from_hours(1);
 /// The longest time between two looks of the leader for a promotion. After a longer pause, each node looks first.
 pub const PROMOTION_LOOK_INTERVAL_MAX: Duration = Duration::from_secs(5);

@@ -105,13 +105,48 @@ fn pod_that_stays_absent_stalls_the_standby() {
     observed.pods[2].node = None;
     observed.claims[2].made_for = Some("an earlier standby".to_owned());
     let unready = serde_json::json!([{
-        "type": "Ready", "status": "False", "reason": "", "message": "", "lastTransitionTime": observed.now,
+        "type": "Ready", "status": "False", "reason": reason::WAITING_FOR_PODS, "message": "", "lastTransitionTime": observed.now,
     }]);
     observed.status.conditions = serde_json::from_value(unready).unwrap();
     for outcome in [Outcome::Working, Outcome::Stalled] {
         observed.now += SignedDuration::from_mins(6);
         assert_eq!(check(&observed, &[], reason::WAITING_FOR_PODS).verdict.outcome, outcome);
     }
+    let changes: [fn(&mut Observed); 2] = [
+        |it| it.pods[2].created_at = Some(it.now),
+        |it| it.status.conditions[0].reason = reason::RESTORING.to_owned(),
+    ];
+    for change in changes {
+        let mut observed = observed.clone();
+        change(&mut observed);
+        assert_eq!(
+            check(&observed, &[], reason::WAITING_FOR_PODS).verdict.outcome,
+            Outcome::Working
+        );
+    }
+}
+
+#[test]
+fn stale_pod_without_an_error_is_not_promoted() {
+    let mut observed = standby(2);
+    observed.pods[2].node = None;
+    observed.desired.standby.as_mut().unwrap().promote = true;
+    report(&mut observed, 0).lag_ms = 60_001;
+    let ahead = report(&mut observed, 1);
+    (ahead.position, ahead.error) = (8, "timeout".to_owned());
+    let plan = check(&observed, &["RecordIntent"], reason::PROMOTING);
+    assert!(matches!(&plan.actions[0], Action::RecordIntent(intent) if intent.pod == name(1)));
+}
+
+#[test]
+fn stuck_founder_gets_the_new_specification() {
+    let mut observed = promoted();
+    observed.pods[1].revision = Some("old".to_owned());
+    check(&observed, &["PromoteStandby"], reason::PROMOTING);
+    report(&mut observed, 1).error = "403".to_owned();
+    check(&observed, &["RestartPod"], reason::ROLLING_UPDATE);
+    observed.desired.standby.as_mut().unwrap().approve_loss = Some("abc".to_owned());
+    check(&observed, &["PromoteStandby"], reason::PROMOTING);
 }
 
 #[test]
