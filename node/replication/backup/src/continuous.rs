@@ -145,10 +145,10 @@ impl Uploader {
     async fn write_keys(&self, keys: &Keys, job: &Job) -> Result<(), BackupError> {
         let (source, written) = (&self.source.keys, &self.keys);
         if keys.count() > written.count() {
-            self.folder.write_pages(source, written.count() / KEY_PAGE_KEYS, job).await?;
+            self.writer.folder.write_pages(source, written.count() / KEY_PAGE_KEYS, job).await?;
         }
         if keys.erasure_revision() > written.revision() {
-            self.folder.update_pages(source, Some(written.revision())).await?;
+            self.writer.folder.update_pages(source, Some(written.revision())).await?;
         }
         Ok(())
     }

@@ -154,6 +154,43 @@ fn count_increment_writes(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_seals_share_an_increment() {
+    let Some(server) = S3Server::start().await else { return };
+    let mut store = prepare(1, &S3Server::url());
+    server.configure(&mut store.nodes[0]);
+    store.nodes[0].set("backup.continuous_interval_ms=60000");
+    start(&mut store).await;
+    let node = &store.nodes[0];
+    server.delay(http::Method::PUT);
+    for _ in 0..5 {
+        append(node, "waiting").await;
+        node.write_checkpoint().await;
+        server.wait_for_delayed_request().await;
+    }
+    server.release();
+    let (end, events) = (uploaded(node).await, read_everything(node).await.expect("a read"));
+    let listed = list(node, &S3Server::url()).await.expect("a list").backups.remove(0);
+    // The last seal may reach the queue after the release.
+    assert!(listed.increments.as_ref().is_some_and(|it| it.count <= 3), "{listed:?}");
+    check_point(start_empty(Some(&server)).await, &S3Server::url(), None, (&events, end)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_verification_causes_a_backup() {
+    let folder = BackupFolder::new();
+    let (url, mut store) = (folder.url(), prepare(1, &folder.url()));
+    start(&mut store).await;
+    let node = &store.nodes[0];
+    append_and_upload(node, "a").await;
+    let damaged = increments(&folder).pop().expect("an increment");
+    append_and_upload(node, "b").await;
+    fs::write(damaged, "damaged").expect("a file");
+    verify(node, &url, "").await.expect_err("the chain is damaged");
+    let end = append_and_upload(node, "c").await;
+    assert_eq!(verify(node, &url, "").await.expect("a verification").position, end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_events_are_uploaded_if_followers_stop_first() {
     let folder = BackupFolder::new();
     let mut store = prepare(3, &folder.url());

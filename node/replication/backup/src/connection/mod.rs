@@ -31,7 +31,7 @@ type Variables = [(OsString, OsString)];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     General,
-    /// It writes only objects whose names determine their contents.
+    /// For increments and their key pages. The names of both determine their contents, so writes may be repeated.
     Increments,
     /// The same on S3, with a signed CRC-64 of the contents instead of their SHA-256.
     IncrementsWithChecksums,
@@ -39,11 +39,12 @@ pub enum Purpose {
 
 impl HttpConnector for Purpose {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let mut client = TimedConnector.connect(options)?;
+        let mut client =
+            HttpClient::new(HedgingClient::new(TimedConnector, options, *self != Self::General)?);
         if *self == Self::IncrementsWithChecksums {
             client = HttpClient::new(ConfirmingClient(client));
         }
-        Ok(HttpClient::new(HedgingClient::new(client, *self != Self::General)))
+        Ok(client)
     }
 }
 

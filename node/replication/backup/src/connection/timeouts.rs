@@ -52,7 +52,7 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, 
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use futures::StreamExt as _;
     use tokio::time::sleep;
 
@@ -60,7 +60,7 @@ mod tests {
 
     /// Answers after one delay, and waits for the other before each of a hundred bytes.
     #[derive(Debug)]
-    struct SlowServer(Duration, Duration);
+    pub struct SlowServer(pub Duration, pub Duration);
 
     #[async_trait]
     impl HttpService for SlowServer {

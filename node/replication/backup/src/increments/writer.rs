@@ -1,4 +1,4 @@
-//! Writes the objects of increments, on a connection of their own. The signed name of an increment has the digest of its
+//! Writes the objects of increments, on connections of their own. The signed name of an increment has the digest of its
 //! contents, so a checksum suffices for the transfer, where the server compares it.
 
 use object_store::path::Path;
@@ -12,21 +12,24 @@ use crate::upload::{Contents, upload};
 
 #[derive(Debug)]
 pub struct IncrementWriter {
-    folder: Folder,
-    uses_checksums: bool,
+    /// Signs the SHA-256 of the contents.
+    pub folder: Folder,
+    /// Is preferred, until it fails for the first time.
+    with_checksums: Option<Folder>,
 }
 
 impl IncrementWriter {
     pub async fn open(folder: &Folder) -> Result<Self, BackupError> {
+        let mut with_checksums = None;
         if folder.remote.as_ref().is_some_and(|remote| may_use_checksums(&remote.0)) {
             let folder = folder.connect_for(Purpose::IncrementsWithChecksums)?;
             // A server that ignores checksums must not get an increment that nothing protects.
             match folder.put(&folder.probe_path(), b"{}".to_vec()).await {
-                Ok(()) => return Ok(Self { folder, uses_checksums: true }),
+                Ok(()) => with_checksums = Some(folder),
                 Err(error) => tracing::debug!(%error, "the location accepts no checksums"),
             }
         }
-        Self::without_checksums(folder)
+        Ok(Self { folder: folder.connect_for(Purpose::Increments)?, with_checksums })
     }
 
     /// Returns the size of the object in bytes.
@@ -37,19 +40,16 @@ impl IncrementWriter {
         contents: Vec<Contents<'_>>,
         job: &mut Job,
     ) -> Result<u64, BackupError> {
-        loop {
-            match upload(&self.folder, path, store, contents.clone(), job).await {
-                // Some servers support checksums only for objects of one part.
-                Err(error @ BackupError::Repository { .. }) if self.uses_checksums => {
+        if let Some(folder) = &self.with_checksums {
+            match upload(folder, path, store, contents.clone(), job).await {
+                // A server may support checksums only for objects of one part.
+                Err(error @ BackupError::Repository { .. }) => {
                     tracing::info!(%error, "an increment is sent again, signed with its SHA-256");
-                    *self = Self::without_checksums(&self.folder)?;
+                    self.with_checksums = None;
                 }
                 ended => return ended,
             }
         }
-    }
-
-    fn without_checksums(folder: &Folder) -> Result<Self, BackupError> {
-        Ok(Self { folder: folder.connect_for(Purpose::Increments)?, uses_checksums: false })
+        upload(&self.folder, path, store, contents, job).await
     }
 }

@@ -193,6 +193,10 @@ impl Node {
             .or(age)
             .or(report.started_at.map(|at| at.elapsed()))
             .unwrap_or_default();
+        // A look that hangs has no error yet.
+        let hangs = report.loss_nonce.is_some() && lag > limits::PROMOTION_QUIET_TIME / 2;
+        let hanging =
+            hangs.then(|| "the location does not answer, and may have later events".to_owned());
         Some(v1::StandbyStatus {
             url,
             from_cluster_id,
@@ -202,7 +206,7 @@ impl Node {
             lag_ms: lag.as_millis() as u64,
             source_seen_us,
             point_id: point.map(|it| it.id).unwrap_or_default(),
-            error: errors.into_iter().flatten().next().cloned().unwrap_or_default(),
+            error: errors.into_iter().flatten().next().cloned().or(hanging).unwrap_or_default(),
             bytes_total: fetching.bytes_total,
             bytes_done: fetching.bytes_done,
             promotion: promotion.map(|promotion| v1::PromotionStatus {

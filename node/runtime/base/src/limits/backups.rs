@@ -15,8 +15,12 @@ pub const BACKUP_CALL_RETRIES_MAX: usize = 5;
 pub const BACKUP_CALL_TIMEOUT: Duration = Duration::from_mins(1);
 /// Longest wait for the answer of an object store, and for each further piece of it.
 pub const OBJECT_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time without an answer after which a read, or the write of an increment, is also sent on a second connection.
+/// Time without progress after which a read, or a write for an increment, is also sent on a new connection.
 pub const OBJECT_HEDGE_DELAY: Duration = Duration::from_secs(2);
+/// Such repetitions of one request.
+pub const OBJECT_HEDGES_MAX: u32 = 2;
+/// Time for which a slow link keeps its longer delay.
+pub const OBJECT_HEDGE_RESET: Duration = Duration::from_mins(15);
 /// The slowest transfer of one object or part that timeouts permit.
 pub const OBJECT_BYTES_PER_SECOND_MIN: u64 = 32 * 1024;
 /// Files of a backup whose first byte is read at once.

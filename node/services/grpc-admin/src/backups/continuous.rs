@@ -1,8 +1,12 @@
 //! The continuous backup: while this node leads, it uploads an increment for each seal. No request waits for it.
 
 use std::convert::Infallible;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
+use futures::stream::{self, Peekable};
+use futures::{FutureExt as _, Stream, StreamExt as _};
 use reckon_api::{Reason, v1};
 use reckon_backup::{BackupError, Job, SignOfLife, Thoroughness, Uploader};
 use reckon_base::limits;
@@ -154,6 +158,7 @@ impl Continuous {
                 self.report(|status| status.makes_backup = true);
                 let request = v1::CreateBackupRequest { url: url.clone(), verification: 0 };
                 self.service.create_backup(request, watch::Sender::default()).await?;
+                self.service.is_chain_damaged.store(false, Ordering::Relaxed);
                 *backed_up_at = Some(Instant::now());
                 Ok(())
             }
@@ -196,14 +201,20 @@ impl Continuous {
         let (began, clock) = (Instant::now(), &self.service.node.environment().clock);
         // `None` until this member has compared the newest point with its own history.
         let mut written_at: Option<Instant> = None;
+        let mut queued = pin!(stream::poll_fn(|context| queued.poll_recv(context)).peekable());
         while began.elapsed() < limits::INCREMENT_CHAIN_CHECK_INTERVAL {
-            let next = timeout(limits::INCREMENT_OWNER_CHECK_INTERVAL, queued.recv()).await;
+            let next = timeout(limits::INCREMENT_OWNER_CHECK_INTERVAL, queued.next()).await;
             job.check()?;
             if !uploader.is_current(own).await? {
                 break;
             }
+            if self.service.is_chain_damaged.load(Ordering::Relaxed) {
+                return Ok(End::NeedsBackup("a verification has found damage".to_owned()));
+            }
             let (checkpoint, sealed) = match next {
-                Ok(Some(files)) => files,
+                Ok(Some(files)) => {
+                    take_backlog(queued.as_mut(), uploader.tail().position).unwrap_or(files)
+                }
                 Ok(None) => return Err(BackupError::Cancelled),
                 Err(_idle) => {
                     if written_at.is_some_and(|at| at.elapsed() >= limits::SIGN_OF_LIFE_INTERVAL) {
@@ -245,6 +256,21 @@ impl Continuous {
         }
         Ok(End::Outdated)
     }
+}
+
+/// Takes the waiting checkpoints, and returns the last one: with an increment for each, a slow location would lag ever
+/// more. Stops before a checkpoint whose merged files reach back before `position`, because these may be large.
+fn take_backlog(
+    mut queued: Pin<&mut Peekable<impl Stream<Item = Queued>>>,
+    position: u64,
+) -> Option<Queued> {
+    let is_unmerged = |(checkpoint, _): &Queued| {
+        checkpoint
+            .runs
+            .iter()
+            .all(|run| run.positions.end <= position || run.positions.start >= position)
+    };
+    std::iter::from_fn(|| queued.as_mut().next_if(is_unmerged).now_or_never()?).last()
 }
 
 /// Lets the lag grow, also in an idle store. Returns whether there was a point.

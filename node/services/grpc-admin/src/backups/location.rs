@@ -100,14 +100,24 @@ impl BackupsService {
         }
     }
 
+    /// `None`: this node has no continuous backup.
+    pub(super) async fn is_continuous_location(&self, url: &str) -> Option<bool> {
+        let (own, url) = (self.node.options().continuous_backup_url.clone()?, url.to_owned());
+        Some(
+            self.node
+                .environment()
+                .offload
+                .run(move || Repository::is_same_location(&own, &url))
+                .await,
+        )
+    }
+
     /// Each take-over opens a closed store. Unless it cancels the promotion, the store would serve until it closes
     /// again.
     async fn check_reopens(&self, member: &Member, url: &str) -> Result<(), Status> {
-        let (own, url) = (self.node.options().continuous_backup_url.clone(), url.to_owned());
-        let is_own = move || {
-            !url.is_empty() && own.is_none_or(|own| Repository::is_same_location(&own, &url))
-        };
-        if !member.is_replaced() || member.offload().run(is_own).await {
+        if !member.is_replaced()
+            || (!url.is_empty() && self.is_continuous_location(url).await != Some(false))
+        {
             return Ok(());
         }
         Err(invalid(

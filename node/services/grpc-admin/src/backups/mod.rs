@@ -10,6 +10,7 @@ mod repetition;
 mod restores;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::{StreamExt as _, stream};
 use location::register_location;
@@ -52,6 +53,8 @@ pub struct BackupsService {
     jobs: Arc<Semaphore>,
     /// The request with which this process has last fetched a backup, without `activate`.
     fetched_for: Arc<Mutex<Option<v1::RestoreRequest>>>,
+    /// The newest point of the continuous backup has failed its verification, so this leader makes a backup.
+    is_chain_damaged: Arc<AtomicBool>,
 }
 
 serve!(Backups for BackupsService, control);
@@ -60,8 +63,15 @@ impl BackupsService {
     /// Also starts the continuous backup, if the node has one, on the current runtime, and the tasks of a standby.
     pub fn new(node: Node, forwarder: Forwarder, metrics: Metrics, archiver: Archiver) -> Self {
         let jobs = Arc::new(Semaphore::new(limits::BACKUP_JOBS_MAX));
-        let service =
-            Self { node, forwarder, metrics, archiver, jobs, fetched_for: Arc::default() };
+        let service = Self {
+            node,
+            forwarder,
+            metrics,
+            archiver,
+            jobs,
+            fetched_for: Arc::default(),
+            is_chain_damaged: Arc::default(),
+        };
         if let Some(url) = service.node.options().continuous_backup_url.clone() {
             let own = service.clone();
             spawn_task("continuous-backup", &service.node, &service.metrics, move |_, _| {
@@ -235,6 +245,9 @@ impl BackupsService {
                 caught_up?;
             }
         }
+        let is_own_chain = point == Point::Latest
+            && member.as_ref().is_some_and(|member| member.leads())
+            && self.is_continuous_location(&request.url).await == Some(true);
         let (store, keyring) =
             (member.map(|it| it.reader()), self.node.environment().keyring.clone());
         self.run_job(request.url, told, move |repository, mut job| async move {
@@ -252,6 +265,10 @@ impl BackupsService {
             Ok(v1::Backup { bytes: selection.bytes(), ..describe_backup(selection.id, &manifest) })
         })
         .await
+        .inspect_err(|failure| {
+            let is_damaged = is_own_chain && Reason::of(failure) == Some(Reason::BackupDamaged);
+            self.is_chain_damaged.fetch_or(is_damaged, Ordering::Relaxed);
+        })
     }
 }
 
