@@ -105,13 +105,13 @@ pub async fn drain(node: &Node, until: Instant, clients: impl Future<Output = ()
     if let Some(member) = node.member()
         && !fenced
     {
-        let is_uploaded = node.options().continuous_backup_url.is_some();
-        if is_uploaded && !node.is_read_replica() {
+        let has_continuous_backup = node.options().continuous_backup_url.is_some();
+        if has_continuous_backup && !node.is_read_replica() {
             // Requests in progress keep half of the time.
             let limit = limits::LAST_SEAL_TIMEOUT.min((until - Instant::now()) / 2);
             let _ = tokio::time::timeout(limit, wait_for_upload_of_leader(&member)).await;
         }
-        if tokio::time::timeout(limits::LAST_SEAL_TIMEOUT, seal(&member, is_uploaded))
+        if tokio::time::timeout(limits::LAST_SEAL_TIMEOUT, seal(&member, has_continuous_backup))
             .await
             .is_err()
         {
@@ -154,11 +154,11 @@ async fn wait_for_upload_of_leader(member: &Member) -> Option<()> {
 
 /// Seals the store on all members if this member is the leader, so that the next start replays little. A continuous
 /// backup also needs the changes that add no event.
-async fn seal(member: &Member, is_uploaded: bool) {
+async fn seal(member: &Member, has_continuous_backup: bool) {
     let store = member.store();
     let (seal, end) = store.checkpoint().map_or((0, 0), |it| (it.seal, it.end_position));
     let has_changed = member.reader().next_position() != end
-        || (is_uploaded && member.engine_summary().covering_seal > seal);
+        || (has_continuous_backup && member.engine_summary().covering_seal > seal);
     if !member.leads() || !has_changed || store.poison().is_some() {
         return;
     }
