@@ -14,7 +14,7 @@ from google.protobuf.json_format import ParseDict
 import reckon
 from reckon import NewEvent
 from reckon._blocking import _Transport
-from reckon._core.append import _encode_event
+from reckon._core.append import encode_event
 from reckon._core.errors import NotSentError
 from reckon._core.operations import Operations
 from reckon.v1.streams_pb2 import AppendResponse, ReadAllResponse, ReadResponse
@@ -130,7 +130,7 @@ def test_lost_answer_makes_the_outcome_unknown(answers, expected):
         (lambda store: store.append("s", [NewEvent("T", float("nan"))], expect=0), "data cannot be encoded"),
         (lambda store: store.append("s", [NewEvent("T", bytes(17 << 20))], expect=0), "at most 16777216"),
         (lambda store: store.append("s", [], condition=reckon.Condition([])), "at least one QueryItem"),
-        (lambda store: store.append("s", [NewEvent("T", [UUID(int=1)])], expect=0), "UUID; convert it"),
+        (lambda store: store.append("s", [NewEvent("T", [1j])], expect=0), "complex; convert it"),
         (lambda store: store.read("s", limit=0), "limit is 0"),
         (lambda store: store.read("s", consistency="eventual"), "consistency is 'eventual'"),
         (lambda store: store.consume("s", print, concurrency=0), "concurrency is 0"),
@@ -271,12 +271,12 @@ def test_async_handler_ends_a_blocking_consumer(concurrency):
 
 def test_keys_that_json_would_change_are_refused():
     with pytest.raises(reckon.InvalidArgumentError, match="its key 7"):
-        _encode_event(NewEvent("T", {"seats": [{7: "ada"}]}))
+        encode_event(NewEvent("T", {"seats": [{7: "ada"}]}))
 
 
 @pytest.mark.parametrize(("data", "kind"), [(b"\xff", "octet-stream"), (b"{}", "json"), ("text", "json")])
 def test_content_type_follows_the_data(data, kind):
-    assert _encode_event(NewEvent("T", data)).data_content_type == f"application/{kind}"
+    assert encode_event(NewEvent("T", data)).data_content_type == f"application/{kind}"
 
 
 @pytest.mark.parametrize("case", FOLLOW_CASES, ids=lambda case: case["name"])

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from google.protobuf.json_format import ParseDict
 
-from reckon._core.window import Window, choose_key_window
+from reckon._core.window import Handling, Window, choose_key_window
 from reckon.v1.subscription_pb2 import SubscriptionDefinition
 from reckon.v1.subscriptions_pb2 import Delivery, Park, Retry
 
@@ -21,6 +21,7 @@ def describe(request):
     settle = request.settle
     words = [" ".join(map(str, ["ack", *settle.ack]))] if settle.ack else []
     words += [f"retry {it.id}" for it in settle.retry] + [f"park {it.id}" for it in settle.park]
+    words += [" ".join(map(str, ["extend", *settle.extend]))] if settle.extend else []
     return words + ["unhandled"] * settle.rest_is_unhandled
 
 
@@ -28,7 +29,8 @@ def describe(request):
 def test_window_passes_the_shared_cases(case):
     definition = ParseDict(SHARED["defaults"] | case["definition"], SubscriptionDefinition())
     words, deliveries, now_s = [], [None], 0
-    window = Window(definition, case["concurrency"], lambda request: words.extend(describe(request)))
+    handling = Handling(case["concurrency"], case.get("batchMax", 1), case.get("extendForMs", 0) / 1000)
+    window = Window(definition, handling, case.get("canExtend", False), lambda request: words.extend(describe(request)))
     for step in case["steps"]:
         given, _, expected = step.partition(">")
         match given.split():
@@ -36,7 +38,7 @@ def test_window_passes_the_shared_cases(case):
                 now_s += int(ms) / 1000
             case ["receive", *keys]:
                 for key in keys:
-                    deliveries.append(Delivery(id=len(deliveries), key=key[0], epoch=len(key) - 1))
+                    deliveries.append(Delivery(id=len(deliveries), key=key[0], epoch=len(key) - 1, attempt=len(key)))
                     window.receive(deliveries[-1], now_s)
             case ["abandon", number]:
                 window.abandon(deliveries[int(number)])
@@ -45,7 +47,8 @@ def test_window_passes_the_shared_cases(case):
                 window.finish(deliveries[int(number)], failure, now_s)
             case [method]:
                 getattr(window, method)()
-        words.extend([f"start {it.id}" for it in window.advance(now_s)])
+        for first in window.advance(now_s):
+            words.append(" ".join(["start", *(str(it.id) for it in window.batch_of(first))]))
         assert ", ".join(words) == expected.strip(), step
         words.clear()
     assert window.needs_new_call == case["needsNewCall"]

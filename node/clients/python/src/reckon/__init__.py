@@ -5,6 +5,7 @@ from ._blocking import Client, Events, connect
 from ._core.append import Appended, Condition, Expect, NewEvent, StreamAppend
 from ._core.arguments import Consistency, Start
 from ._core.decider import Decision
+from ._core.encoding import Encoder, RawJson
 from ._core.errors import (
     AccessDeniedError,
     AlreadyExistsError,
@@ -15,12 +16,12 @@ from ._core.errors import (
     InvalidArgumentError,
     NotFoundError,
     OutcomeUnknownError,
-    Park,
     ReckonError,
     UnavailableError,
     WrongExpectedVersionError,
 )
 from ._core.events import Delivery, Event, Snapshot
+from ._core.failures import Park, Retry
 from ._core.filters import Filter, Query, QueryItem
 
 __all__ = [
@@ -34,6 +35,7 @@ __all__ = [
     "Consistency",
     "Decision",
     "Delivery",
+    "Encoder",
     "Event",
     "Events",
     "Expect",
@@ -47,7 +49,9 @@ __all__ = [
     "Park",
     "Query",
     "QueryItem",
+    "RawJson",
     "ReckonError",
+    "Retry",
     "Snapshot",
     "Start",
     "StreamAppend",

@@ -5,7 +5,7 @@ import sys
 import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
 from functools import wraps
 from queue import Empty, SimpleQueue
@@ -17,6 +17,7 @@ from google.protobuf.message import Message
 from ._channels import Channels, Lease
 from ._core import cursors
 from ._core.consumer import NotAwaitedError
+from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
 from ._core.events import Event
 from ._core.operations import Operations
@@ -26,9 +27,9 @@ from ._core.url import parse_url
 P = ParamSpec("P")
 
 
-def connect(url: str) -> "Client":
+def connect(url: str, *, encoder: Encoder | None = None) -> "Client":
     """Checks the URL and its files, and returns a client. The first call opens the connection."""
-    return Client(url)
+    return Client(url, encoder=encoder)
 
 
 class Events:
@@ -93,10 +94,10 @@ def _iterate(
 class Client:
     """A client of one store. Threads can share it; a forked process needs its own."""
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, *, encoder: Encoder | None = None) -> None:
         parsed = parse_url(url)
         self._transport = _Transport(parsed, grpc.insecure_channel, grpc.secure_channel)
-        self._operations = Operations(self._transport, parsed.timeout_s)
+        self._operations = Operations(self._transport, parsed.timeout_s, encoder)
 
     append = _block(Operations.append)
     append_many = _block(Operations.append_many)
@@ -108,7 +109,16 @@ class Client:
     save_snapshot = _block(Operations.save_snapshot)
     load_snapshot = _block(Operations.load_snapshot)
     create_subscription = _block(Operations.create_subscription)
+    update_subscription = _block(Operations.update_subscription)
+    reset_subscription = _block(Operations.reset_subscription)
+    replay_parked = _block(Operations.replay_parked)
     consume = _block(Operations.consume)
+    consume_batches = _block(Operations.consume_batches)
+    stream_version = _block(Operations.stream_version)
+    delete_stream = _block(Operations.delete_stream)
+    truncate_stream = _block(Operations.truncate_stream)
+    erase_stream = _block(Operations.erase_stream)
+    erase_key = _block(Operations.erase_key)
     call = _block(Operations.call)
 
     @contextmanager
@@ -148,7 +158,7 @@ class _Transport(Channels[grpc.Channel]):
             result.close()
         if isinstance(result, Awaitable):
             raise NotAwaitedError("the blocking client cannot run an async function; use reckon.aio.connect")
-        return result
+        return result.result() if isinstance(result, Future) else result
 
     @asynccontextmanager
     async def open_workers(self, count: int) -> AsyncIterator[Spawn]:
@@ -202,7 +212,11 @@ class _Call:
         self._is_receiving = False
         self.send(request)
         requests = iter(self._requests.get, None) if find_method(request).streams_requests else request
-        self._call = lease.bind(request)(requests, metadata=headers)
+        self._call: Any = lease.bind(request)(requests, metadata=headers)
+        if inspect.isgenerator(self._call) and requests is request:
+            # OpenTelemetry returns a generator, which has sent nothing yet and cannot be cancelled. For a stream of
+            # requests it returns the call. Both are the same on the wire.
+            self._call = lease.bind(request, as_stream=True)(iter([request]), metadata=headers)
         threading.Thread(target=self._receive_wanted, name="reckon-receive", daemon=True).start()
 
     async def receive(self, timeout_s: float | None) -> Any:

@@ -57,10 +57,11 @@ class Lease(Generic[C]):
         self._connection = connection
         connection.leases.add(self)
 
-    def bind(self, request: Message) -> Any:
+    def bind(self, request: Message, *, as_stream: bool = False) -> Any:
         """Returns the function of gRPC that sends this request."""
         method = find_method(request)
-        kind = "_".join("stream" if many else "unary" for many in (method.streams_requests, method.streams_responses))
+        sides = as_stream or method.streams_requests, method.streams_responses
+        kind = "_".join("stream" if many else "unary" for many in sides)
         return getattr(self.channel, kind)(method.path, type(request).SerializeToString, method.response.FromString)
 
     def record_failure(self, status: grpc.RpcError) -> ReckonError:

@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Coroutine
+from concurrent.futures import Future
 from contextlib import asynccontextmanager
 from typing import Any, Self
 
@@ -13,26 +14,27 @@ from google.protobuf.message import Message
 from ._channels import Channels, Lease
 from ._core import limits
 from ._core.cursors import Events
+from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, Mailbox, Spawn, T, find_method
+from ._core.transport import Call, Headers, Mailbox, Spawn, T, find_method, is_task_cancelled
 from ._core.url import parse_url
 
 __all__ = ["Client", "Events", "connect"]
 
 
-def connect(url: str) -> "Client":
+def connect(url: str, *, encoder: Encoder | None = None) -> "Client":
     """Checks the URL and its files, and returns a client. The first call opens the connection."""
-    return Client(url)
+    return Client(url, encoder=encoder)
 
 
 class Client(Operations):
     """A client of one store. The tasks of one event loop can share it."""
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, *, encoder: Encoder | None = None) -> None:
         parsed = parse_url(url)
         self._transport = _Transport(parsed, grpc.aio.insecure_channel, grpc.aio.secure_channel)
-        super().__init__(self._transport, parsed.timeout_s)
+        super().__init__(self._transport, parsed.timeout_s, encoder)
 
     @asynccontextmanager
     async def channel(self) -> AsyncIterator[grpc.aio.Channel]:
@@ -63,7 +65,7 @@ class _Transport(Channels[grpc.aio.Channel]):
             raise lease.record_failure(status) from None
         except asyncio.CancelledError:
             # gRPC also raises this in a task that is not cancelled, when the channel is closed.
-            if (task := asyncio.current_task()) and task.cancelling():
+            if is_task_cancelled():
                 raise
             raise UnavailableError("the call was cancelled") from None
 
@@ -72,6 +74,8 @@ class _Transport(Channels[grpc.aio.Channel]):
         return _Call(self.lease(), request, headers)
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
+        if isinstance(result, Future):
+            result = asyncio.wrap_future(result)
         return await result if isinstance(result, Awaitable) else result
 
     @asynccontextmanager

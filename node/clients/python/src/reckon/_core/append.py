@@ -11,8 +11,9 @@ from uuid import UUID
 from reckon.v1 import event_pb2
 from reckon.v1.streams_pb2 import AppendRequest, AppendResponse, Expectation
 
-from .arguments import check_count, check_number, check_texts, choose_content_type, encode_data, encode_time
+from .arguments import Text, check_count, check_number, check_optional_text, check_text, check_texts, encode_time
 from .calls import Caller
+from .encoding import Encoder, choose_content_type, encode_data
 from .errors import invalid
 from .filters import Query, encode_query
 
@@ -30,7 +31,7 @@ _EXPECTATIONS = {
 class NewEvent:
     """An event to append. Without `id`, each append creates one before its first attempt.
 
-    Bytes in `data` and `metadata` are stored unchanged, None is empty, and other values and dataclasses become JSON.
+    Bytes in `data` and `metadata` are stored unchanged, None is empty, and other values become JSON.
     The default content type is application/json, or application/octet-stream for bytes that are not JSON.
     """
 
@@ -38,13 +39,13 @@ class NewEvent:
     data: object = None
     _: KW_ONLY
     id: UUID | str | None = None
-    tags: Sequence[str] = ()
+    tags: Sequence[Text] = ()
     metadata: object = None
     content_type: str | None = None
     metadata_content_type: str | None = None
-    causation_id: str | None = None
-    correlation_id: str | None = None
-    actor_id: str | None = None
+    causation_id: Text | None = None
+    correlation_id: Text | None = None
+    actor_id: Text | None = None
     schema_version: int | None = None
     occurred_at: datetime | None = None
 
@@ -53,7 +54,7 @@ class NewEvent:
 class StreamAppend:
     """The part of an atomic append that goes to one stream."""
 
-    stream: str
+    stream: Text
     events: Iterable[NewEvent]
     expect: Expect | None = None
 
@@ -82,14 +83,15 @@ async def append_events(caller: Caller, appends: Iterable[StreamAppend], conditi
         request.condition.query.CopyFrom(encode_query(condition.query))
         request.condition.from_position = check_number("from_position", condition.from_position)
     for part in appends:
-        expectation = None if condition and part.expect is None else _encode_expectation(part.expect)
-        request.appends.add(stream_id=part.stream, expectation=expectation, events=map(_encode_event, part.events))
+        expectation = None if condition and part.expect is None else encode_expectation(part.expect)
+        events = [encode_event(event, caller.encoder) for event in part.events]
+        request.appends.add(stream_id=check_text("stream", part.stream), expectation=expectation, events=events)
     answer = await caller.call(request, AppendResponse)
     versions = {stream.stream_id: stream.last_version for stream in answer.streams}
     return Appended(answer.streams[0].last_version, versions, answer.first_position, answer.last_position)
 
 
-def _encode_expectation(expect: Expect | None) -> Expectation:
+def encode_expectation(expect: Expect | None) -> Expectation:
     if isinstance(expect, int):
         return Expectation(version=check_number("expect", expect, -1))
     if expect not in _EXPECTATIONS:
@@ -97,20 +99,21 @@ def _encode_expectation(expect: Expect | None) -> Expectation:
     return _EXPECTATIONS[expect]
 
 
-def _encode_event(event: NewEvent) -> event_pb2.NewEvent:
+def encode_event(event: NewEvent, encoder: Encoder | None = None) -> event_pb2.NewEvent:
     if not isinstance(event, NewEvent):
         raise invalid("events", f"contains a {type(event).__name__}, but must contain only NewEvent")
+    event_type = check_text("type", event.type)
     return event_pb2.NewEvent(
         event_id=str(event.id or _create_uuid7()),
-        event_type=event.type,
-        data=encode_data("data", event.data),
+        event_type=event_type,
+        data=encode_data("data", event.data, encoder, event_type),
         data_content_type=event.content_type or choose_content_type(event.data),
-        metadata=encode_data("metadata", event.metadata),
+        metadata=encode_data("metadata", event.metadata, encoder, event_type),
         metadata_content_type=event.metadata_content_type or choose_content_type(event.metadata),
         tags=check_texts("tags", event.tags),
-        causation_id=event.causation_id,
-        correlation_id=event.correlation_id,
-        actor_id=event.actor_id,
+        causation_id=check_optional_text("causation_id", event.causation_id),
+        correlation_id=check_optional_text("correlation_id", event.correlation_id),
+        actor_id=check_optional_text("actor_id", event.actor_id),
         schema_version=check_count("schema_version", event.schema_version),
         occurred_at_us=encode_time("occurred_at", event.occurred_at) if event.occurred_at else None,
     )

@@ -1,11 +1,11 @@
 """Checks and conversions of arguments, also for programs without a type checker."""
 
-import dataclasses
 import inspect
-import json
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
-from typing import Any, Literal
+from enum import Enum
+from typing import Literal
+from uuid import UUID
 
 from reckon.v1 import streams_pb2
 from reckon.v1.streams_pb2 import ReadFrom
@@ -18,6 +18,9 @@ Start = int | datetime | Literal["start", "end"]
 
 Consistency = int | Literal["linearizable", "stale"]
 """The writes that a read reflects: at least those up to a position, all acknowledged ones, or those of its node."""
+
+Text = str | UUID | Enum
+"""A name, id or tag. An enum stands for its value, which must be a string."""
 
 _EPOCH = datetime.fromtimestamp(0, UTC)
 
@@ -32,37 +35,37 @@ def check_count(field: str, value: int | None) -> int | None:
     return None if value is None else check_number(field, value, 1, limits.UINT32_MAX)
 
 
-def check_texts(field: str, values: Iterable[str]) -> list[str]:
+def check_seconds(field: str, value: float | timedelta) -> float:
+    seconds = value.total_seconds() if isinstance(value, timedelta) else value
+    if not isinstance(seconds, int | float) or isinstance(seconds, bool) or not seconds >= 0:
+        raise invalid(field, f"is {value!r}, but must be a timedelta or a number of seconds, from 0")
+    return seconds
+
+
+def check_text(field: str, value: Text) -> str:
+    text = value.value if isinstance(value, Enum) else value
+    if isinstance(text, bytes):
+        return text.decode()
+    if not isinstance(text, str | UUID):
+        raise invalid(field, f"is {value!r}, but must be a string, a UUID, or an enum of strings")
+    return text if isinstance(text, str) else str(text)
+
+
+def check_optional_text(field: str, value: Text | None) -> str | None:
+    return None if value is None else check_text(field, value)
+
+
+def check_texts(field: str, values: Iterable[Text]) -> list[str]:
     # A string is an iterable of its characters, so type checkers accept it.
     if isinstance(values, str):
         raise invalid(field, f"is {values!r}, but must be a list of strings")
-    return list(values)
+    return [check_text(field, value) for value in values]
 
 
 def check_handler(handler: object) -> None:
     # Calling a generator function does not run its body, so its events would be acknowledged unhandled.
     if not callable(handler) or inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
         raise invalid("handler", f"is {handler!r}, but must be a function without yield")
-
-
-def encode_data(field: str, value: object) -> bytes:
-    if value is None or isinstance(value, bytes | bytearray | memoryview):
-        return bytes(value or b"")
-    try:
-        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_fields)
-        _check_keys(value)
-        return text.encode()
-    except (TypeError, ValueError) as error:
-        raise invalid(field, f"cannot be encoded as JSON: {error}") from None
-
-
-def choose_content_type(value: object) -> str:
-    if value and isinstance(value, bytes | bytearray | memoryview):
-        try:
-            json.loads(bytes(value).decode("utf-8-sig"))
-        except (ValueError, RecursionError):
-            return "application/octet-stream"
-    return "application/json"
 
 
 def encode_time(field: str, time: datetime) -> int:
@@ -91,22 +94,3 @@ def encode_consistency(consistency: Consistency) -> streams_pb2.Consistency:
     if consistency not in ("linearizable", "stale"):
         raise invalid("consistency", f"is {consistency!r}, but must be a position, 'linearizable' or 'stale'")
     return streams_pb2.Consistency(**{consistency: True})
-
-
-def _check_keys(value: object) -> None:
-    if dataclasses.is_dataclass(value):
-        value = _fields(value)
-    if isinstance(value, dict):
-        for key, item in value.items():
-            if not isinstance(key, str):
-                raise TypeError(f"its key {key!r} would be read back as a string")
-            _check_keys(item)
-    elif isinstance(value, list | tuple):
-        for item in value:
-            _check_keys(item)
-
-
-def _fields(value: Any) -> dict[str, Any]:
-    if not dataclasses.is_dataclass(value):
-        raise TypeError(f"it contains a {type(value).__name__}; convert it first, such as a Decimal or UUID with str()")
-    return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}

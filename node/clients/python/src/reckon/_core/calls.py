@@ -1,6 +1,5 @@
 """Attempts of a call, until an answer, a permanent refusal or the timeout."""
 
-import logging
 import random
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -12,6 +11,7 @@ from grpc import StatusCode
 from reckon.v1.streams_pb2 import AppendRequest
 
 from . import limits
+from .encoding import Encoder
 from .errors import (
     InvalidArgumentError,
     NotSentError,
@@ -21,10 +21,10 @@ from .errors import (
     invalid,
     timed_out,
 )
+from .log import log
 from .transport import Call, Headers, Stop, T, Transport, find_method
 
 M = TypeVar("M", bound=Message)
-log = logging.getLogger("reckon")
 # Processes that seed the shared generator alike must not retry in step.
 _random = random.SystemRandom()
 
@@ -33,6 +33,7 @@ _random = random.SystemRandom()
 class Caller:
     transport: Transport
     timeout_s: float
+    encoder: Encoder | None = None
 
     async def call(self, request: Message, response: type[M]) -> M:
         _check_unary(request, response)

@@ -1,23 +1,27 @@
 """A consumer of a subscription."""
 
+import inspect
 import threading
+from asyncio import CancelledError
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
 from reckon.v1 import subscriptions_pb2
-from reckon.v1.subscriptions_pb2 import ConsumeRequest, ConsumeResponse, OpenConsumer, Retry
+from reckon.v1.subscriptions_pb2 import ConsumeRequest, ConsumeResponse, OpenConsumer
 
 from . import limits
-from .calls import Caller, is_set, log, require_message
-from .errors import Park, ReckonError, UnavailableError, timed_out
-from .events import Delivery
-from .transport import Call, Mailbox, Stop
-from .window import Window, choose_key_window
+from .calls import Caller, is_set, require_message
+from .errors import ReckonError, UnavailableError, timed_out
+from .events import Delivery, report_upcast
+from .failures import Failure, Park, Retry, encode_failure
+from .log import log
+from .transport import Call, Mailbox, Stop, is_task_cancelled
+from .window import Handling, Window, choose_key_window
 
 
 class NotAwaitedError(TypeError):
-    """The blocking client got a coroutine. This ends a consumer, which would otherwise park every event."""
+    """The client cannot run the body of a function. This ends a consumer, which would otherwise park every event."""
 
 
 @dataclass
@@ -26,8 +30,8 @@ class Consumer:
 
     caller: Caller
     request: OpenConsumer
-    handler: Callable[[Delivery], object]
-    concurrency: int
+    handler: Callable[[list[Delivery]], object]
+    handling: Handling
     until_caught_up: bool
     stop: Stop | None
     failures: int = 0
@@ -49,9 +53,9 @@ class Consumer:
             has_begun = True
             definition = first.opened.subscription.definition
             self.ack_timeout_ms = definition.ack_timeout_ms
-            window = Window(definition, self.concurrency, call.send)
+            window = Window(definition, self.handling, first.opened.can_extend, call.send)
             window.prefetch_pause = self.prefetch_pause
-            if (key_window := choose_key_window(definition, self.concurrency)) != self.request.key_window:
+            if (key_window := choose_key_window(definition, self.handling.concurrency)) != self.request.key_window:
                 self.request.key_window = key_window
                 window.hand_back()
             try:
@@ -65,34 +69,44 @@ class Consumer:
                 self.prefetch_pause = window.prefetch_pause
                 call.close()
 
-    async def handle(self, delivery: subscriptions_pb2.Delivery) -> Retry | subscriptions_pb2.Park | None:
-        event = Delivery(delivery.event, delivery.attempt, delivery.replayed)
-        failure: Retry | subscriptions_pb2.Park | None = None
-        began_s = self.caller.transport.now_s()
+    async def handle(self, batch: list[subscriptions_pb2.Delivery]) -> Failure | None:
+        events = [Delivery(it.event, it.attempt, it.replayed) for it in batch]
+        first = events[0]
+        for event in events:
+            report_upcast(event.raw)
         try:
-            if (result := self.handler(event)) is not None:
-                await self.caller.transport.resolve(result)
+            if (result := self.handler(events)) is not None:
+                await self._complete(result)
         except NotAwaitedError:
             raise
-        except Park as error:
-            failure = subscriptions_pb2.Park(id=delivery.id, reason=_shorten(str(error)))
-        except Exception as error:  # noqa: BLE001 - every failure of a handler is a retry
-            log.exception(
-                "the handler of %r failed for %r, attempt %d", self.request.subscription.name, event, event.attempt
-            )
-            failure = Retry(id=delivery.id, reason=_shorten(f"{type(error).__name__}: {error}"))
-        took_ms = (self.caller.transport.now_s() - began_s) * 1000
-        if 0 < self.ack_timeout_ms < took_ms:
-            log.warning(
-                "the handler of %r took %d ms for %s@%d and exceeded the ack timeout of %d ms, so the store ignores "
-                "its result; raise ack_timeout_ms of the subscription, or shorten the handler",
-                self.request.subscription.name,
-                took_ms,
-                event.stream,
-                event.version,
-                self.ack_timeout_ms,
-            )
-        return failure
+        except (Exception, CancelledError) as error:
+            # A handler also gets this error if it awaits another task that is cancelled.
+            if isinstance(error, CancelledError) and is_task_cancelled():
+                raise
+            if not isinstance(error, Park | Retry):
+                name, subject = self.request.subscription.name, "the batch from " if len(batch) > 1 else ""
+                log.exception("the handler of %r failed for %s%r, attempt %d", name, subject, first, first.attempt)
+            return encode_failure(batch[0].id, error)
+        return None
+
+    def report_late(self, delivery: subscriptions_pb2.Delivery, took_s: float) -> None:
+        log.warning(
+            "the handler of %r took %d ms for %s@%d and exceeded the ack timeout of %d ms, so the store ignores its "
+            "result; raise extend_for or the subscription's ack_timeout_ms, and do not block the event loop",
+            self.request.subscription.name,
+            took_s * 1000,
+            delivery.event.stream_id,
+            delivery.event.version,
+            self.ack_timeout_ms,
+        )
+
+    async def _complete(self, result: object) -> None:
+        """Waits for the work that a handler has returned, so that no event is acknowledged before it is handled."""
+        if inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise NotAwaitedError("the handler returned a generator, whose body has not run; remove its yield")
+        for item in result if isinstance(result, list | tuple) else [result]:
+            if (inner := await self.caller.transport.resolve(item)) is not item and inner is not None:
+                await self._complete(inner)
 
 
 class _Consumption:
@@ -128,11 +142,11 @@ class _Consumption:
             self._is_over = True
 
     async def _run_handlers(self) -> None:
-        async with self._transport.open_workers(self._consumer.concurrency) as spawn:
+        async with self._transport.open_workers(self._consumer.handling.concurrency) as spawn:
             try:
                 while (delivery := await self._starts.take(None)) is not None:
                     # A sole handler stays in the caller's thread, which objects such as an SQLite connection need.
-                    if self._consumer.concurrency == 1:
+                    if self._consumer.handling.concurrency == 1:
                         await self._handle_from(delivery)
                     else:
                         spawn(self._handle_from(delivery))
@@ -144,8 +158,9 @@ class _Consumption:
     async def _handle_from(self, delivery: subscriptions_pb2.Delivery) -> None:
         """Continues with further deliveries, which saves a change of thread or task for each."""
         while True:
+            began_s = self._transport.now_s()
             try:
-                failure = await self._consumer.handle(delivery)
+                failure = await self._consumer.handle(self._window.batch_of(delivery))
             except BaseException as error:  # noqa: BLE001 - `run` raises it in the caller's thread or task
                 self._fatal = self._fatal or error
                 with self._lock:
@@ -153,7 +168,8 @@ class _Consumption:
                     self._advance()
                 return
             with self._lock:
-                self._window.finish(delivery, failure, self._transport.now_s())
+                if self._window.finish(delivery, failure, now_s := self._transport.now_s()):
+                    self._consumer.report_late(delivery, now_s - began_s)
                 if not (kept := self._advance(keep=1)):
                     return
             [delivery] = kept
@@ -213,7 +229,3 @@ class _Consumption:
             raise timed_out() from None
         if error:
             raise error
-
-
-def _shorten(reason: str) -> str:
-    return reason[: limits.REASON_CHARS_MAX].encode(errors="replace").decode()

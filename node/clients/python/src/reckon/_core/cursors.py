@@ -10,9 +10,10 @@ from reckon.v1.event_pb2 import RemovedEvents
 from reckon.v1.streams_pb2 import DIRECTION_BACKWARD, CaughtUp, EventBatch, ReadAllRequest, ReadFrom, ReadRequest
 from reckon.v1.subscriptions_pb2 import FollowHeader, FollowRequest
 
-from .calls import Caller, is_set, log, receive_until, receive_within
+from .calls import Caller, is_set, receive_until, receive_within
 from .errors import HistoryChangedError, IncompleteError, ReckonError
-from .events import Event
+from .events import Event, report_upcast
+from .log import log
 from .transport import Call, Stop
 
 OnIncomplete = Callable[[IncompleteError], object]
@@ -45,6 +46,7 @@ class Events(ABC):
             if not self._ready:
                 await self._advance()
             elif isinstance(item := self._ready.popleft(), Event):
+                report_upcast(item.raw)
                 return item
             else:
                 await self._caller.transport.resolve(item())

@@ -15,6 +15,7 @@ from .cursors import Reading
 from .errors import ConflictError, IncompleteError, NotFoundError, ReckonError, invalid
 from .events import Event
 from .filters import Filter, Query, encode_filter
+from .snapshots import DecisionSnapshots
 
 S = TypeVar("S")
 Decide = Callable[[S], Iterable[NewEvent] | Awaitable[Iterable[NewEvent]]]
@@ -47,6 +48,8 @@ class Decider(Generic[S]):
     refuse_doubt: bool = False
     # Of the last read.
     doubt: bool = False
+    folded_events: int = 0
+    is_whole: bool = True
 
     async def run(self, load: Callable[[], Awaitable[tuple[S, int | Condition]]], attempts: int) -> Decision[S]:
         check_number("attempts", attempts, 1)
@@ -68,11 +71,16 @@ class Decider(Generic[S]):
                     raise
                 await self.caller.transport.sleep(choose_delay_s(conflict, conflicts))
 
-    async def load_stream(self, snapshot: tuple[S, int] | None) -> tuple[S, int]:
+    async def load_stream(self, snapshots: DecisionSnapshots[S] | None) -> tuple[S, int]:
+        snapshot = await snapshots.load() if snapshots else None
         state, version = snapshot or (deepcopy(self.initial), -1)
         # The read begins with the last event of the snapshot, so that it reports a deletion since the loading.
         request = ReadRequest(stream_id=self.stream, start_from=ReadFrom(at=max(version, 0)), upcast=self.upcast)
-        return await self._fold(request, state, version)
+        state, version = await self._fold(request, state, version)
+        # A snapshot of an incomplete history would hide the lack from later decisions.
+        if snapshots and self.is_whole:
+            await snapshots.save_if_due(state, version, self.folded_events)
+        return state, version
 
     async def load_query(self, query: Query) -> tuple[S, Condition]:
         request = ReadAllRequest(filter=encode_filter(Filter(query=query)), upcast=self.upcast)
@@ -97,7 +105,10 @@ class Decider(Generic[S]):
                     f"Nothing was appended. Pass {option}=True if the decision does not depend on these events."
                 )
                 raise lack
+            elif not is_covered:
+                self.is_whole = False
 
+        self.folded_events, self.is_whole = 0, True
         reading = Reading(self.caller, request, check)
         try:
             async for event in reading:
@@ -108,6 +119,7 @@ class Decider(Generic[S]):
                 if event.raw.upcast_error:
                     raise ReckonError(f"cannot upcast {event!r}: {event.raw.upcast_error}")
                 state = await self.caller.transport.resolve(self.evolve(state, event))
+                self.folded_events += 1
         except NotFoundError as error:
             if reading.next_position is not None or error.reason not in ("STREAM_NOT_FOUND", "STREAM_DELETED"):
                 raise

@@ -146,10 +146,6 @@ class IncompleteError(ReckonError):
         return f"the data of the event at position {self.erased_position} is erased"
 
 
-class Park(Exception):
-    """A handler raises this to park its event without retries. The text is stored as the reason."""
-
-
 _TYPES: dict[str | StatusCode, type[ReckonError]] = {
     **dict.fromkeys(RETRYABLE, UnavailableError),
     "WRONG_EXPECTED_VERSION": WrongExpectedVersionError,

@@ -9,6 +9,7 @@ from reckon.v1 import event_pb2, snapshots_pb2
 
 from .arguments import decode_time
 from .errors import IncompleteError
+from .log import warn_throttled
 
 
 @dataclass(frozen=True, repr=False)
@@ -61,6 +62,11 @@ class Event:
         """Whether the encryption key is erased, so that `data` is empty."""
         return self.raw.erased
 
+    @property
+    def upcast_error(self) -> str | None:
+        """Why the event does not have the current schema version in spite of `upcast`."""
+        return self.raw.upcast_error or None
+
     def json(self, **options: Any) -> Any:
         """Decodes the data with the options of `json.loads`. No data is None; erased data raises `IncompleteError`."""
         if self.erased:
@@ -97,3 +103,11 @@ class Snapshot:
     def json(self, **options: Any) -> Any:
         """Decodes the data with the options of `json.loads`. No data is None."""
         return json.loads(self.data or b"null", **options)
+
+
+def report_upcast(event: event_pb2.Event) -> None:
+    if event.upcast_error:
+        warn_throttled(
+            f"cannot upcast an event of the type {event.event_type}, so it has an earlier schema version",
+            f"{event.stream_id}@{event.version}: {event.upcast_error}",
+        )

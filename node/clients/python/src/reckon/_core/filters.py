@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from reckon.v1 import filter_pb2
 from reckon.v1.filter_pb2 import EventTypes, FilterTerm, Tags
 
-from .arguments import check_texts
+from .arguments import Text, check_texts
 from .errors import invalid
 
 
@@ -14,8 +14,8 @@ from .errors import invalid
 class QueryItem:
     """Matches an event that has one of the types and all of the tags. Without types, every type matches."""
 
-    types: Sequence[str] = ()
-    tags: Sequence[str] = ()
+    types: Sequence[Text] = ()
+    tags: Sequence[Text] = ()
 
 
 Query = Sequence[QueryItem]
@@ -29,8 +29,8 @@ class Filter:
     `expression` is in CEL. `terms` takes further terms of the protocol, such as negated ones.
     """
 
-    types: Sequence[str] | None = None
-    tags: Sequence[str] | None = None
+    types: Sequence[Text] | None = None
+    tags: Sequence[Text] | None = None
     query: Query | None = None
     stream_prefix: str | None = None
     stream_pattern: str | None = None

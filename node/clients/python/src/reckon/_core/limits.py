@@ -40,8 +40,23 @@ SEND_LOOP_ITERATIONS = 8
 WINDOW_BYTES = 4 << 20
 # Twice the size of the largest append or snapshot.
 MESSAGE_BYTES_MAX = 16 << 20
-# The text of a handler's exception is stored with a parked event.
-REASON_CHARS_MAX = 1000
+# The store keeps this much of the reason for a retry or a parked event. It names at most this many errors.
+REASON_BYTES_MAX = 1024
+REASON_ERRORS_MAX = 8
+# The store shortens a longer delay.
+RETRY_DELAY_MAX_S = 24 * 3600
+# A consumer extends the ack timeout of a running handler for this time.
+EXTEND_DEFAULT_S = 600.0
+BATCH_EVENTS_DEFAULT = 100
+# `snapshot_every` keeps this many snapshots of a stream.
+SNAPSHOTS_KEPT = 3
+# An equal warning is repeated after this time, or after this many other ones.
+WARNING_INTERVAL_S = 60.0
+WARNINGS_REMEMBERED = 1000
+# A node for tests gets other ports if its ports are in use.
+NODE_START_ATTEMPTS = 10
+NODE_START_TIMEOUT_S = 60.0
+NODE_POLL_S = 0.02
 # The highest `max_in_flight` of a subscription.
 CONCURRENCY_MAX = 100_000
 DECIDE_ATTEMPTS_DEFAULT = 10

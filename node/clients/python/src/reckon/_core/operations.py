@@ -1,51 +1,59 @@
 """The methods of both clients."""
 
 from collections.abc import Callable, Iterable
-from typing import Any
 
 from google.protobuf.message import Message
 
-from reckon.v1.snapshots_pb2 import LoadSnapshotRequest, LoadSnapshotResponse, SaveSnapshotRequest, SaveSnapshotResponse
-from reckon.v1.streams_pb2 import DIRECTION_BACKWARD, ReadAllRequest, ReadRequest
-from reckon.v1.subscription_pb2 import Selector, StartFrom, SubscriptionDefinition
-from reckon.v1.subscriptions_pb2 import (
-    CreateSubscriptionRequest,
-    CreateSubscriptionResponse,
-    FollowRequest,
-    OpenConsumer,
-    SubscriptionRef,
+from reckon.v1.keys_pb2 import EraseRequest, EraseResponse
+from reckon.v1.snapshots_pb2 import LoadSnapshotRequest, SaveSnapshotRequest, SaveSnapshotResponse
+from reckon.v1.streams_pb2 import (
+    DIRECTION_BACKWARD,
+    DeleteRequest,
+    DeleteResponse,
+    GetStreamRequest,
+    GetStreamResponse,
+    ReadAllRequest,
+    ReadRequest,
+    TruncateRequest,
+    TruncateResponse,
 )
+from reckon.v1.subscription_pb2 import Selector
+from reckon.v1.subscriptions_pb2 import FollowRequest
 
 from . import limits
-from .append import Appended, Condition, Expect, NewEvent, StreamAppend, append_events
+from .append import Appended, Condition, Expect, NewEvent, StreamAppend, append_events, encode_expectation
 from .arguments import (
     Consistency,
     Start,
+    Text,
     check_count,
-    check_handler,
     check_number,
-    choose_content_type,
+    check_text,
     encode_consistency,
-    encode_data,
     encode_start,
 )
-from .calls import Caller, M, log
-from .consumer import Consumer
+from .calls import Caller, M
 from .cursors import Events, Following, OnIncomplete, Reading
 from .decider import Decide, Decider, Decision, S
-from .errors import IncompleteError, NotFoundError, invalid
-from .events import Delivery, Event, Snapshot
+from .encoding import Encoder
+from .errors import invalid
+from .events import Event, Snapshot
 from .filters import Filter, Query, encode_filter
+from .log import log
+from .snapshots import DecisionSnapshots, check_models, encode_snapshot, load_snapshot
+from .subscriptions import SubscriptionOperations
 from .transport import Stop, Transport
 
 
-class Operations:
-    def __init__(self, transport: Transport, timeout_s: float) -> None:
-        self._caller = Caller(transport, timeout_s)
+class Operations(SubscriptionOperations):
+    def __init__(self, transport: Transport, timeout_s: float, encoder: Encoder | None = None) -> None:
+        if encoder is not None and not callable(encoder):
+            raise invalid("encoder", f"is {encoder!r}, but must be a function")
+        self._caller = Caller(transport, timeout_s, encoder)
 
     async def append(
         self,
-        stream: str,
+        stream: Text,
         events: Iterable[NewEvent],
         *,
         expect: Expect | None = None,
@@ -60,7 +68,7 @@ class Operations:
 
     def read(
         self,
-        stream: str,
+        stream: Text,
         *,
         start: Start | None = None,
         backward: bool = False,
@@ -73,7 +81,9 @@ class Operations:
 
         If events may be missing, the iterator raises an `IncompleteError`, or passes it to `on_incomplete`.
         """
-        request = ReadRequest(stream_id=stream, consistency=encode_consistency(consistency), upcast=upcast)
+        request = ReadRequest(
+            stream_id=check_text("stream", stream), consistency=encode_consistency(consistency), upcast=upcast
+        )
         return self._read(request, start, backward, limit, on_incomplete)
 
     def read_all(
@@ -95,7 +105,7 @@ class Operations:
 
     def follow(
         self,
-        stream: str | None = None,
+        stream: Text | None = None,
         *,
         filter: Filter | None = None,
         start: Start = "start",
@@ -110,7 +120,8 @@ class Operations:
         It begins at the first step, and from then on outlasts any outage. `on_caught_up` receives the next position of
         the store whenever all stored events are delivered. `on_incomplete` is as in `read`.
         """
-        selector = None if stream in (None, "$all") else Selector(stream=stream)
+        stream = "$all" if stream is None else check_text("stream", stream)
+        selector = None if stream == "$all" else Selector(stream=stream)
         request = FollowRequest(
             selector=selector, filter=encode_filter(filter), start_from=encode_start(start), upcast=upcast
         )
@@ -118,13 +129,14 @@ class Operations:
 
     async def decide(
         self,
-        stream: str,
+        stream: Text,
         initial: S,
         evolve: Callable[[S, Event], S],
         decide: Decide[S],
         *,
         from_snapshot: Callable[[Snapshot], S] | None = None,
         snapshot_schema_version: int = 1,
+        snapshot_every: int | None = None,
         attempts: int = limits.DECIDE_ATTEMPTS_DEFAULT,
         upcast: bool = False,
         allow_removed: bool = False,
@@ -136,23 +148,26 @@ class Operations:
         After a conflict it begins again, so the functions should have no side effects. `from_snapshot` converts the
         latest snapshot to the state to begin with. Raises `IncompleteError` if later events are removed or erased,
         unless `allow_removed` or `allow_erased` accepts that. `allow_incomplete` sets both.
+
+        With `snapshot_every`, it saves a snapshot when it has folded that many events, if `from_snapshot` restores the
+        same state from it. `from_snapshot` is then `Snapshot.json` by default.
         """
+        if check_count("snapshot_every", snapshot_every):
+            from_snapshot = from_snapshot or Snapshot.json
         if from_snapshot is None and snapshot_schema_version != 1:
             raise invalid("snapshot_schema_version", f"is {snapshot_schema_version}, but needs from_snapshot")
+        stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
         decider = Decider(self._caller, stream, initial, evolve, decide, upcast, *allowed)
-
-        async def load() -> tuple[S, int]:
-            if from_snapshot and (snapshot := await self.load_snapshot(stream, schema_version=snapshot_schema_version)):
-                return await decider.load_stream((from_snapshot(snapshot), snapshot.version))
-            return await decider.load_stream(None)
-
-        return await decider.run(load, attempts)
+        snapshots = None
+        if from_snapshot:
+            snapshots = DecisionSnapshots(self._caller, stream, snapshot_schema_version, from_snapshot, snapshot_every)
+        return await decider.run(lambda: decider.load_stream(snapshots), attempts)
 
     async def decide_by_query(
         self,
         query: Query,
-        stream: str,
+        stream: Text,
         initial: S,
         evolve: Callable[[S, Event], S],
         decide: Decide[S],
@@ -168,13 +183,14 @@ class Operations:
 
         With `refuse_doubt`, it also fails if the store cannot tell whether a removed event matched.
         """
+        stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
         decider = Decider(self._caller, stream, initial, evolve, decide, upcast, *allowed, refuse_doubt)
         return await decider.run(lambda: decider.load_query(query), attempts)
 
     async def save_snapshot(
         self,
-        stream: str,
+        stream: Text,
         version: int,
         state: object,
         *,
@@ -183,93 +199,62 @@ class Operations:
         content_type: str | None = None,
     ) -> SaveSnapshotResponse:
         """Saves the state up to and including `version`, encoded like event data. `keep` deletes older snapshots."""
-        request = SaveSnapshotRequest(
-            stream_id=stream,
-            version=check_number("version", version),
-            data=encode_data("state", state),
-            content_type=content_type or choose_content_type(state),
+        request = encode_snapshot(self._caller, check_text("stream", stream), check_number("version", version), state)
+        check_models(self._caller, state)
+        options = SaveSnapshotRequest(
+            content_type=content_type,
             schema_version=check_count("schema_version", schema_version),
             keep=check_count("keep", keep),
         )
+        request.MergeFrom(options)
         return await self.call(request, SaveSnapshotResponse)
 
     async def load_snapshot(
-        self, stream: str, *, schema_version: int | None = None, max_version: int | None = None
+        self, stream: Text, *, schema_version: int | None = None, max_version: int | None = None
     ) -> Snapshot | None:
         """Returns the latest matching snapshot, or None."""
-        request = LoadSnapshotRequest(stream_id=stream, schema_version=check_count("schema_version", schema_version))
+        request = LoadSnapshotRequest(
+            stream_id=check_text("stream", stream), schema_version=check_count("schema_version", schema_version)
+        )
         if max_version is not None:
             request.max_version = check_number("max_version", max_version)
-        try:
-            return Snapshot((await self.call(request, LoadSnapshotResponse)).snapshot)
-        except NotFoundError as error:
-            if error.reason in ("SNAPSHOT_NOT_FOUND", "STREAM_NOT_FOUND", "STREAM_DELETED"):
-                return None
-            raise
+        return await load_snapshot(self._caller, request)
 
-    async def create_subscription(
-        self,
-        /,
-        name: str,
-        *,
-        stream: str | None = None,
-        stream_pattern: str | None = None,
-        event_type: str | None = None,
-        selector: Selector | None = None,
-        start: Start = "start",
-        **settings: Any,
-    ) -> CreateSubscriptionResponse:
-        """Creates a subscription, unless it exists with the same definition. By default it selects all events.
+    async def stream_version(self, stream: Text) -> int:
+        """Returns the last version, or -1 for an unknown or deleted stream. Both are values for `expect`."""
+        info = (await self.call(GetStreamRequest(stream_id=check_text("stream", stream)), GetStreamResponse)).stream
+        return info.last_version if info.exists else -1
 
-        `settings` are fields of `SubscriptionDefinition`, such as `pool_size` or `max_retries`. The result has
-        `created`, and `left_out` if events from the start on are removed. That is also logged as a warning.
-        """
-        if sum(choice is not None for choice in (stream, stream_pattern, event_type, selector)) > 1:
-            raise invalid("selector", "must be given once: as stream, stream_pattern, event_type or selector")
-        if stream_pattern is not None:
-            selector = Selector(event_pattern={"stream": stream_pattern})
-        elif selector is None:
-            is_all = stream is None and event_type is None
-            selector = Selector(all=True) if is_all else Selector(stream=stream, event_type=event_type)
-        start_from = _encode_subscription_start(start, selector)
-        try:
-            definition = SubscriptionDefinition(name=name, selector=selector, start_from=start_from, **settings)
-        except (TypeError, ValueError) as error:
-            raise invalid("settings", f"{list(settings)} are invalid: {error}") from None
-        answer = await self.call(CreateSubscriptionRequest(definition=definition), CreateSubscriptionResponse)
-        left_out = answer.left_out
-        # A deleted and reused stream is a new stream, unless the start is a version of the deleted one.
-        is_lost = left_out.HasField("removed") and (not left_out.removed.deleted or isinstance(start, int))
-        if is_lost or left_out.future_positions:
-            lack = IncompleteError(left_out.removed if is_lost else None, future_positions=left_out.future_positions)
-            log.warning("the subscription %s lacks events: %s", name, lack)
-        return answer
+    async def delete_stream(self, stream: Text, *, expect: Expect) -> DeleteResponse:
+        """Deletes a stream with its snapshots. A later append continues its versions."""
+        request = DeleteRequest(stream_id=check_text("stream", stream), expectation=encode_expectation(expect))
+        return await self.call(request, DeleteResponse)
 
-    async def consume(
-        self,
-        subscription: str,
-        handler: Callable[[Delivery], object],
-        *,
-        name: str = "",
-        concurrency: int = 1,
-        upcast: bool = False,
-        until_caught_up: bool = False,
-        stop: Stop | None = None,
-    ) -> None:
-        """Passes the events of a subscription to `handler`, in order per key and at least once, until `stop` is set.
+    async def truncate_stream(self, stream: Text, before: int) -> TruncateResponse:
+        """Removes the events below a version."""
+        request = TruncateRequest(stream_id=check_text("stream", stream), before_version=check_number("before", before))
+        return await self.call(request, TruncateResponse)
 
-        A return acknowledges the event, `Park` parks it, and another exception is logged and causes a retry. Once the
-        consumer has begun, it outlasts any outage. `name` is displayed among the consumers of the subscription.
-        With a `concurrency` above 1, that many handlers run in threads or tasks, each for another key.
-        """
-        check_handler(handler)
-        check_number("concurrency", concurrency, 1, limits.CONCURRENCY_MAX)
-        request = OpenConsumer(subscription=SubscriptionRef(name=subscription), consumer=name, pull=True, upcast=upcast)
-        await Consumer(self._caller, request, handler, concurrency, until_caught_up, stop).run()
+    async def erase_stream(self, stream: Text) -> EraseResponse:
+        """Erases the encryption key of a stream. Data that may stay readable is in the result, and is logged."""
+        return await self._erase(EraseRequest(stream_id=check_text("stream", stream)))
+
+    async def erase_key(self, key: Text) -> EraseResponse:
+        """Like `erase_stream`, for a key that streams can share."""
+        return await self._erase(EraseRequest(key=check_text("key", key)))
 
     async def call(self, request: Message, response: type[M]) -> M:
         """Calls the unary method that takes this message of `reckon.v1`. The request must be safe to send twice."""
         return await self._caller.call(request, response)
+
+    async def _erase(self, request: EraseRequest) -> EraseResponse:
+        answer = await self.call(request, EraseResponse)
+        if answer.readable_events or answer.uncovered or answer.versioned_locations or answer.restored:
+            log.warning(
+                "data may stay readable after the erasure of %s; the result says where",
+                request.key or request.stream_id,
+            )
+        return answer
 
     def _read(
         self,
@@ -287,12 +272,3 @@ class Operations:
         if limit is not None:
             request.limit = check_number("limit", limit, 1)
         return Reading(self._caller, request, on_incomplete)
-
-
-def _encode_subscription_start(start: Start, selector: Selector) -> StartFrom:
-    read = encode_start(start)
-    if read.HasField("at"):
-        return StartFrom(position=read.at) if selector.stream in ("", "$all") else StartFrom(version=read.at)
-    if read.HasField("time_us"):
-        return StartFrom(time_us=read.time_us)
-    return StartFrom(end=True) if read.end else StartFrom(beginning=True)

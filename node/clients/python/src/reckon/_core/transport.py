@@ -1,5 +1,6 @@
 """What the core needs from gRPC and from the runtime. A failed attempt raises a `ReckonError`."""
 
+import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
@@ -79,6 +80,14 @@ class Method:
     response: type[Message]
     streams_requests: bool
     streams_responses: bool
+
+
+def is_task_cancelled() -> bool:
+    try:
+        task = asyncio.current_task()
+    except RuntimeError:
+        return False
+    return task is not None and task.cancelling() > 0
 
 
 def find_method(request: Message) -> Method:

@@ -23,8 +23,23 @@ def choose_key_window(definition: SubscriptionDefinition, concurrency: int) -> i
 class _Lane:
     """A key that occupies a handler. The ack timeouts of the events `behind` the handler have not begun."""
 
+    running: list[Delivery]
     began_s: float
+    # When the ack timeout last began, and the longest time that it has run.
+    renewed_s: float
+    silence_s: float = 0.0
     behind: deque[Delivery] = field(default_factory=deque)
+
+    def renew(self, now_s: float) -> None:
+        self.silence_s, self.renewed_s = max(self.silence_s, now_s - self.renewed_s), now_s
+
+
+class Handling(NamedTuple):
+    """How a consumer runs its handler. Batches need a concurrency of 1."""
+
+    concurrency: int
+    batch_max: int
+    extend_for_s: float
 
 
 class _Revocation(NamedTuple):
@@ -39,16 +54,22 @@ class Window:
     """The unsettled deliveries of one call. It has no clock or lock. Call `advance` after each change."""
 
     def __init__(
-        self, definition: SubscriptionDefinition, concurrency: int, send: Callable[[ConsumeRequest | None], None]
+        self,
+        definition: SubscriptionDefinition,
+        handling: Handling,
+        can_extend: bool,
+        send: Callable[[ConsumeRequest | None], None],
     ) -> None:
-        self._concurrency, self._send = concurrency, send
+        self._concurrency, self._batch_max, self._extend_for_s = handling
+        self._can_extend, self._send = can_extend, send
         self._ack_timeout_s = definition.ack_timeout_ms / 1000 or float("inf")
         self._wait_max_s = min(self._ack_timeout_s / limits.ACK_TIMEOUT_DIVISOR, limits.PREFETCH_WAIT_MAX_S)
         self.tick_s = min(self._wait_max_s / 2, limits.STOP_POLL_S)
         """The longest time between two calls of `advance`."""
-        share = min(definition.max_in_flight // max(definition.pool_size, 1) - concurrency, limits.PREFETCH_EVENTS_MAX)
+        share = definition.max_in_flight // max(definition.pool_size, 1) - self._concurrency
         # Without retries, a frozen process would let the store park all prefetched events.
-        self._prefetch_max = max(share, 0) if definition.max_retries else 0
+        prefetches = definition.max_retries and self._batch_max == 1
+        self._prefetch_max = max(min(share, limits.PREFETCH_EVENTS_MAX), 0) if prefetches else 0
 
         # Deliveries with the time of their arrival. Their ack timeouts may be running.
         self._waiting: deque[tuple[Delivery, float]] = deque()
@@ -56,7 +77,7 @@ class Window:
         self._finished_keys: list[str] = []
         self._revocations: dict[str, _Revocation] = {}
         self._acks: list[int] = []
-        self._acks_due_s = 0.0
+        self._acks_due_s = self._extension_due_s = self._waiting_renewed_s = 0.0
         # The unmet demand, and the sum of all demands, which no delivery id exceeds.
         self._demand = self._demand_sum = 0
         self._demanded_s = 0.0
@@ -65,7 +86,7 @@ class Window:
 
         self._is_draining = self._is_stopping = self._has_abandoned = False
         self.prefetch_pause = 0
-        """The number of events to handle without prefetching. The next call continues with it."""
+        """The number of events to handle without prefetching or batches. The next call continues with it."""
         self.has_left = False
         self.needs_new_call = False
         """Events of this call are delivered again, and only a new call reports again that it has caught up."""
@@ -82,33 +103,50 @@ class Window:
         self._demand = max(self._demand - 1, 0)
         self._waiting.append((delivery, now_s))
 
-    def finish(self, delivery: Delivery, failure: Retry | Park | None, now_s: float) -> None:
-        """Records the result of a handler."""
+    def batch_of(self, delivery: Delivery) -> list[Delivery]:
+        """Returns all deliveries for the handler that starts with this one."""
+        return self._lanes[_key_of(delivery)].running
+
+    def finish(self, delivery: Delivery, failure: Retry | Park | None, now_s: float) -> bool:
+        """Records the result of a handler. Returns whether it has missed the ack timeout."""
         key = _key_of(delivery)
         self._finished_keys.append(key)
-        took_s = now_s - self._lanes[key].began_s
+        lane = self._lanes[key]
+        took_s, renewed_s = now_s - lane.began_s, lane.renewed_s
+        lane.renew(now_s)
+        is_late = lane.silence_s > self._ack_timeout_s
+        may_be_late = lane.silence_s >= self._ack_timeout_s - 2 * self._wait_max_s
+        if len(lane.running) > 1:
+            if may_be_late:
+                self.hand_back()
+            if failure is not None:
+                # The events run again one by one, so that only the failing ones use up retries.
+                self._waiting.extendleft((it, renewed_s) for it in reversed(lane.running))
+                self.prefetch_pause = len(lane.running)
+                return is_late
         self._acks_in_a_row += 1
         self.prefetch_pause = max(self.prefetch_pause - 1, 0)
         self._handler_mean_s += (took_s - self._handler_mean_s) / min(self._acks_in_a_row, limits.HANDLER_SAMPLES)
         if failure is None:
-            self._acks.append(delivery.id)
+            self._acks += [it.id for it in lane.running]
             if took_s >= limits.ACK_DELAY_S:
                 self._acks_due_s = now_s
-            if took_s < self._ack_timeout_s - 2 * self._wait_max_s:
-                return
+            if not may_be_late:
+                return False
         elif isinstance(failure, Retry):
             self._settle(Settle(retry=[failure]))
         else:
             self._settle(Settle(park=[failure]))
         self._acks_in_a_row = 0
         self.needs_new_call |= isinstance(failure, Retry)
-        if took_s > self._ack_timeout_s:
+        if is_late:
             # A handler that blocks the whole process lets prefetched events time out. They must not time out again.
             self.needs_new_call, self.prefetch_pause = True, limits.PREFETCH_PAUSE_EVENTS
         # A late ack may have missed its timeout. The effect of a park depends on `hold_key`, which can change.
         self._revocations[key] = _Revocation(delivery.epoch, self._demand_sum, isinstance(failure, Retry))
         if len(self._revocations) > limits.REVOKED_KEYS_MAX:
             self.hand_back()
+        return is_late
 
     def abandon(self, delivery: Delivery) -> None:
         """Stops because a handler has ended without a result."""
@@ -135,10 +173,13 @@ class Window:
         starts = self._continue_lanes(now_s)
         self._assign_waiting(starts, now_s)
         is_ending = self._is_stopping or self._is_draining
-        if (is_ending and not self._lanes) or waited_s > self._ack_timeout_s - self._wait_max_s:
+        silence_s = min(waited_s, now_s - self._waiting_renewed_s)
+        if (is_ending and not self._lanes) or silence_s > self._ack_timeout_s - self._wait_max_s:
             self.leave()
         if not self.has_left:
-            self._request(0 if is_ending else self._concurrency - len(self._lanes), bool(starts), now_s)
+            self._extend(now_s)
+            free_handlers = 0 if is_ending else self._concurrency - len(self._lanes)
+            self._request(free_handlers * self._batch_size(), bool(starts), now_s)
         return starts
 
     def leave(self) -> None:
@@ -156,8 +197,8 @@ class Window:
             while lane.behind and self._is_revoked(key, lane.behind[0]):
                 lane.behind.popleft()
             if lane.behind and not self._is_stopping:
-                lane.began_s = now_s
                 starts.append(lane.behind.popleft())
+                self._lanes[key] = _Lane(starts[-1:], now_s, now_s, behind=lane.behind)
             else:
                 self._waiting.extend((delivery, now_s) for delivery in lane.behind)
                 del self._lanes[key]
@@ -168,16 +209,49 @@ class Window:
         while self._waiting:
             delivery = self._waiting[0][0]
             key = _key_of(delivery)
-            if lane := self._lanes.get(key):
+            if self._batch_max == 1 and (lane := self._lanes.get(key)):
                 if lane.behind and lane.behind[-1].epoch < delivery.epoch:
                     lane.behind.clear()
                 lane.behind.append(delivery)
             elif not self._is_revoked(key, delivery):
-                if self._is_stopping or len(self._lanes) == self._concurrency:
+                if self._is_stopping:
                     return
-                self._lanes[key] = _Lane(now_s)
-                starts.append(delivery)
+                if len(self._lanes) < self._concurrency:
+                    self._lanes[key] = _Lane([delivery], now_s, now_s)
+                    starts.append(delivery)
+                elif not starts or not self._join_batch(starts[0], delivery):
+                    return
             self._waiting.popleft()
+
+    def _batch_size(self) -> int:
+        return 1 if self.prefetch_pause else self._batch_max
+
+    def _join_batch(self, first: Delivery, delivery: Delivery) -> bool:
+        """A retried event runs alone, because it may fail again."""
+        batch = self.batch_of(first)
+        if fits := len(batch) < self._batch_size() and max(first.attempt, delivery.attempt) <= 1:
+            batch.append(delivery)
+        return fits
+
+    def _extend(self, now_s: float) -> None:
+        """Restarts the ack timeouts of slow handlers, and of the events that wait for them."""
+        if not self._can_extend or now_s < self._extension_due_s:
+            return
+        self._extension_due_s = now_s + self._wait_max_s
+        extended: list[Delivery] = []
+        for lane in self._lanes.values():
+            if self._wait_max_s <= now_s - lane.began_s < self._extend_for_s:
+                lane.renew(now_s)
+                extended += lane.running
+        if extended:
+            self._waiting_renewed_s = now_s
+            extended += [delivery for delivery, _ in self._waiting]
+        for lane in self._lanes.values():
+            # The store has taken back the handler's event, so the timeout of the next delivery is running.
+            if lane.behind and lane.behind[0].epoch > lane.running[0].epoch:
+                extended.append(lane.behind[0])
+        if extended:
+            self._settle(Settle(extend=sorted(it.id for it in extended)))
 
     def _is_revoked(self, key: str, delivery: Delivery) -> bool:
         """Hands all events back if only the store knows the answer."""
@@ -190,25 +264,25 @@ class Window:
             self.hand_back()
         return revoked.is_certain
 
-    def _request(self, free_handlers: int, has_started: bool, now_s: float) -> None:
+    def _request(self, capacity: int, has_started: bool, now_s: float) -> None:
         """Requests events only for a free handler. Between two batches, other consumers can take over the keys."""
         if self._acks and (not has_started or now_s >= self._acks_due_s):
             self._settle(Settle())
             self._acks_due_s = now_s + limits.ACK_DELAY_S
-        if self._demand < free_handlers:
+        if self._demand < capacity:
             affordable = self._concurrency * limits.PREFETCH_WORK_S / max(self._handler_mean_s, 1e-9)
-            events = free_handlers - self._demand
+            events = capacity - self._demand
             if not self.prefetch_pause:
                 events += min(int(affordable), self._acks_in_a_row, self._prefetch_max)
             self._send(ConsumeRequest(demand=Demand(add=events)))
             self._demand += events
             self._demand_sum += events
             self._demanded_s = now_s
-        elif self._demand > free_handlers and now_s - self._demanded_s >= self.tick_s:
+        elif self._demand > capacity and now_s - self._demanded_s >= self.tick_s:
             # With unmet demand, the store would repeat the event of a hanging handler until it is parked.
-            self._send(ConsumeRequest(demand=Demand(set=free_handlers)))
-            self._demand = free_handlers
-            self._demand_sum += free_handlers
+            self._send(ConsumeRequest(demand=Demand(set=capacity)))
+            self._demand = capacity
+            self._demand_sum += capacity
 
     def _settle(self, settle: Settle) -> None:
         settle.ack.extend(self._acks)

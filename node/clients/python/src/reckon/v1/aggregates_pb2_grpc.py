@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import aggregates_pb2 as reckon_dot_v1_dot_aggregates__pb2
 
-GRPC_GENERATED_VERSION = '1.86.0'
+GRPC_GENERATED_VERSION = '1.80.0'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class AggregatesStub:
+class AggregatesStub(object):
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
@@ -53,9 +53,14 @@ class AggregatesStub:
                 request_serializer=reckon_dot_v1_dot_aggregates__pb2.StatisticsRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_aggregates__pb2.StatisticsResponse.FromString,
                 _registered_method=True)
+        self.ListTypes = channel.unary_unary(
+                '/reckon.v1.Aggregates/ListTypes',
+                request_serializer=reckon_dot_v1_dot_aggregates__pb2.ListTypesRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_aggregates__pb2.ListTypesResponse.FromString,
+                _registered_method=True)
 
 
-class AggregatesServicer:
+class AggregatesServicer(object):
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
@@ -85,6 +90,14 @@ class AggregatesServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListTypes(self, request, context):
+        """Lists the event types of the store in byte order, in pages, without those that start with `$`. It reads only the
+        index, so a listed type may have no readable event. `Streams.Count` counts the events of a type.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_AggregatesServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -103,6 +116,11 @@ def add_AggregatesServicer_to_server(servicer, server):
                     request_deserializer=reckon_dot_v1_dot_aggregates__pb2.StatisticsRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_aggregates__pb2.StatisticsResponse.SerializeToString,
             ),
+            'ListTypes': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListTypes,
+                    request_deserializer=reckon_dot_v1_dot_aggregates__pb2.ListTypesRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_aggregates__pb2.ListTypesResponse.SerializeToString,
+            ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
             'reckon.v1.Aggregates', rpc_method_handlers)
@@ -111,7 +129,7 @@ def add_AggregatesServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Aggregates:
+class Aggregates(object):
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
@@ -189,6 +207,33 @@ class Aggregates:
             '/reckon.v1.Aggregates/Statistics',
             reckon_dot_v1_dot_aggregates__pb2.StatisticsRequest.SerializeToString,
             reckon_dot_v1_dot_aggregates__pb2.StatisticsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListTypes(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Aggregates/ListTypes',
+            reckon_dot_v1_dot_aggregates__pb2.ListTypesRequest.SerializeToString,
+            reckon_dot_v1_dot_aggregates__pb2.ListTypesResponse.FromString,
             options,
             channel_credentials,
             insecure,

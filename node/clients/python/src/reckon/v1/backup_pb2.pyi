@@ -94,7 +94,7 @@ class Backup(_message.Message):
     files: int
     uses_archives: bool
     increments: Increments
-    def __init__(self, id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., store_name: _Optional[str] = ..., epoch: _Optional[int] = ..., node_id: _Optional[int] = ..., node_name: _Optional[str] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., created_us: _Optional[int] = ..., last_event_us: _Optional[int] = ..., digest: _Optional[str] = ..., bytes: _Optional[int] = ..., files: _Optional[int] = ..., uses_archives: _Optional[bool] = ..., increments: _Optional[_Union[Increments, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., store_name: _Optional[str] = ..., epoch: _Optional[int] = ..., node_id: _Optional[int] = ..., node_name: _Optional[str] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., created_us: _Optional[int] = ..., last_event_us: _Optional[int] = ..., digest: _Optional[str] = ..., bytes: _Optional[int] = ..., files: _Optional[int] = ..., uses_archives: bool = ..., increments: _Optional[_Union[Increments, _Mapping]] = ...) -> None: ...
 
 class Increments(_message.Message):
     __slots__ = ("count", "bytes", "last_id", "position", "last_event_us", "is_broken")
@@ -110,7 +110,7 @@ class Increments(_message.Message):
     position: int
     last_event_us: int
     is_broken: bool
-    def __init__(self, count: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., is_broken: _Optional[bool] = ...) -> None: ...
+    def __init__(self, count: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., is_broken: bool = ...) -> None: ...
 
 class ListBackupsRequest(_message.Message):
     __slots__ = ("url", "cluster_id")
@@ -185,7 +185,7 @@ class PruneBackupsRequest(_message.Message):
     keep_within_ms: int
     dry_run: bool
     window_ms: int
-    def __init__(self, url: _Optional[str] = ..., keep_last: _Optional[int] = ..., keep_within_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., window_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, url: _Optional[str] = ..., keep_last: _Optional[int] = ..., keep_within_ms: _Optional[int] = ..., dry_run: bool = ..., window_ms: _Optional[int] = ...) -> None: ...
 
 class PruneBackupsResponse(_message.Message):
     __slots__ = ("removed", "kept", "removed_files", "removed_bytes")
@@ -227,7 +227,7 @@ class RestoreRequest(_message.Message):
     cluster_id: str
     volume_id: str
     activate: bool
-    def __init__(self, url: _Optional[str] = ..., from_cluster_id: _Optional[str] = ..., position: _Optional[int] = ..., time_us: _Optional[int] = ..., backup_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ..., activate: _Optional[bool] = ...) -> None: ...
+    def __init__(self, url: _Optional[str] = ..., from_cluster_id: _Optional[str] = ..., position: _Optional[int] = ..., time_us: _Optional[int] = ..., backup_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ..., activate: bool = ...) -> None: ...
 
 class RestoreResponse(_message.Message):
     __slots__ = ("progress", "restored")
@@ -255,7 +255,7 @@ class RestoredStore(_message.Message):
     position: int
     last_event_us: int
     uses_archives: bool
-    def __init__(self, node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., uses_archives: _Optional[bool] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., uses_archives: bool = ...) -> None: ...
 
 class FollowBackupsRequest(_message.Message):
     __slots__ = ("url", "from_cluster_id", "cluster_id", "volume_id")
@@ -285,7 +285,7 @@ class PromoteStandbyRequest(_message.Message):
     activate: bool
     approve_loss: str
     is_only_founder: bool
-    def __init__(self, volume_id: _Optional[str] = ..., activate: _Optional[bool] = ..., approve_loss: _Optional[str] = ..., is_only_founder: _Optional[bool] = ...) -> None: ...
+    def __init__(self, volume_id: _Optional[str] = ..., activate: bool = ..., approve_loss: _Optional[str] = ..., is_only_founder: bool = ...) -> None: ...
 
 class PromoteStandbyResponse(_message.Message):
     __slots__ = ("standby", "promoted")
@@ -303,4 +303,4 @@ class PromotedStore(_message.Message):
     store: RestoredStore
     is_lossless: bool
     is_announced: bool
-    def __init__(self, store: _Optional[_Union[RestoredStore, _Mapping]] = ..., is_lossless: _Optional[bool] = ..., is_announced: _Optional[bool] = ...) -> None: ...
+    def __init__(self, store: _Optional[_Union[RestoredStore, _Mapping]] = ..., is_lossless: bool = ..., is_announced: bool = ...) -> None: ...

@@ -98,7 +98,7 @@ class MemberHealth(_message.Message):
     latency_us: int
     error: str
     client_address: str
-    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., peer_address: _Optional[str] = ..., voter: _Optional[bool] = ..., state: _Optional[_Union[HealthState, str]] = ..., since_us: _Optional[int] = ..., failures: _Optional[int] = ..., probed_at_us: _Optional[int] = ..., latency_us: _Optional[int] = ..., error: _Optional[str] = ..., client_address: _Optional[str] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., peer_address: _Optional[str] = ..., voter: bool = ..., state: _Optional[_Union[HealthState, str]] = ..., since_us: _Optional[int] = ..., failures: _Optional[int] = ..., probed_at_us: _Optional[int] = ..., latency_us: _Optional[int] = ..., error: _Optional[str] = ..., client_address: _Optional[str] = ...) -> None: ...
 
 class HealthNotice(_message.Message):
     __slots__ = ("number", "node_id", "name", "from_state", "to", "at_us", "error", "client_address")
@@ -150,13 +150,13 @@ class ProbeResult(_message.Message):
     latency_us: int
     error: str
     state: HealthState
-    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., type: _Optional[_Union[ProbeType, str]] = ..., answered: _Optional[bool] = ..., latency_us: _Optional[int] = ..., error: _Optional[str] = ..., state: _Optional[_Union[HealthState, str]] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., type: _Optional[_Union[ProbeType, str]] = ..., answered: bool = ..., latency_us: _Optional[int] = ..., error: _Optional[str] = ..., state: _Optional[_Union[HealthState, str]] = ...) -> None: ...
 
 class WatchHealthRequest(_message.Message):
     __slots__ = ("client",)
     CLIENT_FIELD_NUMBER: _ClassVar[int]
     client: bool
-    def __init__(self, client: _Optional[bool] = ...) -> None: ...
+    def __init__(self, client: bool = ...) -> None: ...
 
 class WatchHealthResponse(_message.Message):
     __slots__ = ("current", "notice", "memory")
@@ -400,7 +400,7 @@ class Divergence(_message.Message):
     digest: str
     compared_with: _containers.RepeatedScalarFieldContainer[int]
     minority: bool
-    def __init__(self, node_id: _Optional[int] = ..., seal: _Optional[int] = ..., from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., digest: _Optional[str] = ..., compared_with: _Optional[_Iterable[int]] = ..., minority: _Optional[bool] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., seal: _Optional[int] = ..., from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., digest: _Optional[str] = ..., compared_with: _Optional[_Iterable[int]] = ..., minority: bool = ...) -> None: ...
 
 class QuorumMargin(_message.Message):
     __slots__ = ("total", "available", "required", "margin", "can_lose")
@@ -415,3 +415,33 @@ class QuorumMargin(_message.Message):
     margin: int
     can_lose: int
     def __init__(self, total: _Optional[int] = ..., available: _Optional[int] = ..., required: _Optional[int] = ..., margin: _Optional[int] = ..., can_lose: _Optional[int] = ...) -> None: ...
+
+class OverviewRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class OverviewResponse(_message.Message):
+    __slots__ = ("node_id", "members", "unreachable", "report", "activity")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    UNREACHABLE_FIELD_NUMBER: _ClassVar[int]
+    REPORT_FIELD_NUMBER: _ClassVar[int]
+    ACTIVITY_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    members: _containers.RepeatedCompositeFieldContainer[_cluster_pb2.StatusResponse]
+    unreachable: _containers.RepeatedCompositeFieldContainer[FailedMember]
+    report: ConsistencyReport
+    activity: _containers.RepeatedCompositeFieldContainer[ActivitySample]
+    def __init__(self, node_id: _Optional[int] = ..., members: _Optional[_Iterable[_Union[_cluster_pb2.StatusResponse, _Mapping]]] = ..., unreachable: _Optional[_Iterable[_Union[FailedMember, _Mapping]]] = ..., report: _Optional[_Union[ConsistencyReport, _Mapping]] = ..., activity: _Optional[_Iterable[_Union[ActivitySample, _Mapping]]] = ...) -> None: ...
+
+class ActivitySample(_message.Message):
+    __slots__ = ("at_us", "events_per_second", "append_p99_us", "lag_events")
+    AT_US_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    APPEND_P99_US_FIELD_NUMBER: _ClassVar[int]
+    LAG_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    at_us: int
+    events_per_second: float
+    append_p99_us: int
+    lag_events: int
+    def __init__(self, at_us: _Optional[int] = ..., events_per_second: _Optional[float] = ..., append_p99_us: _Optional[int] = ..., lag_events: _Optional[int] = ...) -> None: ...

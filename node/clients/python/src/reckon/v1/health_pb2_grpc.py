@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import health_pb2 as reckon_dot_v1_dot_health__pb2
 
-GRPC_GENERATED_VERSION = '1.86.0'
+GRPC_GENERATED_VERSION = '1.80.0'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,10 +25,11 @@ if _version_not_supported:
     )
 
 
-class HealthStub:
-    """Reports the health of a store's members and the consistency between them, as the called node observes them. No call
-    is forwarded. If two nodes report different results, the network between some members is probably interrupted. A node
-    that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason NOT_INITIALISED.
+class HealthStub(object):
+    """Reports the health of a store's members and the consistency between them, as the called node observes them. Only
+    `Overview` is forwarded. If two nodes report different results, the network between some members is probably
+    interrupted. A node that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason
+    NOT_INITIALISED.
     """
 
     def __init__(self, channel):
@@ -72,12 +73,18 @@ class HealthStub:
                 request_serializer=reckon_dot_v1_dot_health__pb2.WatchStatusRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_health__pb2.WatchStatusResponse.FromString,
                 _registered_method=True)
+        self.Overview = channel.unary_unary(
+                '/reckon.v1.Health/Overview',
+                request_serializer=reckon_dot_v1_dot_health__pb2.OverviewRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_health__pb2.OverviewResponse.FromString,
+                _registered_method=True)
 
 
-class HealthServicer:
-    """Reports the health of a store's members and the consistency between them, as the called node observes them. No call
-    is forwarded. If two nodes report different results, the network between some members is probably interrupted. A node
-    that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason NOT_INITIALISED.
+class HealthServicer(object):
+    """Reports the health of a store's members and the consistency between them, as the called node observes them. Only
+    `Overview` is forwarded. If two nodes report different results, the network between some members is probably
+    interrupted. A node that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason
+    NOT_INITIALISED.
     """
 
     def Health(self, request, context):
@@ -137,6 +144,14 @@ class HealthServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Overview(self, request, context):
+        """Returns the status of all members and the recent activity. The leader answers if the node reaches one, otherwise
+        the node itself.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_HealthServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -175,6 +190,11 @@ def add_HealthServicer_to_server(servicer, server):
                     request_deserializer=reckon_dot_v1_dot_health__pb2.WatchStatusRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_health__pb2.WatchStatusResponse.SerializeToString,
             ),
+            'Overview': grpc.unary_unary_rpc_method_handler(
+                    servicer.Overview,
+                    request_deserializer=reckon_dot_v1_dot_health__pb2.OverviewRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_health__pb2.OverviewResponse.SerializeToString,
+            ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
             'reckon.v1.Health', rpc_method_handlers)
@@ -183,10 +203,11 @@ def add_HealthServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Health:
-    """Reports the health of a store's members and the consistency between them, as the called node observes them. No call
-    is forwarded. If two nodes report different results, the network between some members is probably interrupted. A node
-    that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason NOT_INITIALISED.
+class Health(object):
+    """Reports the health of a store's members and the consistency between them, as the called node observes them. Only
+    `Overview` is forwarded. If two nodes report different results, the network between some members is probably
+    interrupted. A node that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason
+    NOT_INITIALISED.
     """
 
     @staticmethod
@@ -368,6 +389,33 @@ class Health:
             '/reckon.v1.Health/WatchStatus',
             reckon_dot_v1_dot_health__pb2.WatchStatusRequest.SerializeToString,
             reckon_dot_v1_dot_health__pb2.WatchStatusResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Overview(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Health/Overview',
+            reckon_dot_v1_dot_health__pb2.OverviewRequest.SerializeToString,
+            reckon_dot_v1_dot_health__pb2.OverviewResponse.FromString,
             options,
             channel_credentials,
             insecure,

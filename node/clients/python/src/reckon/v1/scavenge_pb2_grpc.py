@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import scavenge_pb2 as reckon_dot_v1_dot_scavenge__pb2
 
-GRPC_GENERATED_VERSION = '1.86.0'
+GRPC_GENERATED_VERSION = '1.80.0'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class ScavengeStub:
+class ScavengeStub(object):
     """Removes the oldest events of streams: on request, or in the background by retention rules. Versions are never given
     again, also after all events of a stream were removed. The disk space is freed later, like that of deleted streams.
 
@@ -53,6 +53,11 @@ class ScavengeStub:
                 request_serializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionResponse.FromString,
                 _registered_method=True)
+        self.GetRetentionRule = channel.unary_unary(
+                '/reckon.v1.Scavenge/GetRetentionRule',
+                request_serializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionRuleRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionRuleResponse.FromString,
+                _registered_method=True)
         self.ListHolders = channel.unary_unary(
                 '/reckon.v1.Scavenge/ListHolders',
                 request_serializer=reckon_dot_v1_dot_scavenge__pb2.ListHoldersRequest.SerializeToString,
@@ -65,7 +70,7 @@ class ScavengeStub:
                 _registered_method=True)
 
 
-class ScavengeServicer:
+class ScavengeServicer(object):
     """Removes the oldest events of streams: on request, or in the background by retention rules. Versions are never given
     again, also after all events of a stream were removed. The disk space is freed later, like that of deleted streams.
 
@@ -88,6 +93,13 @@ class ScavengeServicer:
 
     def GetRetention(self, request, context):
         """Returns the retention rules of the store, and what they have removed.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetRetentionRule(self, request, context):
+        """Returns the retention rule that applies to a stream.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -127,6 +139,11 @@ def add_ScavengeServicer_to_server(servicer, server):
                     request_deserializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionResponse.SerializeToString,
             ),
+            'GetRetentionRule': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetRetentionRule,
+                    request_deserializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionRuleRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_scavenge__pb2.GetRetentionRuleResponse.SerializeToString,
+            ),
             'ListHolders': grpc.unary_unary_rpc_method_handler(
                     servicer.ListHolders,
                     request_deserializer=reckon_dot_v1_dot_scavenge__pb2.ListHoldersRequest.FromString,
@@ -145,7 +162,7 @@ def add_ScavengeServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Scavenge:
+class Scavenge(object):
     """Removes the oldest events of streams: on request, or in the background by retention rules. Versions are never given
     again, also after all events of a stream were removed. The disk space is freed later, like that of deleted streams.
 
@@ -223,6 +240,33 @@ class Scavenge:
             '/reckon.v1.Scavenge/GetRetention',
             reckon_dot_v1_dot_scavenge__pb2.GetRetentionRequest.SerializeToString,
             reckon_dot_v1_dot_scavenge__pb2.GetRetentionResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetRetentionRule(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Scavenge/GetRetentionRule',
+            reckon_dot_v1_dot_scavenge__pb2.GetRetentionRuleRequest.SerializeToString,
+            reckon_dot_v1_dot_scavenge__pb2.GetRetentionRuleResponse.FromString,
             options,
             channel_credentials,
             insecure,

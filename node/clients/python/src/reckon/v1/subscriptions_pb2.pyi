@@ -24,7 +24,7 @@ SUBSCRIPTION_MODE_CATCHING_UP: SubscriptionMode
 SUBSCRIPTION_MODE_LIVE: SubscriptionMode
 
 class Subscription(_message.Message):
-    __slots__ = ("key", "definition", "created_at_us", "updated_at_us", "checkpoint", "parked", "dropped", "consumers")
+    __slots__ = ("key", "definition", "created_at_us", "updated_at_us", "checkpoint", "parked", "dropped", "consumers", "consumer_statuses")
     KEY_FIELD_NUMBER: _ClassVar[int]
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_US_FIELD_NUMBER: _ClassVar[int]
@@ -33,6 +33,7 @@ class Subscription(_message.Message):
     PARKED_FIELD_NUMBER: _ClassVar[int]
     DROPPED_FIELD_NUMBER: _ClassVar[int]
     CONSUMERS_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_STATUSES_FIELD_NUMBER: _ClassVar[int]
     key: str
     definition: _subscription_pb2.SubscriptionDefinition
     created_at_us: int
@@ -41,7 +42,24 @@ class Subscription(_message.Message):
     parked: int
     dropped: int
     consumers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, key: _Optional[str] = ..., definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., created_at_us: _Optional[int] = ..., updated_at_us: _Optional[int] = ..., checkpoint: _Optional[_Union[SubscriptionCheckpoint, _Mapping]] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., consumers: _Optional[_Iterable[str]] = ...) -> None: ...
+    consumer_statuses: _containers.RepeatedCompositeFieldContainer[ConsumerStatus]
+    def __init__(self, key: _Optional[str] = ..., definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., created_at_us: _Optional[int] = ..., updated_at_us: _Optional[int] = ..., checkpoint: _Optional[_Union[SubscriptionCheckpoint, _Mapping]] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., consumers: _Optional[_Iterable[str]] = ..., consumer_statuses: _Optional[_Iterable[_Union[ConsumerStatus, _Mapping]]] = ...) -> None: ...
+
+class ConsumerStatus(_message.Message):
+    __slots__ = ("user", "pending_max", "delivered", "in_flight", "connected_ms", "settlement_ms")
+    USER_FIELD_NUMBER: _ClassVar[int]
+    PENDING_MAX_FIELD_NUMBER: _ClassVar[int]
+    DELIVERED_FIELD_NUMBER: _ClassVar[int]
+    IN_FLIGHT_FIELD_NUMBER: _ClassVar[int]
+    CONNECTED_MS_FIELD_NUMBER: _ClassVar[int]
+    SETTLEMENT_MS_FIELD_NUMBER: _ClassVar[int]
+    user: str
+    pending_max: int
+    delivered: int
+    in_flight: int
+    connected_ms: int
+    settlement_ms: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, user: _Optional[str] = ..., pending_max: _Optional[int] = ..., delivered: _Optional[int] = ..., in_flight: _Optional[int] = ..., connected_ms: _Optional[int] = ..., settlement_ms: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class SubscriptionCheckpoint(_message.Message):
     __slots__ = ("next_position", "pending", "at_us")
@@ -62,10 +80,12 @@ class SubscriptionRef(_message.Message):
     def __init__(self, name: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
 
 class CreateSubscriptionRequest(_message.Message):
-    __slots__ = ("definition",)
+    __slots__ = ("definition", "keep_omitted_settings")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    KEEP_OMITTED_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     definition: _subscription_pb2.SubscriptionDefinition
-    def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ...) -> None: ...
+    keep_omitted_settings: bool
+    def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., keep_omitted_settings: bool = ...) -> None: ...
 
 class CreateSubscriptionResponse(_message.Message):
     __slots__ = ("subscription", "created", "left_out", "doubt")
@@ -77,7 +97,7 @@ class CreateSubscriptionResponse(_message.Message):
     created: bool
     left_out: LeftOut
     doubt: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., created: _Optional[bool] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., created: bool = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: bool = ...) -> None: ...
 
 class UpdateSubscriptionRequest(_message.Message):
     __slots__ = ("definition",)
@@ -91,7 +111,7 @@ class UpdateSubscriptionResponse(_message.Message):
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     subscription: Subscription
     changed: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., changed: _Optional[bool] = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., changed: bool = ...) -> None: ...
 
 class GetSubscriptionRequest(_message.Message):
     __slots__ = ("subscription",)
@@ -147,7 +167,7 @@ class ExistsSubscriptionResponse(_message.Message):
     __slots__ = ("exists",)
     EXISTS_FIELD_NUMBER: _ClassVar[int]
     exists: bool
-    def __init__(self, exists: _Optional[bool] = ...) -> None: ...
+    def __init__(self, exists: bool = ...) -> None: ...
 
 class ResetSubscriptionRequest(_message.Message):
     __slots__ = ("subscription", "to")
@@ -165,7 +185,7 @@ class ResetSubscriptionResponse(_message.Message):
     subscription: Subscription
     left_out: LeftOut
     doubt: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: bool = ...) -> None: ...
 
 class AckRequest(_message.Message):
     __slots__ = ("subscription", "position", "stream_version")
@@ -201,23 +221,25 @@ class ConsumeRequest(_message.Message):
     demand: Demand
     settle: Settle
     lost: bool
-    def __init__(self, open: _Optional[_Union[OpenConsumer, _Mapping]] = ..., demand: _Optional[_Union[Demand, _Mapping]] = ..., settle: _Optional[_Union[Settle, _Mapping]] = ..., lost: _Optional[bool] = ...) -> None: ...
+    def __init__(self, open: _Optional[_Union[OpenConsumer, _Mapping]] = ..., demand: _Optional[_Union[Demand, _Mapping]] = ..., settle: _Optional[_Union[Settle, _Mapping]] = ..., lost: bool = ...) -> None: ...
 
 class OpenConsumer(_message.Message):
-    __slots__ = ("subscription", "consumer", "key_window", "pull", "upcast", "pending_max")
+    __slots__ = ("subscription", "consumer", "key_window", "pull", "upcast", "pending_max", "user")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     KEY_WINDOW_FIELD_NUMBER: _ClassVar[int]
     PULL_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
     PENDING_MAX_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
     subscription: SubscriptionRef
     consumer: str
     key_window: int
     pull: bool
     upcast: bool
     pending_max: int
-    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., consumer: _Optional[str] = ..., key_window: _Optional[int] = ..., pull: _Optional[bool] = ..., upcast: _Optional[bool] = ..., pending_max: _Optional[int] = ...) -> None: ...
+    user: str
+    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., consumer: _Optional[str] = ..., key_window: _Optional[int] = ..., pull: bool = ..., upcast: bool = ..., pending_max: _Optional[int] = ..., user: _Optional[str] = ...) -> None: ...
 
 class Demand(_message.Message):
     __slots__ = ("add", "set", "unlimited")
@@ -227,23 +249,25 @@ class Demand(_message.Message):
     add: int
     set: int
     unlimited: bool
-    def __init__(self, add: _Optional[int] = ..., set: _Optional[int] = ..., unlimited: _Optional[bool] = ...) -> None: ...
+    def __init__(self, add: _Optional[int] = ..., set: _Optional[int] = ..., unlimited: bool = ...) -> None: ...
 
 class Settle(_message.Message):
-    __slots__ = ("ack", "ack_upto", "retry", "park", "skip", "rest_is_unhandled")
+    __slots__ = ("ack", "ack_upto", "retry", "park", "skip", "rest_is_unhandled", "extend")
     ACK_FIELD_NUMBER: _ClassVar[int]
     ACK_UPTO_FIELD_NUMBER: _ClassVar[int]
     RETRY_FIELD_NUMBER: _ClassVar[int]
     PARK_FIELD_NUMBER: _ClassVar[int]
     SKIP_FIELD_NUMBER: _ClassVar[int]
     REST_IS_UNHANDLED_FIELD_NUMBER: _ClassVar[int]
+    EXTEND_FIELD_NUMBER: _ClassVar[int]
     ack: _containers.RepeatedScalarFieldContainer[int]
     ack_upto: int
     retry: _containers.RepeatedCompositeFieldContainer[Retry]
     park: _containers.RepeatedCompositeFieldContainer[Park]
     skip: _containers.RepeatedScalarFieldContainer[int]
     rest_is_unhandled: bool
-    def __init__(self, ack: _Optional[_Iterable[int]] = ..., ack_upto: _Optional[int] = ..., retry: _Optional[_Iterable[_Union[Retry, _Mapping]]] = ..., park: _Optional[_Iterable[_Union[Park, _Mapping]]] = ..., skip: _Optional[_Iterable[int]] = ..., rest_is_unhandled: _Optional[bool] = ...) -> None: ...
+    extend: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, ack: _Optional[_Iterable[int]] = ..., ack_upto: _Optional[int] = ..., retry: _Optional[_Iterable[_Union[Retry, _Mapping]]] = ..., park: _Optional[_Iterable[_Union[Park, _Mapping]]] = ..., skip: _Optional[_Iterable[int]] = ..., rest_is_unhandled: bool = ..., extend: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Retry(_message.Message):
     __slots__ = ("id", "reason", "after_ms")
@@ -276,18 +300,20 @@ class ConsumeResponse(_message.Message):
     def __init__(self, opened: _Optional[_Union[ConsumerOpened, _Mapping]] = ..., deliveries: _Optional[_Union[Deliveries, _Mapping]] = ..., caught_up: _Optional[_Union[_streams_pb2.CaughtUp, _Mapping]] = ..., role: _Optional[_Union[ConsumerRole, _Mapping]] = ...) -> None: ...
 
 class ConsumerOpened(_message.Message):
-    __slots__ = ("subscription", "standby")
+    __slots__ = ("subscription", "standby", "can_extend")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     STANDBY_FIELD_NUMBER: _ClassVar[int]
+    CAN_EXTEND_FIELD_NUMBER: _ClassVar[int]
     subscription: Subscription
     standby: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., standby: _Optional[bool] = ...) -> None: ...
+    can_extend: bool
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., standby: bool = ..., can_extend: bool = ...) -> None: ...
 
 class ConsumerRole(_message.Message):
     __slots__ = ("standby",)
     STANDBY_FIELD_NUMBER: _ClassVar[int]
     standby: bool
-    def __init__(self, standby: _Optional[bool] = ...) -> None: ...
+    def __init__(self, standby: bool = ...) -> None: ...
 
 class Deliveries(_message.Message):
     __slots__ = ("deliveries",)
@@ -309,7 +335,7 @@ class Delivery(_message.Message):
     replayed: bool
     key: str
     epoch: int
-    def __init__(self, event: _Optional[_Union[_event_pb2.Event, _Mapping]] = ..., id: _Optional[int] = ..., attempt: _Optional[int] = ..., replayed: _Optional[bool] = ..., key: _Optional[str] = ..., epoch: _Optional[int] = ...) -> None: ...
+    def __init__(self, event: _Optional[_Union[_event_pb2.Event, _Mapping]] = ..., id: _Optional[int] = ..., attempt: _Optional[int] = ..., replayed: bool = ..., key: _Optional[str] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
     __slots__ = ("selector", "filter", "start_from", "include_system", "consistency", "upcast")
@@ -325,7 +351,7 @@ class FollowRequest(_message.Message):
     include_system: bool
     consistency: _streams_pb2.Consistency
     upcast: bool
-    def __init__(self, selector: _Optional[_Union[_subscription_pb2.Selector, _Mapping]] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., start_from: _Optional[_Union[_streams_pb2.ReadFrom, _Mapping]] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ...) -> None: ...
+    def __init__(self, selector: _Optional[_Union[_subscription_pb2.Selector, _Mapping]] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., start_from: _Optional[_Union[_streams_pb2.ReadFrom, _Mapping]] = ..., include_system: bool = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: bool = ...) -> None: ...
 
 class FollowResponse(_message.Message):
     __slots__ = ("header", "events", "caught_up")
@@ -423,7 +449,7 @@ class DiscardParkedRequest(_message.Message):
     subscription: SubscriptionRef
     positions: _containers.RepeatedScalarFieldContainer[int]
     all: bool
-    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., positions: _Optional[_Iterable[int]] = ..., all: _Optional[bool] = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., positions: _Optional[_Iterable[int]] = ..., all: bool = ...) -> None: ...
 
 class DiscardParkedResponse(_message.Message):
     __slots__ = ("discarded",)
@@ -444,7 +470,7 @@ class SubscriptionHealthResponse(_message.Message):
     def __init__(self, subscriptions: _Optional[_Iterable[_Union[SubscriptionHealth, _Mapping]]] = ...) -> None: ...
 
 class SubscriptionHealth(_message.Message):
-    __slots__ = ("name", "key", "type", "lag_events", "lag_is_at_least", "lag_ms", "consumers", "standby", "mode", "buffered", "capacity", "buffer_warning", "demand", "demand_unlimited", "in_flight", "parked", "dropped", "delivered", "redelivered", "acknowledged", "skipped", "stalled", "reason", "checkpoint_position", "checkpoint_at_us", "last_settled_at_us", "held_keys", "filter_failures")
+    __slots__ = ("name", "key", "type", "lag_events", "lag_is_at_least", "lag_ms", "consumers", "standby", "mode", "buffered", "capacity", "buffer_warning", "demand", "demand_unlimited", "in_flight", "parked", "dropped", "delivered", "redelivered", "acknowledged", "skipped", "stalled", "reason", "checkpoint_position", "checkpoint_at_us", "last_settled_at_us", "held_keys", "filter_failures", "failing", "failing_events")
     NAME_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -473,6 +499,8 @@ class SubscriptionHealth(_message.Message):
     LAST_SETTLED_AT_US_FIELD_NUMBER: _ClassVar[int]
     HELD_KEYS_FIELD_NUMBER: _ClassVar[int]
     FILTER_FAILURES_FIELD_NUMBER: _ClassVar[int]
+    FAILING_FIELD_NUMBER: _ClassVar[int]
+    FAILING_EVENTS_FIELD_NUMBER: _ClassVar[int]
     name: str
     key: str
     type: str
@@ -501,4 +529,22 @@ class SubscriptionHealth(_message.Message):
     last_settled_at_us: int
     held_keys: int
     filter_failures: _filter_pb2.FilterFailures
-    def __init__(self, name: _Optional[str] = ..., key: _Optional[str] = ..., type: _Optional[str] = ..., lag_events: _Optional[int] = ..., lag_is_at_least: _Optional[bool] = ..., lag_ms: _Optional[int] = ..., consumers: _Optional[int] = ..., standby: _Optional[int] = ..., mode: _Optional[_Union[SubscriptionMode, str]] = ..., buffered: _Optional[int] = ..., capacity: _Optional[int] = ..., buffer_warning: _Optional[bool] = ..., demand: _Optional[int] = ..., demand_unlimited: _Optional[bool] = ..., in_flight: _Optional[int] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., acknowledged: _Optional[int] = ..., skipped: _Optional[int] = ..., stalled: _Optional[bool] = ..., reason: _Optional[str] = ..., checkpoint_position: _Optional[int] = ..., checkpoint_at_us: _Optional[int] = ..., last_settled_at_us: _Optional[int] = ..., held_keys: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ...) -> None: ...
+    failing: FailingEvent
+    failing_events: int
+    def __init__(self, name: _Optional[str] = ..., key: _Optional[str] = ..., type: _Optional[str] = ..., lag_events: _Optional[int] = ..., lag_is_at_least: bool = ..., lag_ms: _Optional[int] = ..., consumers: _Optional[int] = ..., standby: _Optional[int] = ..., mode: _Optional[_Union[SubscriptionMode, str]] = ..., buffered: _Optional[int] = ..., capacity: _Optional[int] = ..., buffer_warning: bool = ..., demand: _Optional[int] = ..., demand_unlimited: bool = ..., in_flight: _Optional[int] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., acknowledged: _Optional[int] = ..., skipped: _Optional[int] = ..., stalled: bool = ..., reason: _Optional[str] = ..., checkpoint_position: _Optional[int] = ..., checkpoint_at_us: _Optional[int] = ..., last_settled_at_us: _Optional[int] = ..., held_keys: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., failing: _Optional[_Union[FailingEvent, _Mapping]] = ..., failing_events: _Optional[int] = ...) -> None: ...
+
+class FailingEvent(_message.Message):
+    __slots__ = ("position", "stream_id", "version", "event_type", "attempts", "reason")
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    STREAM_ID_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    position: int
+    stream_id: str
+    version: int
+    event_type: str
+    attempts: int
+    reason: str
+    def __init__(self, position: _Optional[int] = ..., stream_id: _Optional[str] = ..., version: _Optional[int] = ..., event_type: _Optional[str] = ..., attempts: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...

@@ -16,7 +16,7 @@ class ImportRequest(_message.Message):
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     preserve: bool
     allow_plain: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: _Optional[bool] = ..., allow_plain: _Optional[bool] = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: bool = ..., allow_plain: bool = ...) -> None: ...
 
 class ImportResponse(_message.Message):
     __slots__ = ("imported", "skipped")

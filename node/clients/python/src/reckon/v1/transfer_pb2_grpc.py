@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import transfer_pb2 as reckon_dot_v1_dot_transfer__pb2
 
-GRPC_GENERATED_VERSION = '1.86.0'
+GRPC_GENERATED_VERSION = '1.80.0'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class TransferStub:
+class TransferStub(object):
     """Imports the events of another store. To export events, use `Streams.ReadAll`. Needs feature level 5.
     """
 
@@ -42,7 +42,7 @@ class TransferStub:
                 _registered_method=True)
 
 
-class TransferServicer:
+class TransferServicer(object):
     """Imports the events of another store. To export events, use `Streams.ReadAll`. Needs feature level 5.
     """
 
@@ -71,7 +71,7 @@ def add_TransferServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Transfer:
+class Transfer(object):
     """Imports the events of another store. To export events, use `Streams.ReadAll`. Needs feature level 5.
     """
 

@@ -1,0 +1,187 @@
+"""The methods of both clients for subscriptions."""
+
+from collections.abc import Callable, Iterable
+from datetime import timedelta
+from typing import Any
+
+from google.protobuf.field_mask_pb2 import FieldMask
+
+from reckon.v1.subscription_pb2 import Selector, StartFrom, SubscriptionDefinition
+from reckon.v1.subscriptions_pb2 import (
+    CreateSubscriptionRequest,
+    CreateSubscriptionResponse,
+    GetSubscriptionRequest,
+    GetSubscriptionResponse,
+    LeftOut,
+    OpenConsumer,
+    ReplayParkedRequest,
+    ReplayParkedResponse,
+    ResetSubscriptionRequest,
+    ResetSubscriptionResponse,
+    SubscriptionRef,
+    UpdateSubscriptionRequest,
+    UpdateSubscriptionResponse,
+)
+
+from . import limits
+from .arguments import (
+    Start,
+    Text,
+    check_handler,
+    check_number,
+    check_optional_text,
+    check_seconds,
+    check_text,
+    encode_start,
+)
+from .calls import Caller
+from .consumer import Consumer
+from .errors import IncompleteError, invalid
+from .events import Delivery
+from .log import log
+from .transport import Stop
+from .window import Handling
+
+
+class SubscriptionOperations:
+    _caller: Caller
+
+    async def create_subscription(
+        self,
+        /,
+        name: Text,
+        *,
+        stream: Text | None = None,
+        stream_pattern: str | None = None,
+        event_type: Text | None = None,
+        selector: Selector | None = None,
+        start: Start = "start",
+        **settings: Any,
+    ) -> CreateSubscriptionResponse:
+        """Creates a subscription, unless it exists. By default it selects all events.
+
+        `settings` are fields of `SubscriptionDefinition`, such as `pool_size` or `max_retries`. The result has
+        `created`, and `left_out` if events from the start on are removed. That is also logged as a warning.
+        An existing subscription keeps the settings that the call omits. Other differences raise `AlreadyExistsError`.
+        """
+        stream, event_type = check_optional_text("stream", stream), check_optional_text("event_type", event_type)
+        if sum(choice is not None for choice in (stream, stream_pattern, event_type, selector)) > 1:
+            raise invalid("selector", "must be given once: as stream, stream_pattern, event_type or selector")
+        if stream_pattern is not None:
+            selector = Selector(event_pattern={"stream": stream_pattern})
+        elif selector is None:
+            is_all = stream is None and event_type is None
+            selector = Selector(all=True) if is_all else Selector(stream=stream, event_type=event_type)
+        start_from = _encode_subscription_start(start, selector)
+        definition = _define(settings, name=check_text("name", name), selector=selector, start_from=start_from)
+        request = CreateSubscriptionRequest(definition=definition, keep_omitted_settings=True)
+        answer = await self._caller.call(request, CreateSubscriptionResponse)
+        # The protocol cannot tell False and "" from an omitted setting.
+        cleared = [key for key in ("hold_key", "description") if settings.get(key) in (False, "")]
+        if any(getattr(answer.subscription.definition, key) for key in cleared):
+            request.keep_omitted_settings = False
+            answer = await self._caller.call(request, CreateSubscriptionResponse)
+        _report_lack(name, answer.left_out, start)
+        return answer
+
+    async def update_subscription(self, name: Text, /, **settings: Any) -> UpdateSubscriptionResponse:
+        """Reads the definition, and writes it back with these settings of `create_subscription`."""
+        changes, definition = _define(settings), await self._get_definition(name)
+        named = FieldMask(paths=[key for key, value in settings.items() if value is not None])
+        named.MergeMessage(changes, definition, replace_message_field=True)
+        return await self._caller.call(UpdateSubscriptionRequest(definition=definition), UpdateSubscriptionResponse)
+
+    async def reset_subscription(self, name: Text, to: Start) -> ResetSubscriptionResponse:
+        """Moves the checkpoint backward or forward. `to` is like `start` of `create_subscription`."""
+        selector = (await self._get_definition(name)).selector if isinstance(to, int) else Selector()
+        request = ResetSubscriptionRequest(subscription=_refer(name), to=_encode_subscription_start(to, selector))
+        answer = await self._caller.call(request, ResetSubscriptionResponse)
+        _report_lack(name, answer.left_out, to)
+        return answer
+
+    async def replay_parked(self, name: Text, *, positions: Iterable[int] | None = None) -> int:
+        """Delivers all parked events again, or those at `positions`. Returns their number."""
+        chosen = [check_number("positions", position) for position in (() if positions is None else positions)]
+        if positions is not None and not chosen:
+            return 0
+        request = ReplayParkedRequest(subscription=_refer(name), positions=chosen)
+        answer = await self._caller.call(request, ReplayParkedResponse)
+        if answer.removed:
+            log.warning("the subscription %s lacks events: %d parked events are removed", name, answer.removed)
+        return answer.replayed
+
+    async def consume(
+        self,
+        subscription: Text,
+        handler: Callable[[Delivery], object],
+        *,
+        name: str = "",
+        concurrency: int = 1,
+        extend_for: float | timedelta = limits.EXTEND_DEFAULT_S,
+        upcast: bool = False,
+        until_caught_up: bool = False,
+        stop: Stop | None = None,
+    ) -> None:
+        """Passes the events of a subscription to `handler`, in order per key and at least once, until `stop` is set.
+
+        A return acknowledges the event, `Park` parks it, and another exception is logged and causes a retry. Once the
+        consumer has begun, it outlasts any outage. `name` is displayed among the consumers of the subscription.
+        With a `concurrency` above 1, that many handlers run in threads or tasks, each for another key.
+        The ack timeout of a running handler is extended for `extend_for` seconds; 0 turns that off.
+        """
+        check_handler(handler)
+        check_number("concurrency", concurrency, 1, limits.CONCURRENCY_MAX)
+        handling = Handling(concurrency, 1, check_seconds("extend_for", extend_for))
+        request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast)
+        await Consumer(self._caller, request, lambda batch: handler(batch[0]), handling, until_caught_up, stop).run()
+
+    async def consume_batches(
+        self,
+        subscription: Text,
+        handler: Callable[[list[Delivery]], object],
+        *,
+        name: str = "",
+        max_events: int = limits.BATCH_EVENTS_DEFAULT,
+        extend_for: float | timedelta = limits.EXTEND_DEFAULT_S,
+        upcast: bool = False,
+        until_caught_up: bool = False,
+        stop: Stop | None = None,
+    ) -> None:
+        """Like `consume`, with one list of the available events at a time. A failed list runs again event by event."""
+        check_handler(handler)
+        check_number("max_events", max_events, 1, limits.CONCURRENCY_MAX)
+        handling = Handling(1, max_events, check_seconds("extend_for", extend_for))
+        request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast)
+        await Consumer(self._caller, request, handler, handling, until_caught_up, stop).run()
+
+    async def _get_definition(self, name: Text) -> SubscriptionDefinition:
+        answer = await self._caller.call(GetSubscriptionRequest(subscription=_refer(name)), GetSubscriptionResponse)
+        return answer.subscription.definition
+
+
+def _refer(name: Text) -> SubscriptionRef:
+    return SubscriptionRef(name=check_text("subscription", name))
+
+
+def _define(settings: dict[str, Any], **fields: Any) -> SubscriptionDefinition:
+    try:
+        return SubscriptionDefinition(**fields, **settings)
+    except (TypeError, ValueError) as error:
+        raise invalid("settings", f"{list(settings)} are invalid: {error}") from None
+
+
+def _report_lack(name: Text, left_out: LeftOut, start: Start) -> None:
+    # A deleted and reused stream is a new stream, unless the start is a version of the deleted one.
+    is_lost = left_out.HasField("removed") and (not left_out.removed.deleted or isinstance(start, int))
+    if is_lost or left_out.future_positions:
+        lack = IncompleteError(left_out.removed if is_lost else None, future_positions=left_out.future_positions)
+        log.warning("the subscription %s lacks events: %s", name, lack)
+
+
+def _encode_subscription_start(start: Start, selector: Selector) -> StartFrom:
+    read = encode_start(start)
+    if read.HasField("at"):
+        return StartFrom(position=read.at) if selector.stream in ("", "$all") else StartFrom(version=read.at)
+    if read.HasField("time_us"):
+        return StartFrom(time_us=read.time_us)
+    return StartFrom(end=True) if read.end else StartFrom(beginning=True)

@@ -1,0 +1,194 @@
+"""Both clients against `service-cases.json`, which explains the steps."""
+
+import asyncio
+import json
+import re
+import time
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+from opentelemetry import trace
+from opentelemetry.instrumentation.grpc import GrpcAioInstrumentorClient, GrpcInstrumentorClient
+from opentelemetry.sdk.trace import TracerProvider
+from samples import BLANK_STATES, CONVERSIONS, HANDLERS, VALUES, encode
+from scenario import Awaiting, spawn
+
+import reckon
+from reckon._core.consumer import NotAwaitedError
+from reckon.testing import make_event, start_node
+from reckon.v1 import keys_pb2, schemas_pb2, subscriptions_pb2
+
+SHARED = json.loads((Path(__file__).parents[2] / "service-cases.json").read_bytes())
+
+
+@pytest.fixture(scope="module")
+def url():
+    trace.set_tracer_provider(TracerProvider())
+    GrpcInstrumentorClient().instrument()
+    GrpcAioInstrumentorClient().instrument()
+    with start_node() as url:
+        yield f"{url}?timeout=1m"
+
+
+@pytest.fixture(scope="module", params=["blocking", "asyncio"])
+def client(request, url):
+    if request.param == "blocking":
+        client = reckon.connect(url, encoder=encode)
+    else:
+        client = Awaiting(reckon.aio.connect(url, encoder=encode), asyncio.new_event_loop())
+        spawn(client.loop.run_forever)
+    yield client
+    client.close()
+
+
+@pytest.mark.parametrize("case", SHARED["cases"], ids=lambda case: case["name"])
+def test_client_passes_the_shared_cases(client, case, caplog):
+    steps = Steps(client)
+    for step in case["steps"]:
+        given, _, expected = step.partition(">")
+        verb, *words = given.split()
+        caplog.clear()
+        try:
+            result = getattr(steps, verb.replace("-", "_"))(*words)
+        except (reckon.ReckonError, NotAwaitedError) as error:
+            result = getattr(error, "reason", None) or str(error)
+        items = [] if result is None else result if isinstance(result, list) else [result]
+        items += dict.fromkeys(map(name_warning, caplog.messages))
+        actual = " ".join(it if isinstance(it, str) else json.dumps(it) for it in items)
+        assert re.fullmatch(re.escape(expected.strip()).replace(r"\*", ".*"), actual, re.DOTALL), (step, actual)
+
+
+def test_named_false_differs_from_a_tuned_setting(client):
+    client.create_subscription(name := uuid4(), stream=name, hold_key=True)
+    with pytest.raises(reckon.AlreadyExistsError):
+        client.create_subscription(name, stream=name, hold_key=False)
+    assert not client.update_subscription(name, hold_key=False).subscription.definition.hold_key
+
+
+def test_model_with_private_values_is_no_snapshot(client):
+    with pytest.raises(reckon.InvalidArgumentError, match="differs from its JSON"):
+        client.save_snapshot("s", 0, [VALUES["hidden"]])
+
+
+def name_warning(text):
+    return "!" + next((name for name, pattern in SHARED["warnings"].items() if re.search(pattern, text)), text)
+
+
+def parse_settings(words):
+    pairs = (re.sub("([A-Z])", r"_\1", word).lower().split("=") for word in words)
+    return {key: int(value) for key, value in pairs}
+
+
+class Steps:
+    def __init__(self, client):
+        # Each call must accept a UUID as a name.
+        self.client, self.name = client, uuid4()
+
+    def round_trip(self, data=None, **options):
+        self.client.append(self.name, [reckon.NewEvent(self.name, data, **options)], expect="any")
+        return next(self.client.read(self.name, backward=True))
+
+    def append(self, count):
+        return self.client.append(self.name, [reckon.NewEvent(self.name, {})] * int(count), expect="any").version
+
+    def store(self, value):
+        return self.round_trip(VALUES[value]).data.decode()
+
+    def construct(self, value):
+        event = make_event("T", VALUES[value], version=7, tags=["a"], occurred_at=VALUES["time"])
+        return [event.stream, event.version, event.data.decode()]
+
+    def ids(self):
+        event = self.round_trip(correlation_id=VALUES["uuid"], tags=[VALUES["enum"]])
+        return [event.raw.correlation_id, *event.tags]
+
+    def trace(self):
+        with trace.get_tracer("test").start_as_current_span("request") as span:
+            return f"{span.get_span_context().trace_id:032x}" in self.round_trip().raw.traceparent
+
+    def read(self):
+        return [event.version for event in self.client.read(self.name, upcast=True)]
+
+    def follow(self):
+        return [event.version for event in self.client.follow(self.name, upcast=True, until_caught_up=True)]
+
+    def first(self):
+        return next(self.client.follow(self.name)).version
+
+    def version(self):
+        return "none" if (version := self.client.stream_version(self.name)) == -1 else version
+
+    def delete(self, version):
+        self.client.delete_stream(self.name, expect=int(version))
+
+    def truncate(self, before):
+        self.client.truncate_stream(self.name, int(before))
+
+    def encrypt(self):
+        self.client.call(keys_pb2.EncryptRequest(rule={"stream_id": str(self.name)}), keys_pb2.EncryptResponse)
+
+    def erase(self, target):
+        return getattr(self.client, f"erase_{target}")(self.name).changed
+
+    def break_upcast(self):
+        definition = {"upcasts": [{"from_version": 1, "transform": '{"data": event.data.missing}'}]}
+        request = schemas_pb2.RegisterSchemaRequest(event_type=str(self.name), version=2, definition=definition)
+        self.client.call(request, schemas_pb2.RegisterSchemaResponse)
+
+    def save(self, value):
+        self.client.save_snapshot(self.name, 1, BLANK_STATES[value] if value in BLANK_STATES else [VALUES[value]])
+
+    def decide(self, value, every=None, restore=reckon.Snapshot.json):
+        state, folded = [VALUES[value]], []
+        options = {"from_snapshot": restore, "snapshot_every": every and int(every), "allow_removed": True}
+        decision = self.client.decide(self.name, [], lambda _, it: folded.append(it) or state, lambda _: [], **options)
+        assert decision.state == state
+        return len(folded)
+
+    def restore(self, value, every=None):
+        convert = CONVERSIONS[value]
+        return self.decide(value, every, lambda snapshot: [convert(*snapshot.json())])
+
+    def create(self, *settings):
+        return self.client.create_subscription(self.name, stream=self.name, **parse_settings(settings)).created
+
+    def update(self, *settings):
+        definition = self.client.update_subscription(self.name, **parse_settings(settings)).subscription.definition
+        return [definition.ack_timeout_ms, definition.max_retries]
+
+    def reset(self, to):
+        self.client.reset_subscription(self.name, to if to == "start" else int(to))
+
+    def replay(self, none=None):
+        return self.client.replay_parked(self.name, positions=none and [])
+
+    def parked(self):
+        request = subscriptions_pb2.ListParkedRequest(subscription={"name": str(self.name)})
+        answer = self.client.call(request, subscriptions_pb2.ListParkedResponse)
+        return [f"{event.version} {event.reason}" for event in answer.events]
+
+    def hang(self):
+        while not self.parked():
+            time.sleep(0.02)
+
+    def consume(self, handler, extend_for_ms=None, method="consume"):
+        act, handled = (HANDLERS | {"slow": lambda: time.sleep(3.5), "hanging": self.hang})[handler], []
+
+        def handle(given):
+            events = given if method == "consume_batches" else [given]
+            if any((it.version, it.attempt) == (1, 1) for it in events) and (work := act()):
+                return work
+            return handled.append("+".join(str(it.version) for it in events))
+
+        async def handle_async(given):
+            # The client must also await a coroutine that a coroutine returns.
+            return handle(given) if handler in HANDLERS else asyncio.to_thread(handle, given)
+
+        options = {"extend_for": int(extend_for_ms) / 1000} if extend_for_ms else {}
+        chosen = handle_async if isinstance(self.client, Awaiting) else handle
+        getattr(self.client, method)(self.name, chosen, upcast=True, until_caught_up=True, **options)
+        return handled
+
+    def batches(self, handler):
+        return self.consume(handler, method="consume_batches")
