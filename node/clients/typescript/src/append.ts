@@ -70,7 +70,8 @@ export async function appendMany(
     checkKeys(`appends[${index}]`, part, ["stream", "events", "expect"]);
     checkList("events", part.events);
     const kind = encodeExpect(condition && part.expect === undefined ? "any" : part.expect);
-    return { streamId: part.stream, expectation: { kind }, events: part.events.map(encodeEvent) };
+    const events = part.events.map((event, index) => encodeEvent(event, index, connection.encoder));
+    return { streamId: part.stream, expectation: { kind }, events };
   });
   const request = encode(v1.AppendRequestSchema, {
     appends,
@@ -102,7 +103,7 @@ function excludesEarlierAttempts(error: unknown): boolean {
   return error instanceof AppendConditionFailedError;
 }
 
-function encodeExpect(expect: Expect | undefined): v1.Expectation["kind"] {
+export function encodeExpect(expect: Expect | undefined): v1.Expectation["kind"] {
   if (expect === "exists") return { case: "streamExists", value: true };
   if (expect === "no-stream") return { case: "version", value: -1n };
   if (expect === "any") return { case: "version", value: -2n };

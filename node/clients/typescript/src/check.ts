@@ -57,6 +57,11 @@ export function integer(field: string, value: unknown, min = 0, max: bigint | nu
   return BigInt(value);
 }
 
+export function milliseconds(field: string, value: unknown): number {
+  if (typeof value !== "number" || !(value >= 0)) throw invalid(field, value, "a number of milliseconds, from 0");
+  return value;
+}
+
 export function microseconds(field: string, time: Date): bigint {
   if (!types.isDate(time) || Number.isNaN(time.getTime())) throw invalid(field, time, "a valid Date");
   return BigInt(time.getTime()) * 1000n;
@@ -76,7 +81,7 @@ export function encode<D extends DescMessage>(schema: D, request: MessageInitSha
   return bytes;
 }
 
-function checkMessage(path: string, schema: DescMessage, message: Record<string, unknown>): void {
+export function checkMessage(path: string, schema: DescMessage, message: Record<string, unknown>): void {
   const known = schema.members.map((member) => member.localName);
   checkKeys(path, message, isMessage(message, schema) ? [...known, "$typeName", "$unknown"] : known);
   for (const member of schema.members) {

@@ -7,9 +7,16 @@ import {
   type AppendOptions,
   type StreamAppend,
 } from "./append.js";
-import { checkArity } from "./check.js";
-import { Connection } from "./connection.js";
-import { consume, type ConsumeOptions, type Handler } from "./consume.js";
+import { checkArity, checkKeys, checkType } from "./check.js";
+import { Connection, type Abortable } from "./connection.js";
+import {
+  consume,
+  consumeBatches,
+  type BatchHandler,
+  type ConsumeBatchesOptions,
+  type ConsumeOptions,
+  type Handler,
+} from "./consume.js";
 import {
   decide,
   decideByQuery,
@@ -18,12 +25,13 @@ import {
   type StreamDecider,
   type StreamDecision,
 } from "./decide.js";
-import { InvalidArgumentError } from "./errors.js";
 import type { EventBody, NewEvent, RecordedEvent } from "./event.js";
 import { follow, type FollowOptions } from "./follow.js";
+import type * as v1 from "./gen/v1.js";
+import type { Encoder } from "./json.js";
 import { rawServices, type RawServices } from "./raw.js";
 import { Reading, type ReadOptions } from "./read.js";
-import type { Filter, Query } from "./selection.js";
+import type { Filter, From, Query } from "./selection.js";
 import {
   loadSnapshot,
   saveSnapshot,
@@ -31,16 +39,34 @@ import {
   type SaveSnapshotOptions,
   type Snapshot,
 } from "./snapshot.js";
-import { createSubscription, type Selector, type SubscriptionOptions } from "./subscription.js";
+import { deleteStream, erase, streamVersion, truncateStream, type DeleteOptions } from "./stream.js";
+import {
+  createSubscription,
+  replayParked,
+  resetSubscription,
+  updateSubscription,
+  type ReplayOptions,
+  type ResetSubscriptionOptions,
+  type Selector,
+  type SubscriptionOptions,
+  type UpdateSubscriptionOptions,
+} from "./subscription.js";
 import { parseUrl } from "./url.js";
+
+/** All settings of the connection are parameters of the URL. */
+export interface ConnectOptions {
+  encoder?: Encoder | undefined;
+}
 
 /**
  * Checks a URL such as `reckon://a,b,c` or `reckons://orders?ca_file=ca.crt&token_file=token`, and its files. The
  * first call opens the connection.
  */
-export function connect(url: string): Client {
-  if (arguments.length > 1) throw new InvalidArgumentError("connect has no options; use the parameters of the URL");
-  return new Client(url);
+export function connect(url: string, options: ConnectOptions = {}): Client {
+  checkArity("connect", arguments.length, 2);
+  checkKeys("options", options, ["encoder"]);
+  if (options.encoder !== undefined) checkType("encoder", options.encoder, "function");
+  return new Client(url, options.encoder);
 }
 
 /** The client of one store. Share it within a process. */
@@ -49,8 +75,8 @@ export class Client {
   /** All gRPC services over the same connection, with typed errors. A call that was sent is not repeated. */
   readonly raw: RawServices;
 
-  constructor(url: string) {
-    this.#connection = new Connection(parseUrl(url));
+  constructor(url: string, encoder?: Encoder) {
+    this.#connection = new Connection(parseUrl(url), encoder);
     this.raw = rawServices(this.#connection);
   }
 
@@ -117,7 +143,40 @@ export class Client {
     return loadSnapshot(this.#connection, stream, options);
   }
 
-  /** Creates a subscription unless it exists. Another definition with its name is refused with SUBSCRIPTION_EXISTS. */
+  /** Returns the last version, or undefined for an unknown or deleted stream. */
+  async streamVersion(stream: string, options: Abortable = {}): Promise<bigint | undefined> {
+    checkArity("streamVersion", arguments.length, 2);
+    return streamVersion(this.#connection, stream, options);
+  }
+
+  /** Deletes a stream with its snapshots. A later append continues its versions. */
+  async deleteStream(stream: string, options: DeleteOptions): Promise<v1.DeleteResponse> {
+    checkArity("deleteStream", arguments.length, 2);
+    return deleteStream(this.#connection, stream, options);
+  }
+
+  /** Removes the events below a version. */
+  async truncateStream(stream: string, before: bigint | number, options: Abortable = {}): Promise<v1.TruncateResponse> {
+    checkArity("truncateStream", arguments.length, 3);
+    return truncateStream(this.#connection, stream, before, options);
+  }
+
+  /** Erases the encryption key of a stream. Data that may stay readable is in the result, and causes a warning. */
+  async eraseStream(stream: string, options: Abortable = {}): Promise<v1.EraseResponse> {
+    checkArity("eraseStream", arguments.length, 2);
+    return erase(this.#connection, "streamId", stream, options);
+  }
+
+  /** Like `eraseStream`, for a key that streams can share. */
+  async eraseKey(key: string, options: Abortable = {}): Promise<v1.EraseResponse> {
+    checkArity("eraseKey", arguments.length, 2);
+    return erase(this.#connection, "key", key, options);
+  }
+
+  /**
+   * Creates a subscription unless it exists. An existing one keeps the settings that the call omits. Other differences
+   * are refused with SUBSCRIPTION_EXISTS.
+   */
   async createSubscription(
     name: string,
     selector: Selector,
@@ -125,6 +184,24 @@ export class Client {
   ): Promise<{ created: boolean }> {
     checkArity("createSubscription", arguments.length, 3);
     return createSubscription(this.#connection, name, selector, options);
+  }
+
+  /** Reads the definition, and writes it back with these settings. */
+  async updateSubscription(name: string, options: UpdateSubscriptionOptions): Promise<v1.UpdateSubscriptionResponse> {
+    checkArity("updateSubscription", arguments.length, 2);
+    return updateSubscription(this.#connection, name, options);
+  }
+
+  /** Moves the checkpoint backward or forward. */
+  async resetSubscription(name: string, to: From, options: ResetSubscriptionOptions = {}): Promise<void> {
+    checkArity("resetSubscription", arguments.length, 3);
+    return resetSubscription(this.#connection, name, to, options);
+  }
+
+  /** Delivers parked events again, and returns their number. */
+  async replayParked(name: string, options: ReplayOptions = {}): Promise<number> {
+    checkArity("replayParked", arguments.length, 2);
+    return replayParked(this.#connection, name, options);
   }
 
   /** Returns stored events and then new ones, each once. `break`, the signal and `close` end it without an error. */
@@ -144,6 +221,16 @@ export class Client {
   ): Promise<void> {
     checkArity("consume", arguments.length, 3);
     return consume(this.#connection, name, handler, options);
+  }
+
+  /** Like `consume`, with one array of the available events at a time. A failed batch runs again event by event. */
+  async consumeBatches<E extends EventBody = EventBody>(
+    name: string,
+    handler: BatchHandler<E>,
+    options: ConsumeBatchesOptions = {},
+  ): Promise<void> {
+    checkArity("consumeBatches", arguments.length, 3);
+    return consumeBatches(this.#connection, name, handler, options);
   }
 
   /** Cancels all calls. The events of running handlers are redelivered. */

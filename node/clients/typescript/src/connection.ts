@@ -12,6 +12,7 @@ import { encode } from "./check.js";
 import { Credentials } from "./credentials.js";
 import { describe, InvalidArgumentError, ReckonError, UnavailableError } from "./errors.js";
 import { Streams } from "./gen/v1.js";
+import type { Encoder } from "./json.js";
 import {
   ATTEMPT_MS_FIRST,
   KEEPALIVE_INTERVAL_MS,
@@ -75,7 +76,10 @@ export class Connection {
   #leaderProbedAt = -Infinity;
   #closed = false;
 
-  constructor(readonly url: StoreUrl) {
+  constructor(
+    readonly url: StoreUrl,
+    readonly encoder?: Encoder,
+  ) {
     this.#credentials = new Credentials(url);
     // Invalid files fail here, instead of being retried by the first call.
     this.#credentials.forCall();

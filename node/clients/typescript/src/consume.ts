@@ -1,14 +1,16 @@
 import { hostname } from "node:os";
-import { setImmediate } from "node:timers/promises";
+import { types } from "node:util";
 import { create } from "@bufbuild/protobuf";
-import { checkKeys, checkType, integer } from "./check.js";
-import type { Abortable, Call, Connection } from "./connection.js";
-import { describe, Park, UnavailableError, warn } from "./errors.js";
+import { checkKeys, checkType, integer, invalid, milliseconds } from "./check.js";
+import type { Abortable, Connection } from "./connection.js";
+import { Consumption, type Runner } from "./consumption.js";
 import { decodeEvent, type EventBody, type RecordedEvent } from "./event.js";
+import { encodeFailure, explain, Park, Retry } from "./failure.js";
 import * as v1 from "./gen/v1.js";
-import { CONCURRENCY_MAX, PREFETCH_EVENTS_MAX, REASON_BYTES_MAX, SEND_LOOP_ITERATIONS } from "./limits.js";
-import { nextOrBroken, reopen } from "./retry.js";
-import { chooseKeyWindow, Window, type Failure } from "./window.js";
+import { BATCH_EVENTS_DEFAULT, CONCURRENCY_MAX, EXTEND_MS_DEFAULT, PREFETCH_EVENTS_MAX } from "./limits.js";
+import { reopen } from "./retry.js";
+import { warn } from "./warnings.js";
+import { chooseKeyWindow, Window } from "./window.js";
 
 export interface Delivery {
   /** How many times the event has been delivered, including this time. */
@@ -20,9 +22,17 @@ export interface Delivery {
 /** Returning acknowledges the event. Throwing `Park` parks it, and any other error retries it. */
 export type Handler<E extends EventBody = EventBody> = (event: RecordedEvent<E>, delivery: Delivery) => unknown;
 
+/** Like `Handler`, for at least one event. Both arrays have the same order. */
+export type BatchHandler<E extends EventBody = EventBody> = (
+  events: RecordedEvent<E>[],
+  deliveries: Delivery[],
+) => unknown;
+
 export interface ConsumeOptions extends Abortable {
   /** How many handlers run at the same time, each for another key. Default: 1. */
   concurrency?: number | undefined;
+  /** For how long the ack timeout of a running handler is extended. 0: not at all. Default: 10 minutes. */
+  extendForMs?: number | undefined;
   /** Ends when all stored events are acknowledged, parked, or at other consumers. */
   untilCaughtUp?: boolean | undefined;
   /** The name that the store displays. Default: the host name. */
@@ -36,8 +46,12 @@ export interface ConsumeOptions extends Abortable {
   onError?: ((error: unknown, event?: RecordedEvent) => void) | undefined;
 }
 
-type ConsumeCall = Call<typeof v1.ConsumeRequestSchema, typeof v1.ConsumeResponseSchema>;
-type Handle = (delivery: v1.Delivery) => Promise<Failure | undefined>;
+export interface ConsumeBatchesOptions extends Omit<ConsumeOptions, "concurrency"> {
+  /** The most events in a batch. Default: 100. */
+  maxEvents?: number | undefined;
+}
+
+const OPTIONS = ["extendForMs", "untilCaughtUp", "consumer", "upcast", "onError", "signal"] as const;
 
 export async function consume<E extends EventBody>(
   connection: Connection,
@@ -45,39 +59,63 @@ export async function consume<E extends EventBody>(
   handler: Handler<E>,
   options: ConsumeOptions,
 ): Promise<void> {
-  checkKeys("options", options, ["concurrency", "untilCaughtUp", "consumer", "upcast", "onError", "signal"]);
+  checkKeys("options", options, ["concurrency", ...OPTIONS]);
+  checkHandler(handler);
+  return run<E>(connection, name, ([event], [delivery]) => event && delivery && handler(event, delivery), 1, options);
+}
+
+export async function consumeBatches<E extends EventBody>(
+  connection: Connection,
+  name: string,
+  handler: BatchHandler<E>,
+  options: ConsumeBatchesOptions,
+): Promise<void> {
+  checkKeys("options", options, ["maxEvents", ...OPTIONS]);
+  checkHandler(handler);
+  const batchMax = Number(integer("maxEvents", options.maxEvents ?? BATCH_EVENTS_DEFAULT, 1, CONCURRENCY_MAX));
+  return run(connection, name, handler, batchMax, options);
+}
+
+async function run<E extends EventBody>(
+  connection: Connection,
+  name: string,
+  handler: BatchHandler<E>,
+  batchMax: number,
+  options: ConsumeOptions,
+): Promise<void> {
   const { signal, upcast, untilCaughtUp = false, consumer = hostname() } = options;
-  checkType("handler", handler, "function");
   checkType("untilCaughtUp", untilCaughtUp, "boolean");
   const concurrency = Number(integer("concurrency", options.concurrency ?? 1, 1, CONCURRENCY_MAX));
+  const extendForMs = milliseconds("extendForMs", options.extendForMs ?? EXTEND_MS_DEFAULT);
   const onError =
     options.onError ??
     ((error: unknown, event?: RecordedEvent) => {
       const problem = event ? `failed on ${event.stream}@${event.version}` : "keeps trying";
-      warn(`the consumer of ${name} ${problem}: ${describe(error)}`);
+      warn(`the consumer of ${name} ${problem}: ${explain(error)}`);
     });
   let ackTimeoutMs = 0n;
-  const handle: Handle = async ({ id, attempt, replayed, event: raw }) => {
-    if (!raw) return { retry: [{ id, reason: "the delivery has no event" }] };
-    const event = decodeEvent<E>(raw);
-    const began = performance.now();
-    try {
-      await handler(event, { attempt, replayed });
+  const runner: Runner = {
+    async handle(batch) {
+      const events = batch.flatMap(({ event }) => (event ? [decodeEvent<E>(event)] : []));
+      if (events.length < batch.length) return { retry: [{ id: batch[0].id, reason: "the delivery has no event" }] };
+      const [first] = events;
+      const deliveries = batch.map(({ attempt, replayed }) => ({ attempt, replayed }));
+      let result;
+      try {
+        result = await complete(handler(events, deliveries));
+      } catch (error) {
+        if (!(error instanceof Park || error instanceof Retry)) onError(error, first);
+        return encodeFailure(batch[0].id, error);
+      }
+      if (isGenerator(result)) throw invalid("the result of the handler", result, "from a function without yield");
       return undefined;
-    } catch (error) {
-      const reason = Buffer.from(describe(error)).toString("utf8", 0, REASON_BYTES_MAX);
-      if (error instanceof Park) return { park: [{ id, reason }] };
-      onError(error, event);
-      return { retry: [{ id, reason }] };
-    } finally {
-      const tookMs = Math.round(performance.now() - began);
-      if (ackTimeoutMs > 0 && tookMs > ackTimeoutMs)
-        warn(
-          `the handler of ${name} took ${tookMs} ms for ${raw.streamId}@${raw.version} and exceeded the ack timeout ` +
-            `of ${ackTimeoutMs} ms, so the store ignores its result; raise ackTimeoutMs of the subscription, or ` +
-            "shorten the handler",
-        );
-    }
+    },
+    reportLate: ({ event = create(v1.EventSchema) }, tookMs) =>
+      warn(
+        `the handler of ${name} took ${tookMs} ms for ${event.streamId}@${event.version} and exceeded the ack timeout ` +
+          `of ${ackTimeoutMs} ms, so the store ignores its result; raise extendForMs or the subscription's ` +
+          "ackTimeoutMs, and do not block the event loop",
+      ),
   };
   const subscription = { kind: { case: "name", value: name } } as const;
   const open = { subscription, consumer, upcast, pull: true, keyWindow: PREFETCH_EVENTS_MAX };
@@ -101,12 +139,12 @@ export async function consume<E extends EventBody>(
       const opened = first.message.case === "opened" ? first.message.value : undefined;
       const definition = opened?.subscription?.definition ?? create(v1.SubscriptionDefinitionSchema);
       ackTimeoutMs = definition.ackTimeoutMs;
-      const window = new Window(definition, concurrency, call);
+      const window = new Window(definition, { concurrency, batchMax, extendForMs }, opened?.canExtend ?? false, call);
       window.prefetchPause = prefetchPause;
       const keyWindow = chooseKeyWindow(definition, concurrency);
       if (keyWindow !== open.keyWindow) window.handBack();
       open.keyWindow = keyWindow;
-      const consumption: Consumption = new Consumption(call, window, handle, connection.url.timeoutMs);
+      const consumption: Consumption = new Consumption(call, window, runner, connection.url.timeoutMs);
       stop = () => consumption.stop();
       hasLeft = await consumption.run(untilCaughtUp);
       prefetchPause = window.prefetchPause;
@@ -119,73 +157,21 @@ export async function consume<E extends EventBody>(
   }
 }
 
-/** Runs the handlers for one call of `Consume`. */
-class Consumption {
-  readonly #running = new Set<Promise<void>>();
-  #over = false;
-  /** Set when the last request is sent. It limits the wait for the node's confirmation. */
-  #leaving: NodeJS.Timeout | undefined;
-  #fatal: { error: unknown } | undefined;
+function checkHandler(handler: unknown): void {
+  checkType("handler", handler, "function");
+  if (types.isGeneratorFunction(handler)) throw invalid("handler", handler, "a function without yield");
+}
 
-  constructor(
-    private readonly call: ConsumeCall,
-    private readonly window: Window,
-    private readonly handle: Handle,
-    private readonly timeoutMs: number,
-  ) {}
+/** Also waits for an array of promises, as from `events.map(async ...)`. All must end before a retry. */
+async function complete(work: unknown): Promise<unknown> {
+  const result = await work;
+  if (Array.isArray(result))
+    for (const item of await Promise.allSettled(result)) if (item.status === "rejected") throw item.reason;
+  return result;
+}
 
-  /** Returns after all handlers: true if the consumer has left and the store has its results, false if the call broke. */
-  async run(untilCaughtUp: boolean): Promise<boolean> {
-    const ticker = setInterval(() => this.#advance(), this.window.tickMs);
-    let answer;
-    try {
-      this.#advance();
-      while ((answer = await nextOrBroken(this.call)) && answer !== "broken") {
-        const { message } = answer;
-        if (message.case === "deliveries") this.window.receive(message.value.deliveries, performance.now());
-        if (message.case === "caughtUp" && untilCaughtUp) this.window.drain();
-        this.#advance();
-      }
-    } finally {
-      this.#over = true;
-      clearInterval(ticker);
-      clearTimeout(this.#leaving);
-      this.call.cancel();
-      await Promise.all(this.#running);
-    }
-    if (this.#fatal) throw this.#fatal.error;
-    return answer !== "broken" && this.#leaving !== undefined;
-  }
-
-  stop(): void {
-    this.window.stop();
-    this.#advance();
-  }
-
-  #advance(followsHandler = false): void {
-    if (this.#over) return;
-    for (const delivery of this.window.advance(performance.now())) {
-      const followsSettle = followsHandler && !this.window.hasUnsentAcks;
-      const handled: Promise<void> = this.#runHandler(delivery, followsSettle).then(() => {
-        this.#running.delete(handled);
-      });
-      this.#running.add(handled);
-    }
-    if (!this.window.hasLeft || this.#leaving) return;
-    const error = new UnavailableError("the node did not end the call", { retryable: true });
-    this.#leaving = setTimeout(() => this.call.cancel(error), this.timeoutMs);
-  }
-
-  async #runHandler(delivery: v1.Delivery, followsSettle: boolean): Promise<void> {
-    // Handlers that never wait would keep gRPC from sending the results.
-    if (followsSettle) for (let turn = 0; turn < SEND_LOOP_ITERATIONS; turn++) await setImmediate();
-    try {
-      const failure = await this.handle(delivery);
-      this.window.finish(delivery, failure, performance.now());
-    } catch (error) {
-      this.#fatal ??= { error };
-      this.window.abandon(delivery);
-    }
-    this.#advance(true);
-  }
+/** Includes the generators that a compiler emulates. Calling a generator function does not run its body. */
+function isGenerator(result: unknown): boolean {
+  const methods = Object(result) as Partial<Generator>;
+  return typeof methods.next === "function" && typeof methods.throw === "function";
 }

@@ -10,7 +10,7 @@ import { DECIDE_ATTEMPTS_DEFAULT, DECIDE_ATTEMPTS_MAX } from "./limits.js";
 import { Reading } from "./read.js";
 import { backOff } from "./retry.js";
 import { nameLack, type Lack, type Query } from "./selection.js";
-import { loadSnapshot } from "./snapshot.js";
+import { DecisionSnapshots } from "./snapshot.js";
 
 /** The functions run again after each conflict, so they should have no side effects. */
 export interface Decider<S, E extends EventBody, Output> extends Abortable {
@@ -34,6 +34,8 @@ export interface Decider<S, E extends EventBody, Output> extends Abortable {
 export interface StreamDecider<S, E extends EventBody = EventBody> extends Decider<S, E, NewEvent<NoInfer<E>>> {
   /** Begins with the latest snapshot of a schema version, by default 1. `restore` converts its JSON or bytes. */
   snapshot?: boolean | { schemaVersion?: number; restore?: (saved: unknown) => S } | undefined;
+  /** Saves a snapshot after folding this many events, if it restores the same state. Implies `snapshot: true`. */
+  snapshotEvery?: number | undefined;
 }
 
 export type QueryDecider<S, E extends EventBody = EventBody> = Decider<S, E, StreamAppend<NoInfer<E>>> & {
@@ -64,7 +66,7 @@ export async function decide<S, E extends EventBody>(
   stream: string,
   decider: StreamDecider<S, E>,
 ): Promise<StreamDecision<S>> {
-  checkKeys("decider", decider, [...DECIDER_KEYS, "snapshot"]);
+  checkKeys("decider", decider, [...DECIDER_KEYS, "snapshot", "snapshotEvery"]);
   return untilNoConflict(
     decider,
     () => foldStream(connection, stream, decider),
@@ -130,13 +132,16 @@ async function foldStream<S, E extends EventBody>(
   decider: StreamDecider<S, E>,
 ): Promise<Omit<StreamDecision<S>, "appended">> {
   const { signal, upcast } = decider;
-  const snapshot = await restoreSnapshot(connection, stream, decider);
+  const snapshots = chooseSnapshots(connection, stream, decider);
+  const snapshot = await snapshots?.load();
+  const folded = { events: 0, isWhole: true };
   const covered = snapshot?.version ?? -1n;
   let state = snapshot ? snapshot.state : decider.initial();
   const onLack = (lack: Lack) => {
     // A deleted stream begins anew, as for the expectation "no-stream".
     if (lack.kind === "removed" && lack.deleted) state = decider.initial();
     else if (lack.kind !== "removed" || lack.firstVersion > covered + 1n) {
+      folded.isWhole = false;
       refuseIncomplete(
         decider,
         "allowRemoved",
@@ -147,7 +152,14 @@ async function foldStream<S, E extends EventBody>(
   // The read includes the snapshot's last event, so that it reports a deletion since the snapshot was loaded.
   const reading = new Reading<E>(connection, { stream }, { from: snapshot?.version, signal, upcast, onLack });
   try {
-    for await (const event of reading) if (event.version > covered) state = evolve(decider, state, event);
+    for await (const event of reading) {
+      if (event.version <= covered) continue;
+      state = evolve(decider, state, event);
+      folded.events++;
+      folded.isWhole &&= !event.erased && !event.upcastError;
+    }
+    // A snapshot of an incomplete history would hide the lack from later decisions.
+    if (folded.isWhole) await snapshots?.saveIfDue(state, reading.lastVersion, folded.events);
     return { state, stateVersion: reading.lastVersion };
   } catch (error) {
     const isAbsent =
@@ -157,20 +169,19 @@ async function foldStream<S, E extends EventBody>(
   }
 }
 
-async function restoreSnapshot<S, E extends EventBody>(
+function chooseSnapshots<S, E extends EventBody>(
   connection: Connection,
   stream: string,
-  { snapshot = false, signal }: StreamDecider<S, E>,
-): Promise<{ version: bigint; state: S } | undefined> {
+  { snapshotEvery, snapshot = snapshotEvery !== undefined, signal }: StreamDecider<S, E>,
+): DecisionSnapshots<S> | undefined {
+  const every = snapshotEvery === undefined ? undefined : integer("snapshotEvery", snapshotEvery, 1);
+  if (snapshot === false && every) throw invalid("snapshot", snapshot, "true or an object for snapshotEvery");
   if (snapshot === false) return undefined;
   const options = snapshot === true ? {} : snapshot;
   checkKeys("snapshot", options, ["schemaVersion", "restore"]);
   const { schemaVersion = 1, restore } = options;
   if (restore !== undefined) checkType("snapshot.restore", restore, "function");
-  const saved = await loadSnapshot<S>(connection, stream, { schemaVersion, signal });
-  // As in the store, an empty or null snapshot replaces no events. Bytes are no state without `restore`.
-  if (saved?.state == null || (!restore && types.isUint8Array(saved.state))) return undefined;
-  return { version: saved.version, state: restore ? restore(saved.state) : saved.state };
+  return new DecisionSnapshots(connection, stream, { schemaVersion, restore, every, signal });
 }
 
 function evolve<S, E extends EventBody>(decider: Decider<S, E, unknown>, state: S, event: RecordedEvent<E>): S {

@@ -71,17 +71,7 @@ export class OutcomeUnknownError extends ReckonError {
   }
 }
 
-/** A handler throws this to park its event instead of retrying it. The message is stored as the reason. */
-export class Park extends Error {
-  override name = "Park";
-}
-
 /** Returns the message of any thrown value. */
 export function describe(error: unknown): string {
   return error instanceof Error ? error.message : inspect(error);
-}
-
-/** Reports a problem for which the caller has given no callback. */
-export function warn(message: string): void {
-  process.emitWarning(message, "ReckonWarning");
 }

@@ -2,12 +2,13 @@ import { randomUUID } from "node:crypto";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { checkKeys, checkType, invalid, microseconds } from "./check.js";
 import type * as v1 from "./gen/v1.js";
-import { decodeData, encodeData } from "./json.js";
+import { decodeData, encodeData, type Encoder } from "./json.js";
+import { warnThrottled } from "./warnings.js";
 
 /** The shape of an application's event types. A union of them narrows `data` by `type`, unchecked at run time. */
 export interface EventBody {
   type: string;
-  /** A JSON value, in which a bigint is a number, or a `Uint8Array`. */
+  /** A JSON value, in which a bigint is a number; `RawJson`; or a `Uint8Array`. */
   data?: unknown;
 }
 
@@ -52,6 +53,7 @@ export type RecordedEvent<E extends EventBody = EventBody> = E & {
 export function encodeEvent(
   event: NewEvent,
   index: number,
+  encoder: Encoder | undefined,
 ): MessageInitShape<typeof v1.NewEventSchema> & { eventId: string } {
   const field = `events[${index}]`;
   checkKeys(field, event, [
@@ -70,8 +72,8 @@ export function encodeEvent(
   checkType(`${field}.type`, event.type, "string");
   // The store would make another id for each attempt.
   if (event.id === "") throw invalid(`${field}.id`, event.id, "a UUID");
-  const data = encodeData(`${field}.data`, event.data, event.contentType);
-  const metadata = encodeData(`${field}.metadata`, event.metadata);
+  const data = encodeData(`${field}.data`, event.data, { contentType: event.contentType, encoder, owner: event.type });
+  const metadata = encodeData(`${field}.metadata`, event.metadata, { encoder, owner: event.type });
   return {
     eventId: event.id ?? uuidV7(),
     eventType: event.type,
@@ -89,6 +91,11 @@ export function encodeEvent(
 }
 
 export function decodeEvent<E extends EventBody>(raw: v1.Event): RecordedEvent<E> {
+  if (raw.upcastError)
+    warnThrottled(
+      `cannot upcast an event of the type ${raw.eventType}, so it has an earlier schema version`,
+      `${raw.streamId}@${raw.version}: ${raw.upcastError}`,
+    );
   const event: Omit<RecordedEvent, "raw"> = {
     id: raw.eventId,
     stream: raw.streamId,

@@ -1,12 +1,13 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { checkKeys, checkType } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
-import { HistoryChangedError, ReckonError, UnavailableError, warn } from "./errors.js";
+import { HistoryChangedError, ReckonError, UnavailableError } from "./errors.js";
 import { decodeEvent, type EventBody, type RecordedEvent } from "./event.js";
 import * as v1 from "./gen/v1.js";
 import { open, reopen } from "./retry.js";
 import { encodeFilter, encodeFrom, lackReporter, type Filter, type From, type LackOptions } from "./selection.js";
 import { isTransient } from "./status.js";
+import { warn } from "./warnings.js";
 
 export interface FollowOptions extends Abortable, LackOptions {
   /** Default: all streams. */

@@ -1,4 +1,4 @@
-export { connect, type Client } from "./client.js";
+export { connect, type Client, type ConnectOptions } from "./client.js";
 export {
   AppendConditionFailedError,
   ConflictError,
@@ -7,7 +7,6 @@ export {
   InvalidArgumentError,
   NotFoundError,
   OutcomeUnknownError,
-  Park,
   PermissionDeniedError,
   ReckonError,
   UnauthenticatedError,
@@ -15,7 +14,9 @@ export {
   WrongExpectedVersionError,
   type Reason,
 } from "./errors.js";
+export { Park, Retry } from "./failure.js";
 export * as v1 from "./gen/v1.js";
+export { RawJson, type Encoder } from "./json.js";
 
 export type {
   Appended,
@@ -26,7 +27,7 @@ export type {
   Expect,
   StreamAppend,
 } from "./append.js";
-export type { ConsumeOptions, Delivery, Handler } from "./consume.js";
+export type { BatchHandler, ConsumeBatchesOptions, ConsumeOptions, Delivery, Handler } from "./consume.js";
 export type { Decision, QueryDecider, StreamDecider, StreamDecision } from "./decide.js";
 export type { EventBody, NewEvent, RecordedEvent } from "./event.js";
 export type { FollowOptions } from "./follow.js";
@@ -34,4 +35,11 @@ export type { RawOptions, RawServices } from "./raw.js";
 export type { Reading, ReadOptions } from "./read.js";
 export type { Filter, From, Lack, Query } from "./selection.js";
 export type { LoadSnapshotOptions, SaveSnapshotOptions, Snapshot } from "./snapshot.js";
-export type { Selector, SubscriptionOptions } from "./subscription.js";
+export type { DeleteOptions } from "./stream.js";
+export type {
+  ReplayOptions,
+  ResetSubscriptionOptions,
+  Selector,
+  SubscriptionOptions,
+  UpdateSubscriptionOptions,
+} from "./subscription.js";

@@ -43,8 +43,23 @@ export const ACK_DELAY_MS = 5;
 export const REVOKED_KEYS_MAX = 10_000;
 /** gRPC needs several iterations of the event loop to send a message. */
 export const SEND_LOOP_ITERATIONS = 3;
-/** The store keeps 1,024 bytes of the reason for a retry or a parked event. */
-export const REASON_BYTES_MAX = 1_000;
+/** The store keeps this much of the reason for a retry or a parked event. It names at most this many errors. */
+export const REASON_BYTES_MAX = 1_024;
+export const REASON_ERRORS_MAX = 8;
+/** The store shortens a longer delay. */
+export const RETRY_DELAY_MS_MAX = 24 * 3_600_000;
+/** A consumer extends the ack timeout of a running handler for this time. */
+export const EXTEND_MS_DEFAULT = 600_000;
+export const BATCH_EVENTS_DEFAULT = 100;
+/** `snapshotEvery` keeps this many snapshots of a stream. */
+export const SNAPSHOTS_KEPT = 3;
+/** An equal warning is repeated after this time, or after this many other ones. */
+export const WARNING_INTERVAL_MS = 60_000;
+export const WARNINGS_REMEMBERED = 1_000;
+/** A node for tests gets other ports if its ports are in use. */
+export const NODE_START_ATTEMPTS = 10;
+export const NODE_START_TIMEOUT_MS = 60_000;
+export const NODE_POLL_MS = 20;
 /** How much of an invalid value an error shows. */
 export const SHOWN_CHARS_MAX = 120;
 /** An expected version is signed in the protocol. */

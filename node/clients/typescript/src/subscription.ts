@@ -1,10 +1,11 @@
-import type { MessageInitShape } from "@bufbuild/protobuf";
-import { checkKeys, integer, invalid } from "./check.js";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { checkKeys, checkMessage, integer, invalid } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
-import { warn } from "./errors.js";
+import { ReckonError } from "./errors.js";
 import * as v1 from "./gen/v1.js";
 import { ask } from "./retry.js";
 import { describeLack, encodeFrom, lackReporter, type From, type LackOptions } from "./selection.js";
+import { warn } from "./warnings.js";
 
 /** The events of a subscription. An event must have all of `tags`; `expression` is CEL. */
 export type Selector =
@@ -19,7 +20,8 @@ type Definition = Exclude<MessageInitShape<typeof v1.SubscriptionDefinitionSchem
 
 const DERIVED = ["name", "type", "selector", "startFrom", "kurrentdb"] as const;
 
-type Time = "ackTimeoutMs" | "retryBackoffMsMin" | "retryBackoffMsMax";
+const TIMES = ["ackTimeoutMs", "retryBackoffMsMin", "retryBackoffMsMax"] as const;
+type Time = (typeof TIMES)[number];
 
 /** The settings are those of the protocol's `SubscriptionDefinition`, such as `poolSize` and `maxRetries`. */
 export interface SubscriptionOptions
@@ -32,9 +34,19 @@ export interface SubscriptionOptions
   from?: From | undefined;
 }
 
+/** The settings to change. The store refuses a change of `partition` or `keyExpression`. */
+export type UpdateSubscriptionOptions = Omit<SubscriptionOptions, "from" | keyof LackOptions>;
+
+export interface ResetSubscriptionOptions extends Abortable, LackOptions {}
+
+export interface ReplayOptions extends Abortable {
+  /** Default: all parked events. */
+  positions?: readonly (bigint | number)[] | undefined;
+}
+
 const SETTINGS = Object.keys(v1.SubscriptionDefinitionSchema.field).filter(
   (name) => !DERIVED.some((it) => it === name),
-) as (keyof SubscriptionOptions)[];
+) as (keyof UpdateSubscriptionOptions)[];
 
 export async function createSubscription(
   connection: Connection,
@@ -45,25 +57,95 @@ export async function createSubscription(
   checkKeys("options", options, ["from", "onLack", "onDoubt", "signal", ...SETTINGS]);
   const { from = "start", onLack, onDoubt, signal, ...settings } = options;
   const kind = encodeSelector(selector);
-  const time = (name: Time) => (settings[name] === undefined ? undefined : integer(name, settings[name], 1));
-  const definition = {
-    ...settings,
-    name,
-    selector: { kind },
-    startFrom: { kind: encodeStart(from, kind?.case === "stream" && kind.value !== "$all") },
-    ackTimeoutMs: time("ackTimeoutMs"),
-    retryBackoffMsMin: time("retryBackoffMsMin"),
-    retryBackoffMsMax: time("retryBackoffMsMax"),
-  };
-  const { created, leftOut, doubt } = await ask(connection, v1.Subscriptions.method.create, { definition }, signal);
-  // The subscription exists now, so the default must not fail the call.
+  const startFrom = { kind: encodeStart(from, kind) };
+  const definition = { ...encodeSettings(settings), name, selector: { kind }, startFrom };
+  const send = (keepOmittedSettings: boolean) =>
+    ask(connection, v1.Subscriptions.method.create, { definition, keepOmittedSettings }, signal);
+  let answer = await send(true);
+  const stored = answer.subscription?.definition;
+  // The protocol cannot tell false and "" from an omitted setting.
+  if ((settings.holdKey === false && stored?.holdKey) || (settings.description === "" && stored?.description))
+    answer = await send(false);
+  reportLack(name, answer, from, { onLack, onDoubt });
+  return { created: answer.created };
+}
+
+export async function updateSubscription(
+  connection: Connection,
+  name: string,
+  options: UpdateSubscriptionOptions,
+): Promise<v1.UpdateSubscriptionResponse> {
+  checkKeys("options", options, ["signal", ...SETTINGS]);
+  const { signal, ...settings } = options;
+  const changes = encodeSettings(settings);
+  const stored = await getDefinition(connection, name, signal);
+  checkMessage("options", v1.SubscriptionDefinitionSchema, changes);
+  // The stored message keeps the fields that this package does not know.
+  const converted = Object.entries(create(v1.SubscriptionDefinitionSchema, changes));
+  const definition = Object.assign(stored, Object.fromEntries(converted.filter(([key]) => key in changes)));
+  return ask(connection, v1.Subscriptions.method.update, { definition }, signal);
+}
+
+export async function resetSubscription(
+  connection: Connection,
+  name: string,
+  to: From,
+  options: ResetSubscriptionOptions,
+): Promise<void> {
+  checkKeys("options", options, ["onLack", "onDoubt", "signal"]);
+  const { signal } = options;
+  const definition = encodeFrom(to).case === "at" ? await getDefinition(connection, name, signal) : undefined;
+  const request = { subscription: refer(name), to: { kind: encodeStart(to, definition?.selector?.kind) } };
+  reportLack(name, await ask(connection, v1.Subscriptions.method.reset, request, signal), to, options);
+}
+
+export async function replayParked(connection: Connection, name: string, options: ReplayOptions): Promise<number> {
+  checkKeys("options", options, ["positions", "signal"]);
+  if (options.positions !== undefined && !Array.isArray(options.positions))
+    throw invalid("positions", options.positions, "an array");
+  const positions = options.positions?.map((position) => integer("positions", position));
+  if (positions?.length === 0) return 0;
+  const request = { subscription: refer(name), positions };
+  const { replayed, removed } = await ask(connection, v1.Subscriptions.method.replayParked, request, options.signal);
+  if (removed > 0) warn(`the subscription ${name} lacks events: ${removed} parked events are removed`);
+  return Number(replayed);
+}
+
+function refer(name: string): MessageInitShape<typeof v1.SubscriptionRefSchema> {
+  return { kind: { case: "name", value: name } };
+}
+
+async function getDefinition(
+  connection: Connection,
+  name: string,
+  signal?: AbortSignal,
+): Promise<v1.SubscriptionDefinition> {
+  const { subscription } = await ask(connection, v1.Subscriptions.method.get, { subscription: refer(name) }, signal);
+  if (!subscription?.definition) throw new ReckonError(`the store returned no definition of ${name}`);
+  return subscription.definition;
+}
+
+/** The change is made, so the default must not fail the call. */
+function reportLack(
+  name: string,
+  { leftOut, doubt }: Pick<v1.ResetSubscriptionResponse, "leftOut" | "doubt">,
+  from: From,
+  { onLack, onDoubt }: LackOptions,
+): void {
   const subject = `the subscription ${name}`;
   lackReporter(subject, { onLack: onLack ?? ((lack) => warn(describeLack(subject, lack))) })(leftOut, encodeFrom(from));
   if (doubt) onDoubt?.();
-  return { created };
 }
 
-function encodeStart(from: From, byVersion: boolean): v1.StartFrom["kind"] {
+function encodeSettings(settings: UpdateSubscriptionOptions): Definition {
+  const named = Object.entries<unknown>(settings).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(
+    named.map(([key, value]) => [key, TIMES.some((it) => it === key) ? integer(key, value, 1) : value]),
+  );
+}
+
+function encodeStart(from: From, selector: ReturnType<typeof encodeSelector>): v1.StartFrom["kind"] {
+  const byVersion = selector?.case === "stream" && selector.value !== "$all";
   const kind = encodeFrom(from);
   if (kind.case === "start") return { case: "beginning", value: true };
   return kind.case === "at" ? { case: byVersion ? "version" : "position", value: kind.value } : kind;

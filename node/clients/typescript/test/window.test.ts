@@ -9,6 +9,9 @@ interface Case {
   name: string;
   definition: JsonObject;
   concurrency: number;
+  batchMax?: number;
+  canExtend?: boolean;
+  extendForMs?: number;
   keyWindow: number;
   needsNewCall: boolean;
   steps: string[];
@@ -19,27 +22,31 @@ const shared = JSON.parse(readFileSync("../consume-cases.json", "utf8")) as { de
 function describe({ message }: v1.ConsumeRequest): string[] {
   if (message.case === "demand") return [[message.value.kind.case, message.value.kind.value].join(" ")];
   if (message.case !== "settle") assert.fail();
-  const { ack, retry, park, restIsUnhandled } = message.value;
+  const { ack, retry, park, extend, restIsUnhandled } = message.value;
   return [
     ...(ack.length > 0 ? [`ack ${ack.join(" ")}`] : []),
     ...retry.map(({ id }) => `retry ${id}`),
     ...park.map(({ id }) => `park ${id}`),
+    ...(extend.length > 0 ? [`extend ${extend.join(" ")}`] : []),
     ...(restIsUnhandled ? ["unhandled"] : []),
   ];
 }
 
-for (const { name, concurrency, keyWindow, needsNewCall, steps, definition: fields } of shared.cases)
+for (const { name, concurrency, keyWindow, needsNewCall, steps, definition: fields, ...options } of shared.cases)
   test(name, () => {
     const definition = fromJson(v1.SubscriptionDefinitionSchema, { ...shared.defaults, ...fields });
     const words: string[] = [];
     const deliveries: v1.Delivery[] = [];
-    const window = new Window(definition, concurrency, {
+    const { batchMax = 1, extendForMs = 0, canExtend = false } = options;
+    const window = new Window(definition, { concurrency, batchMax, extendForMs }, canExtend, {
       send: (request) => words.push(...describe(create(v1.ConsumeRequestSchema, request))),
       end: () => words.push("end"),
     });
     const deliver = (key: string) => {
       const id = BigInt(deliveries.length + 1);
-      deliveries.push(create(v1.DeliverySchema, { id, key: key.charAt(0), epoch: BigInt(key.length - 1) }));
+      deliveries.push(
+        create(v1.DeliverySchema, { id, key: key.charAt(0), epoch: BigInt(key.length - 1), attempt: key.length }),
+      );
       window.receive(deliveries.slice(-1), nowMs);
     };
     let nowMs = 0;
@@ -52,7 +59,7 @@ for (const { name, concurrency, keyWindow, needsNewCall, steps, definition: fiel
       else if (verb === "drain" || verb === "stop") window[verb]();
       else if (verb === "abandon") window.abandon(named());
       else window.finish(named(), verb === "ack" ? undefined : { [verb]: [{ id: named().id, reason: "" }] }, nowMs);
-      words.push(...window.advance(nowMs).map(({ id }) => `start ${id}`));
+      words.push(...window.advance(nowMs).map((batch) => `start ${batch.map(({ id }) => id).join(" ")}`));
       assert.equal(words.splice(0).join(", "), expected, step);
     }
     assert.deepEqual([window.needsNewCall, chooseKeyWindow(definition, concurrency)], [needsNewCall, keyWindow]);

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/cluster.proto.
  */
 export const file_reckon_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZWNrb24vdjEvY2x1c3Rlci5wcm90bxIJcmVja29uLnYxInoKEUluaXRpYWxpc2VSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJdm9sdW1lX2lkGAIgASgJEhQKDHBlZXJfYWRkcmVzcxgDIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgEIAEoCRIQCghhY3RpdmF0ZRgFIAEoCCI5ChJJbml0aWFsaXNlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJIiUKD0FjdGl2YXRlUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgJIhIKEEFjdGl2YXRlUmVzcG9uc2UiRQoLSm9pblJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkSDwoHbWVtYmVycxgDIAMoCSIfCgxKb2luUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBCI+ChVBbGxvY2F0ZU5vZGVJZFJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkiOAoWQWxsb2NhdGVOb2RlSWRSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEg0KBWVwb2NoGAIgASgEIg8KDVN0YXR1c1JlcXVlc3QiuAoKDlN0YXR1c1Jlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHcG9kX3VpZBgFIAEoCRIQCghwb2RfbmFtZRgGIAEoCRIPCgd2ZXJzaW9uGAcgASgJEh0KBHJvbGUYCCABKA4yDy5yZWNrb24udjEuUm9sZRIMCgR0ZXJtGAkgASgEEhEKCWxlYWRlcl9pZBgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIOCgZldmVudHMYDiABKAQSDwoHc3RyZWFtcxgPIAEoBBIRCglhY3RpdmF0ZWQYECABKAgSDQoFcmVhZHkYESABKAgSKQoKbWVtYmVyc2hpcBgSIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhYKDmNsaWVudF9hZGRyZXNzGBMgASgJEhQKDHBlZXJfYWRkcmVzcxgUIAEoCRIzCgVieXRlcxgVIAMoCzIkLnJlY2tvbi52MS5TdGF0dXNSZXNwb25zZS5CeXRlc0VudHJ5EhUKDXN0YXJ0X3RpbWVfdXMYFiABKAQSDAoEc2VhbBgXIAEoBBIXCg9zZWFsZWRfcG9zaXRpb24YGCABKAQSDgoGZGlnZXN0GBkgASgJEhQKDGZlbmNlZF9maWxlcxgaIAMoCRIeCgVzZWFscxgbIAMoCzIPLnJlY2tvbi52MS5TZWFsEhYKDmZvcm1hdF92ZXJzaW9uGBwgASgNEhUKDWxhc3RfbG9nX3Rlcm0YHyABKAQSFQoNbmV4dF9wb3NpdGlvbhggIAEoBBIPCgdsYXN0X3VzGCEgASgEEioKBWZlbmNlGCIgASgLMhYucmVja29uLnYxLkZlbmNlU3RhdHVzSACIAQESMAoIcmVjb3ZlcnkYIyABKAsyGS5yZWNrb24udjEuUmVjb3ZlcnlTdGF0dXNIAYgBARISCgpoZWxkX2luZGV4GCQgASgEEhUKDWZlYXR1cmVfbGV2ZWwYJSABKA0SGQoRZmVhdHVyZV9sZXZlbF9tYXgYJiABKA0SLwoLYXBwZW5kX3Jvb20YKCABKAsyFS5yZWNrb24udjEuQXBwZW5kUm9vbUgCiAEBEjAKCHNlY3VyaXR5GCkgASgLMhkucmVja29uLnYxLlNlY3VyaXR5U3RhdHVzSAOIAQESJAoFc3RhbGwYKiABKAsyEC5yZWNrb24udjEuU3RhbGxIBIgBARJBChFjb250aW51b3VzX2JhY2t1cBgrIAEoCzIhLnJlY2tvbi52MS5Db250aW51b3VzQmFja3VwU3RhdHVzSAWIAQESLgoHc3RhbmRieRgsIAEoCzIYLnJlY2tvbi52MS5TdGFuZGJ5U3RhdHVzSAaIAQESEAoIcmVwbGFjZWQYLSABKAgSLAoGb3JpZ2luGC4gASgLMhcucmVja29uLnYxLk9yaWdpblN0YXR1c0gHiAEBGiwKCkJ5dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4AUIICgZfZmVuY2VCCwoJX3JlY292ZXJ5Qg4KDF9hcHBlbmRfcm9vbUILCglfc2VjdXJpdHlCCAoGX3N0YWxsQhQKEl9jb250aW51b3VzX2JhY2t1cEIKCghfc3RhbmRieUIJCgdfb3JpZ2luImMKDE9yaWdpblN0YXR1cxIXCg9mcm9tX2NsdXN0ZXJfaWQYASABKAkSEQoJYmFja3VwX2lkGAIgASgJEhAKCHBvc2l0aW9uGAMgASgEEhUKDWxhc3RfZXZlbnRfdXMYBCABKAQipgIKDVN0YW5kYnlTdGF0dXMSCwoDdXJsGAEgASgJEhcKD2Zyb21fY2x1c3Rlcl9pZBgCIAEoCRISCgpjbHVzdGVyX2lkGAMgASgJEhAKCHBvaW50X2lkGAQgASgJEhAKCHBvc2l0aW9uGAUgASgEEhUKDWxhc3RfZXZlbnRfdXMYBiABKAQSDgoGbGFnX21zGAcgASgEEhYKDnNvdXJjZV9zZWVuX3VzGAggASgEEg0KBWVycm9yGAkgASgJEhMKC2J5dGVzX3RvdGFsGAogASgEEhIKCmJ5dGVzX2RvbmUYCyABKAQSMgoJcHJvbW90aW9uGAwgASgLMhoucmVja29uLnYxLlByb21vdGlvblN0YXR1c0gAiAEBQgwKCl9wcm9tb3Rpb24iUwoPUHJvbW90aW9uU3RhdHVzEhQKDGlzX2Fubm91bmNlZBgBIAEoCBISCgpsb3NzX25vbmNlGAIgASgJEhYKDmFwcHJvdmVkX25vbmNlGAMgASgJIqgBChZDb250aW51b3VzQmFja3VwU3RhdHVzEhMKC2ludGVydmFsX21zGAEgASgEEg4KBmxhZ19tcxgCIAEoBBIMCgRzZWFsGAMgASgEEhAKCHBvc2l0aW9uGAQgASgEEhEKCW9sZGVzdF91cxgFIAEoBBIRCgluZXdlc3RfdXMYBiABKAQSFAoMbWFrZXNfYmFja3VwGAcgASgIEg0KBWVycm9yGAggASgJIj4KBVN0YWxsEiQKBWNhdXNlGAEgASgOMhUucmVja29uLnYxLlN0YWxsQ2F1c2USDwoHbWVzc2FnZRgCIAEoCSInChVSZXBvcnRNYWpvcml0eVJlcXVlc3QSDgoGc2VydmVzGAEgASgIIhgKFlJlcG9ydE1ham9yaXR5UmVzcG9uc2UiggEKDlNlY3VyaXR5U3RhdHVzEg4KBmRpZ2VzdBgBIAEoCRINCgVlcnJvchgCIAEoCRIdChVjZXJ0aWZpY2F0ZV9leHBpcnlfdXMYAyABKAQSGQoRcGxhaW5fY29ubmVjdGlvbnMYBCABKAQSFwoPYW5vbnltb3VzX2NhbGxzGAUgASgEIjIKCkFwcGVuZFJvb20SDAoEZnVsbBgBIAEoCRIWCg5mdWxsX2ZvbGxvd2VycxgCIAMoBCKdAQoLRmVuY2VTdGF0dXMSDQoFbm9uY2UYASABKAkSDgoGcmVhc29uGAIgASgJEg0KBWF0X3VzGAMgASgEEhcKD2xhc3RfZ3JvdXBfdGVybRgEIAEoBBIYChBsYXN0X2dyb3VwX2luZGV4GAUgASgEEhkKEWxhc3RfZ3JvdXBfZGlnZXN0GAcgASgMEhIKCm9sZGVyX2NvcHkYBiABKAgiiAEKDlJlY292ZXJ5U3RhdHVzEg0KBW5vbmNlGAEgASgJEhIKCmZyb21fZXBvY2gYAiABKAQSFQoNbGFzdF9sb2dfdGVybRgDIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgEIAEoBBIVCg1uZXh0X3Bvc2l0aW9uGAUgASgEEg0KBWF0X3VzGAYgASgEIjYKBFNlYWwSDAoEc2VhbBgBIAEoBBIQCghwb3NpdGlvbhgCIAEoBBIOCgZkaWdlc3QYAyABKAkiEQoPRGlzY292ZXJSZXF1ZXN0IjgKEERpc2NvdmVyUmVzcG9uc2USDAoEbW9kZRgBIAEoCRIWCg5wZWVyX2FkZHJlc3NlcxgCIAMoCSIQCg5NZW1iZXJzUmVxdWVzdCJkCgpNZW1iZXJzaGlwEhAKCGxvZ190ZXJtGAEgASgEEhEKCWxvZ19pbmRleBgCIAEoBBIiCgdtZW1iZXJzGAMgAygLMhEucmVja29uLnYxLk1lbWJlchINCgVqb2ludBgEIAEoCCKjAgoGTWVtYmVyEg8KB25vZGVfaWQYASABKAQSDQoFdm90ZXIYAiABKAgSDgoGbGVhZGVyGAMgASgIEhQKDHBlZXJfYWRkcmVzcxgEIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgFIAEoCRIMCgRuYW1lGAYgASgJEhEKCXZvbHVtZV9pZBgHIAEoCRIaCg1tYXRjaGVkX2luZGV4GAggASgESACIAQESFgoJbGFnX2J5dGVzGAkgASgESAGIAQESHAoPbGFzdF9hY2tfYWdlX21zGAogASgESAKIAQESFAoMcmVhZF9yZXBsaWNhGAsgASgIQhAKDl9tYXRjaGVkX2luZGV4QgwKCl9sYWdfYnl0ZXNCEgoQX2xhc3RfYWNrX2FnZV9tcyJxCg9NZW1iZXJzUmVzcG9uc2USKQoKbWVtYmVyc2hpcBgBIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhEKCWxlYWRlcl9pZBgCIAEoBBIMCgR0ZXJtGAMgASgEEhIKCmNsdXN0ZXJfaWQYBCABKAkiNgoPTWVtYmVyc2hpcFRva2VuEhAKCGxvZ190ZXJtGAEgASgEEhEKCWxvZ19pbmRleBgCIAEoBCLCAQoRQWRkTGVhcm5lclJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIoCgRzZWVuGAIgASgLMhoucmVja29uLnYxLk1lbWJlcnNoaXBUb2tlbhIUCgxwZWVyX2FkZHJlc3MYAyABKAkSFgoOY2xpZW50X2FkZHJlc3MYBCABKAkSDAoEbmFtZRgFIAEoCRIRCgl2b2x1bWVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMcmVhZF9yZXBsaWNhGAggASgIIksKDlByb21vdGVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSKAoEc2VlbhgCIAEoCzIaLnJlY2tvbi52MS5NZW1iZXJzaGlwVG9rZW4iSgoNUmVtb3ZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEEigKBHNlZW4YAiABKAsyGi5yZWNrb24udjEuTWVtYmVyc2hpcFRva2VuIj8KEk1lbWJlcnNoaXBSZXNwb25zZRIpCgptZW1iZXJzaGlwGAEgASgLMhUucmVja29uLnYxLk1lbWJlcnNoaXAiKwoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EhIKCnRvX25vZGVfaWQYASABKAQiOQoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAQSDAoEdGVybRgCIAEoBCI4ChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkSEwoLZHVyYXRpb25fbXMYAiABKAQiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSIaChhSYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QiMgoZUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZRIVCg1mZWF0dXJlX2xldmVsGAEgASgNIiEKEUNoZWNrcG9pbnRSZXF1ZXN0EgwKBHdhaXQYASABKAgiOwoSQ2hlY2twb2ludFJlc3BvbnNlEgwKBHNlYWwYASABKAQSFwoPc2VhbGVkX3Bvc2l0aW9uGAIgASgEIlQKDEZlbmNlUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDQoFbm9uY2UYAiABKAkSDgoGcmVhc29uGAMgASgJEhIKCm9sZGVyX2NvcHkYBCABKAgiDwoNRmVuY2VSZXNwb25zZSJhCg5SZWNvdmVyUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDQoFbm9uY2UYAiABKAkSFQoNbGFzdF9sb2dfdGVybRgDIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgEIAEoBCIgCg9SZWNvdmVyUmVzcG9uc2USDQoFZXBvY2gYASABKAQiMwoPU2V0QXNpZGVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRINCgVub25jZRgCIAEoCSIiChBTZXRBc2lkZVJlc3BvbnNlEg4KBmZvbGRlchgBIAEoCSIVChNMaXN0U2V0QXNpZGVSZXF1ZXN0IlUKFExpc3RTZXRBc2lkZVJlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIqCgdmb2xkZXJzGAIgAygLMhkucmVja29uLnYxLlNldEFzaWRlRm9sZGVyIi0KDlNldEFzaWRlRm9sZGVyEgwKBG5hbWUYASABKAkSDQoFYnl0ZXMYAiABKAQiOAoVRGVsZXRlU2V0QXNpZGVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJIicKFkRlbGV0ZVNldEFzaWRlUmVzcG9uc2USDQoFYnl0ZXMYASABKAQiVwoMSG9sZHNSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEAoIbG9nX3Rlcm0YAiABKAQSEQoJbG9nX2luZGV4GAMgASgEEg4KBmRpZ2VzdBgEIAEoDCIeCg1Ib2xkc1Jlc3BvbnNlEg0KBWhvbGRzGAEgASgIIhEKD0hvbGRpbmdzUmVxdWVzdCJpChBIb2xkaW5nc1Jlc3BvbnNlEhUKDWxhc3RfbG9nX3Rlcm0YASABKAQSFgoObGFzdF9sb2dfaW5kZXgYAiABKAQSFQoNbmV4dF9wb3NpdGlvbhgDIAEoBBIPCgdsYXN0X3VzGAQgASgEKmYKBFJvbGUSFAoQUk9MRV9VTlNQRUNJRklFRBAAEhAKDFJPTEVfTEVBUk5FUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEg8KC1JPTEVfTEVBREVSEAQqqgEKClN0YWxsQ2F1c2USGwoXU1RBTExfQ0FVU0VfVU5TUEVDSUZJRUQQABIZChVTVEFMTF9DQVVTRV9OT19RVU9SVU0QARIZChVTVEFMTF9DQVVTRV9OT19MRUFERVIQAhIaChZTVEFMTF9DQVVTRV9OT19FTlRSSUVTEAMSFwoTU1RBTExfQ0FVU0VfUkVNT1ZFRBAEEhQKEFNUQUxMX0NBVVNFX0RJU0sQBTLmEQoHQ2x1c3RlchJgCgpJbml0aWFsaXNlEhwucmVja29uLnYxLkluaXRpYWxpc2VSZXF1ZXN0Gh0ucmVja29uLnYxLkluaXRpYWxpc2VSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEloKCEFjdGl2YXRlEhoucmVja29uLnYxLkFjdGl2YXRlUmVxdWVzdBobLnJlY2tvbi52MS5BY3RpdmF0ZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESTgoESm9pbhIWLnJlY2tvbi52MS5Kb2luUmVxdWVzdBoXLnJlY2tvbi52MS5Kb2luUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJlCg5BbGxvY2F0ZU5vZGVJZBIgLnJlY2tvbi52MS5BbGxvY2F0ZU5vZGVJZFJlcXVlc3QaIS5yZWNrb24udjEuQWxsb2NhdGVOb2RlSWRSZXNwb25zZSIOsoUcBm1lbWJlcriFHAESTwoGU3RhdHVzEhgucmVja29uLnYxLlN0YXR1c1JlcXVlc3QaGS5yZWNrb24udjEuU3RhdHVzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSaAoOUmVwb3J0TWFqb3JpdHkSIC5yZWNrb24udjEuUmVwb3J0TWFqb3JpdHlSZXF1ZXN0GiEucmVja29uLnYxLlJlcG9ydE1ham9yaXR5UmVzcG9uc2UiEbKFHA1jbHVzdGVyL2FkbWluElUKCERpc2NvdmVyEhoucmVja29uLnYxLkRpc2NvdmVyUmVxdWVzdBobLnJlY2tvbi52MS5EaXNjb3ZlclJlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEl4KC01lbW9yeVN0YXRzEh0ucmVja29uLnYxLk1lbW9yeVN0YXRzUmVxdWVzdBoeLnJlY2tvbi52MS5NZW1vcnlTdGF0c1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEl4KC0NoZWNrTWVtb3J5Eh0ucmVja29uLnYxLkNoZWNrTWVtb3J5UmVxdWVzdBoeLnJlY2tvbi52MS5DaGVja01lbW9yeVJlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEmMKC1NldExvZ0xldmVsEh0ucmVja29uLnYxLlNldExvZ0xldmVsUmVxdWVzdBoeLnJlY2tvbi52MS5TZXRMb2dMZXZlbFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESUgoHTWVtYmVycxIZLnJlY2tvbi52MS5NZW1iZXJzUmVxdWVzdBoaLnJlY2tvbi52MS5NZW1iZXJzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSYAoKQWRkTGVhcm5lchIcLnJlY2tvbi52MS5BZGRMZWFybmVyUmVxdWVzdBodLnJlY2tvbi52MS5NZW1iZXJzaGlwUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJaCgdQcm9tb3RlEhkucmVja29uLnYxLlByb21vdGVSZXF1ZXN0Gh0ucmVja29uLnYxLk1lbWJlcnNoaXBSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBElgKBlJlbW92ZRIYLnJlY2tvbi52MS5SZW1vdmVSZXF1ZXN0Gh0ucmVja29uLnYxLk1lbWJlcnNoaXBSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEmwKDlRyYW5zZmVyTGVhZGVyEiAucmVja29uLnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBohLnJlY2tvbi52MS5UcmFuc2ZlckxlYWRlclJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESdQoRUmFpc2VGZWF0dXJlTGV2ZWwSIy5yZWNrb24udjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0GiQucmVja29uLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJgCgpDaGVja3BvaW50EhwucmVja29uLnYxLkNoZWNrcG9pbnRSZXF1ZXN0Gh0ucmVja29uLnYxLkNoZWNrcG9pbnRSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBElEKBUZlbmNlEhcucmVja29uLnYxLkZlbmNlUmVxdWVzdBoYLnJlY2tvbi52MS5GZW5jZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESVwoHUmVjb3ZlchIZLnJlY2tvbi52MS5SZWNvdmVyUmVxdWVzdBoaLnJlY2tvbi52MS5SZWNvdmVyUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJaCghTZXRBc2lkZRIaLnJlY2tvbi52MS5TZXRBc2lkZVJlcXVlc3QaGy5yZWNrb24udjEuU2V0QXNpZGVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEmEKDExpc3RTZXRBc2lkZRIeLnJlY2tvbi52MS5MaXN0U2V0QXNpZGVSZXF1ZXN0Gh8ucmVja29uLnYxLkxpc3RTZXRBc2lkZVJlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEmwKDkRlbGV0ZVNldEFzaWRlEiAucmVja29uLnYxLkRlbGV0ZVNldEFzaWRlUmVxdWVzdBohLnJlY2tvbi52MS5EZWxldGVTZXRBc2lkZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESTAoFSG9sZHMSFy5yZWNrb24udjEuSG9sZHNSZXF1ZXN0GhgucmVja29uLnYxLkhvbGRzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSVQoISG9sZGluZ3MSGi5yZWNrb24udjEuSG9sZGluZ3NSZXF1ZXN0GhsucmVja29uLnYxLkhvbGRpbmdzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWRCPgoNZGV2LnJlY2tvbi52MUIMQ2x1c3RlclByb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_memory, file_reckon_v1_rights]);
+  fileDesc("ChdyZWNrb24vdjEvY2x1c3Rlci5wcm90bxIJcmVja29uLnYxInoKEUluaXRpYWxpc2VSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJdm9sdW1lX2lkGAIgASgJEhQKDHBlZXJfYWRkcmVzcxgDIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgEIAEoCRIQCghhY3RpdmF0ZRgFIAEoCCI5ChJJbml0aWFsaXNlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJIiUKD0FjdGl2YXRlUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgJIhIKEEFjdGl2YXRlUmVzcG9uc2UiRQoLSm9pblJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkSDwoHbWVtYmVycxgDIAMoCSIfCgxKb2luUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBCI+ChVBbGxvY2F0ZU5vZGVJZFJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkiOAoWQWxsb2NhdGVOb2RlSWRSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEg0KBWVwb2NoGAIgASgEIg8KDVN0YXR1c1JlcXVlc3Qi9QoKDlN0YXR1c1Jlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHcG9kX3VpZBgFIAEoCRIQCghwb2RfbmFtZRgGIAEoCRIPCgd2ZXJzaW9uGAcgASgJEh0KBHJvbGUYCCABKA4yDy5yZWNrb24udjEuUm9sZRIMCgR0ZXJtGAkgASgEEhEKCWxlYWRlcl9pZBgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIOCgZldmVudHMYDiABKAQSDwoHc3RyZWFtcxgPIAEoBBIRCglhY3RpdmF0ZWQYECABKAgSDQoFcmVhZHkYESABKAgSKQoKbWVtYmVyc2hpcBgSIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhYKDmNsaWVudF9hZGRyZXNzGBMgASgJEhQKDHBlZXJfYWRkcmVzcxgUIAEoCRIzCgVieXRlcxgVIAMoCzIkLnJlY2tvbi52MS5TdGF0dXNSZXNwb25zZS5CeXRlc0VudHJ5EhUKDXN0YXJ0X3RpbWVfdXMYFiABKAQSDAoEc2VhbBgXIAEoBBIXCg9zZWFsZWRfcG9zaXRpb24YGCABKAQSDgoGZGlnZXN0GBkgASgJEhQKDGZlbmNlZF9maWxlcxgaIAMoCRIeCgVzZWFscxgbIAMoCzIPLnJlY2tvbi52MS5TZWFsEhYKDmZvcm1hdF92ZXJzaW9uGBwgASgNEhUKDWxhc3RfbG9nX3Rlcm0YHyABKAQSFQoNbmV4dF9wb3NpdGlvbhggIAEoBBIPCgdsYXN0X3VzGCEgASgEEioKBWZlbmNlGCIgASgLMhYucmVja29uLnYxLkZlbmNlU3RhdHVzSACIAQESMAoIcmVjb3ZlcnkYIyABKAsyGS5yZWNrb24udjEuUmVjb3ZlcnlTdGF0dXNIAYgBARISCgpoZWxkX2luZGV4GCQgASgEEhUKDWZlYXR1cmVfbGV2ZWwYJSABKA0SGQoRZmVhdHVyZV9sZXZlbF9tYXgYJiABKA0SLwoLYXBwZW5kX3Jvb20YKCABKAsyFS5yZWNrb24udjEuQXBwZW5kUm9vbUgCiAEBEjAKCHNlY3VyaXR5GCkgASgLMhkucmVja29uLnYxLlNlY3VyaXR5U3RhdHVzSAOIAQESJAoFc3RhbGwYKiABKAsyEC5yZWNrb24udjEuU3RhbGxIBIgBARJBChFjb250aW51b3VzX2JhY2t1cBgrIAEoCzIhLnJlY2tvbi52MS5Db250aW51b3VzQmFja3VwU3RhdHVzSAWIAQESLgoHc3RhbmRieRgsIAEoCzIYLnJlY2tvbi52MS5TdGFuZGJ5U3RhdHVzSAaIAQESEAoIcmVwbGFjZWQYLSABKAgSLAoGb3JpZ2luGC4gASgLMhcucmVja29uLnYxLk9yaWdpblN0YXR1c0gHiAEBEi8KB2JhY2t1cHMYLyABKAsyGS5yZWNrb24udjEuQmFja3VwQXR0ZW1wdHNICIgBARosCgpCeXRlc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAFCCAoGX2ZlbmNlQgsKCV9yZWNvdmVyeUIOCgxfYXBwZW5kX3Jvb21CCwoJX3NlY3VyaXR5QggKBl9zdGFsbEIUChJfY29udGludW91c19iYWNrdXBCCgoIX3N0YW5kYnlCCQoHX29yaWdpbkIKCghfYmFja3VwcyJICg5CYWNrdXBBdHRlbXB0cxIUCgxzdWNjZWVkZWRfdXMYASABKAQSEQoJZmFpbGVkX3VzGAIgASgEEg0KBWVycm9yGAMgASgJImMKDE9yaWdpblN0YXR1cxIXCg9mcm9tX2NsdXN0ZXJfaWQYASABKAkSEQoJYmFja3VwX2lkGAIgASgJEhAKCHBvc2l0aW9uGAMgASgEEhUKDWxhc3RfZXZlbnRfdXMYBCABKAQipgIKDVN0YW5kYnlTdGF0dXMSCwoDdXJsGAEgASgJEhcKD2Zyb21fY2x1c3Rlcl9pZBgCIAEoCRISCgpjbHVzdGVyX2lkGAMgASgJEhAKCHBvaW50X2lkGAQgASgJEhAKCHBvc2l0aW9uGAUgASgEEhUKDWxhc3RfZXZlbnRfdXMYBiABKAQSDgoGbGFnX21zGAcgASgEEhYKDnNvdXJjZV9zZWVuX3VzGAggASgEEg0KBWVycm9yGAkgASgJEhMKC2J5dGVzX3RvdGFsGAogASgEEhIKCmJ5dGVzX2RvbmUYCyABKAQSMgoJcHJvbW90aW9uGAwgASgLMhoucmVja29uLnYxLlByb21vdGlvblN0YXR1c0gAiAEBQgwKCl9wcm9tb3Rpb24iUwoPUHJvbW90aW9uU3RhdHVzEhQKDGlzX2Fubm91bmNlZBgBIAEoCBISCgpsb3NzX25vbmNlGAIgASgJEhYKDmFwcHJvdmVkX25vbmNlGAMgASgJIqgBChZDb250aW51b3VzQmFja3VwU3RhdHVzEhMKC2ludGVydmFsX21zGAEgASgEEg4KBmxhZ19tcxgCIAEoBBIMCgRzZWFsGAMgASgEEhAKCHBvc2l0aW9uGAQgASgEEhEKCW9sZGVzdF91cxgFIAEoBBIRCgluZXdlc3RfdXMYBiABKAQSFAoMbWFrZXNfYmFja3VwGAcgASgIEg0KBWVycm9yGAggASgJIj4KBVN0YWxsEiQKBWNhdXNlGAEgASgOMhUucmVja29uLnYxLlN0YWxsQ2F1c2USDwoHbWVzc2FnZRgCIAEoCSInChVSZXBvcnRNYWpvcml0eVJlcXVlc3QSDgoGc2VydmVzGAEgASgIIhgKFlJlcG9ydE1ham9yaXR5UmVzcG9uc2UiggEKDlNlY3VyaXR5U3RhdHVzEg4KBmRpZ2VzdBgBIAEoCRINCgVlcnJvchgCIAEoCRIdChVjZXJ0aWZpY2F0ZV9leHBpcnlfdXMYAyABKAQSGQoRcGxhaW5fY29ubmVjdGlvbnMYBCABKAQSFwoPYW5vbnltb3VzX2NhbGxzGAUgASgEIjIKCkFwcGVuZFJvb20SDAoEZnVsbBgBIAEoCRIWCg5mdWxsX2ZvbGxvd2VycxgCIAMoBCKdAQoLRmVuY2VTdGF0dXMSDQoFbm9uY2UYASABKAkSDgoGcmVhc29uGAIgASgJEg0KBWF0X3VzGAMgASgEEhcKD2xhc3RfZ3JvdXBfdGVybRgEIAEoBBIYChBsYXN0X2dyb3VwX2luZGV4GAUgASgEEhkKEWxhc3RfZ3JvdXBfZGlnZXN0GAcgASgMEhIKCm9sZGVyX2NvcHkYBiABKAgiiAEKDlJlY292ZXJ5U3RhdHVzEg0KBW5vbmNlGAEgASgJEhIKCmZyb21fZXBvY2gYAiABKAQSFQoNbGFzdF9sb2dfdGVybRgDIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgEIAEoBBIVCg1uZXh0X3Bvc2l0aW9uGAUgASgEEg0KBWF0X3VzGAYgASgEIjYKBFNlYWwSDAoEc2VhbBgBIAEoBBIQCghwb3NpdGlvbhgCIAEoBBIOCgZkaWdlc3QYAyABKAkiEQoPRGlzY292ZXJSZXF1ZXN0IjgKEERpc2NvdmVyUmVzcG9uc2USDAoEbW9kZRgBIAEoCRIWCg5wZWVyX2FkZHJlc3NlcxgCIAMoCSIQCg5NZW1iZXJzUmVxdWVzdCJkCgpNZW1iZXJzaGlwEhAKCGxvZ190ZXJtGAEgASgEEhEKCWxvZ19pbmRleBgCIAEoBBIiCgdtZW1iZXJzGAMgAygLMhEucmVja29uLnYxLk1lbWJlchINCgVqb2ludBgEIAEoCCKjAgoGTWVtYmVyEg8KB25vZGVfaWQYASABKAQSDQoFdm90ZXIYAiABKAgSDgoGbGVhZGVyGAMgASgIEhQKDHBlZXJfYWRkcmVzcxgEIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgFIAEoCRIMCgRuYW1lGAYgASgJEhEKCXZvbHVtZV9pZBgHIAEoCRIaCg1tYXRjaGVkX2luZGV4GAggASgESACIAQESFgoJbGFnX2J5dGVzGAkgASgESAGIAQESHAoPbGFzdF9hY2tfYWdlX21zGAogASgESAKIAQESFAoMcmVhZF9yZXBsaWNhGAsgASgIQhAKDl9tYXRjaGVkX2luZGV4QgwKCl9sYWdfYnl0ZXNCEgoQX2xhc3RfYWNrX2FnZV9tcyJxCg9NZW1iZXJzUmVzcG9uc2USKQoKbWVtYmVyc2hpcBgBIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhEKCWxlYWRlcl9pZBgCIAEoBBIMCgR0ZXJtGAMgASgEEhIKCmNsdXN0ZXJfaWQYBCABKAkiNgoPTWVtYmVyc2hpcFRva2VuEhAKCGxvZ190ZXJtGAEgASgEEhEKCWxvZ19pbmRleBgCIAEoBCLCAQoRQWRkTGVhcm5lclJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIoCgRzZWVuGAIgASgLMhoucmVja29uLnYxLk1lbWJlcnNoaXBUb2tlbhIUCgxwZWVyX2FkZHJlc3MYAyABKAkSFgoOY2xpZW50X2FkZHJlc3MYBCABKAkSDAoEbmFtZRgFIAEoCRIRCgl2b2x1bWVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMcmVhZF9yZXBsaWNhGAggASgIIksKDlByb21vdGVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSKAoEc2VlbhgCIAEoCzIaLnJlY2tvbi52MS5NZW1iZXJzaGlwVG9rZW4iSgoNUmVtb3ZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEEigKBHNlZW4YAiABKAsyGi5yZWNrb24udjEuTWVtYmVyc2hpcFRva2VuIj8KEk1lbWJlcnNoaXBSZXNwb25zZRIpCgptZW1iZXJzaGlwGAEgASgLMhUucmVja29uLnYxLk1lbWJlcnNoaXAiKwoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EhIKCnRvX25vZGVfaWQYASABKAQiOQoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAQSDAoEdGVybRgCIAEoBCI4ChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkSEwoLZHVyYXRpb25fbXMYAiABKAQiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSIaChhSYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QiMgoZUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZRIVCg1mZWF0dXJlX2xldmVsGAEgASgNIiEKEUNoZWNrcG9pbnRSZXF1ZXN0EgwKBHdhaXQYASABKAgiOwoSQ2hlY2twb2ludFJlc3BvbnNlEgwKBHNlYWwYASABKAQSFwoPc2VhbGVkX3Bvc2l0aW9uGAIgASgEIlQKDEZlbmNlUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDQoFbm9uY2UYAiABKAkSDgoGcmVhc29uGAMgASgJEhIKCm9sZGVyX2NvcHkYBCABKAgiDwoNRmVuY2VSZXNwb25zZSJhCg5SZWNvdmVyUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDQoFbm9uY2UYAiABKAkSFQoNbGFzdF9sb2dfdGVybRgDIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgEIAEoBCIgCg9SZWNvdmVyUmVzcG9uc2USDQoFZXBvY2gYASABKAQiMwoPU2V0QXNpZGVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRINCgVub25jZRgCIAEoCSIiChBTZXRBc2lkZVJlc3BvbnNlEg4KBmZvbGRlchgBIAEoCSIVChNMaXN0U2V0QXNpZGVSZXF1ZXN0IlUKFExpc3RTZXRBc2lkZVJlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIqCgdmb2xkZXJzGAIgAygLMhkucmVja29uLnYxLlNldEFzaWRlRm9sZGVyIi0KDlNldEFzaWRlRm9sZGVyEgwKBG5hbWUYASABKAkSDQoFYnl0ZXMYAiABKAQiOAoVRGVsZXRlU2V0QXNpZGVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJIicKFkRlbGV0ZVNldEFzaWRlUmVzcG9uc2USDQoFYnl0ZXMYASABKAQiVwoMSG9sZHNSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEAoIbG9nX3Rlcm0YAiABKAQSEQoJbG9nX2luZGV4GAMgASgEEg4KBmRpZ2VzdBgEIAEoDCIeCg1Ib2xkc1Jlc3BvbnNlEg0KBWhvbGRzGAEgASgIIhEKD0hvbGRpbmdzUmVxdWVzdCJpChBIb2xkaW5nc1Jlc3BvbnNlEhUKDWxhc3RfbG9nX3Rlcm0YASABKAQSFgoObGFzdF9sb2dfaW5kZXgYAiABKAQSFQoNbmV4dF9wb3NpdGlvbhgDIAEoBBIPCgdsYXN0X3VzGAQgASgEKmYKBFJvbGUSFAoQUk9MRV9VTlNQRUNJRklFRBAAEhAKDFJPTEVfTEVBUk5FUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEg8KC1JPTEVfTEVBREVSEAQqqgEKClN0YWxsQ2F1c2USGwoXU1RBTExfQ0FVU0VfVU5TUEVDSUZJRUQQABIZChVTVEFMTF9DQVVTRV9OT19RVU9SVU0QARIZChVTVEFMTF9DQVVTRV9OT19MRUFERVIQAhIaChZTVEFMTF9DQVVTRV9OT19FTlRSSUVTEAMSFwoTU1RBTExfQ0FVU0VfUkVNT1ZFRBAEEhQKEFNUQUxMX0NBVVNFX0RJU0sQBTLmEQoHQ2x1c3RlchJgCgpJbml0aWFsaXNlEhwucmVja29uLnYxLkluaXRpYWxpc2VSZXF1ZXN0Gh0ucmVja29uLnYxLkluaXRpYWxpc2VSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEloKCEFjdGl2YXRlEhoucmVja29uLnYxLkFjdGl2YXRlUmVxdWVzdBobLnJlY2tvbi52MS5BY3RpdmF0ZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESTgoESm9pbhIWLnJlY2tvbi52MS5Kb2luUmVxdWVzdBoXLnJlY2tvbi52MS5Kb2luUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJlCg5BbGxvY2F0ZU5vZGVJZBIgLnJlY2tvbi52MS5BbGxvY2F0ZU5vZGVJZFJlcXVlc3QaIS5yZWNrb24udjEuQWxsb2NhdGVOb2RlSWRSZXNwb25zZSIOsoUcBm1lbWJlcriFHAESTwoGU3RhdHVzEhgucmVja29uLnYxLlN0YXR1c1JlcXVlc3QaGS5yZWNrb24udjEuU3RhdHVzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSaAoOUmVwb3J0TWFqb3JpdHkSIC5yZWNrb24udjEuUmVwb3J0TWFqb3JpdHlSZXF1ZXN0GiEucmVja29uLnYxLlJlcG9ydE1ham9yaXR5UmVzcG9uc2UiEbKFHA1jbHVzdGVyL2FkbWluElUKCERpc2NvdmVyEhoucmVja29uLnYxLkRpc2NvdmVyUmVxdWVzdBobLnJlY2tvbi52MS5EaXNjb3ZlclJlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEl4KC01lbW9yeVN0YXRzEh0ucmVja29uLnYxLk1lbW9yeVN0YXRzUmVxdWVzdBoeLnJlY2tvbi52MS5NZW1vcnlTdGF0c1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEl4KC0NoZWNrTWVtb3J5Eh0ucmVja29uLnYxLkNoZWNrTWVtb3J5UmVxdWVzdBoeLnJlY2tvbi52MS5DaGVja01lbW9yeVJlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEmMKC1NldExvZ0xldmVsEh0ucmVja29uLnYxLlNldExvZ0xldmVsUmVxdWVzdBoeLnJlY2tvbi52MS5TZXRMb2dMZXZlbFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESUgoHTWVtYmVycxIZLnJlY2tvbi52MS5NZW1iZXJzUmVxdWVzdBoaLnJlY2tvbi52MS5NZW1iZXJzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSYAoKQWRkTGVhcm5lchIcLnJlY2tvbi52MS5BZGRMZWFybmVyUmVxdWVzdBodLnJlY2tvbi52MS5NZW1iZXJzaGlwUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJaCgdQcm9tb3RlEhkucmVja29uLnYxLlByb21vdGVSZXF1ZXN0Gh0ucmVja29uLnYxLk1lbWJlcnNoaXBSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBElgKBlJlbW92ZRIYLnJlY2tvbi52MS5SZW1vdmVSZXF1ZXN0Gh0ucmVja29uLnYxLk1lbWJlcnNoaXBSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEmwKDlRyYW5zZmVyTGVhZGVyEiAucmVja29uLnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBohLnJlY2tvbi52MS5UcmFuc2ZlckxlYWRlclJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESdQoRUmFpc2VGZWF0dXJlTGV2ZWwSIy5yZWNrb24udjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0GiQucmVja29uLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJgCgpDaGVja3BvaW50EhwucmVja29uLnYxLkNoZWNrcG9pbnRSZXF1ZXN0Gh0ucmVja29uLnYxLkNoZWNrcG9pbnRSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBElEKBUZlbmNlEhcucmVja29uLnYxLkZlbmNlUmVxdWVzdBoYLnJlY2tvbi52MS5GZW5jZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESVwoHUmVjb3ZlchIZLnJlY2tvbi52MS5SZWNvdmVyUmVxdWVzdBoaLnJlY2tvbi52MS5SZWNvdmVyUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJaCghTZXRBc2lkZRIaLnJlY2tvbi52MS5TZXRBc2lkZVJlcXVlc3QaGy5yZWNrb24udjEuU2V0QXNpZGVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEmEKDExpc3RTZXRBc2lkZRIeLnJlY2tvbi52MS5MaXN0U2V0QXNpZGVSZXF1ZXN0Gh8ucmVja29uLnYxLkxpc3RTZXRBc2lkZVJlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEmwKDkRlbGV0ZVNldEFzaWRlEiAucmVja29uLnYxLkRlbGV0ZVNldEFzaWRlUmVxdWVzdBohLnJlY2tvbi52MS5EZWxldGVTZXRBc2lkZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESTAoFSG9sZHMSFy5yZWNrb24udjEuSG9sZHNSZXF1ZXN0GhgucmVja29uLnYxLkhvbGRzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSVQoISG9sZGluZ3MSGi5yZWNrb24udjEuSG9sZGluZ3NSZXF1ZXN0GhsucmVja29uLnYxLkhvbGRpbmdzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWRCPgoNZGV2LnJlY2tvbi52MUIMQ2x1c3RlclByb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_memory, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.InitialiseRequest
@@ -510,6 +510,13 @@ export type StatusResponse = Message<"reckon.v1.StatusResponse"> & {
    * @generated from field: optional reckon.v1.OriginStatus origin = 46;
    */
   origin?: OriginStatus | undefined;
+
+  /**
+   * The calls of `Backups.Create` on this node since its start. Absent: none has ended.
+   *
+   * @generated from field: optional reckon.v1.BackupAttempts backups = 47;
+   */
+  backups?: BackupAttempts | undefined;
 };
 
 /**
@@ -518,6 +525,37 @@ export type StatusResponse = Message<"reckon.v1.StatusResponse"> & {
  */
 export const StatusResponseSchema: GenMessage<StatusResponse> = /*@__PURE__*/
   messageDesc(file_reckon_v1_cluster, 9);
+
+/**
+ * @generated from message reckon.v1.BackupAttempts
+ */
+export type BackupAttempts = Message<"reckon.v1.BackupAttempts"> & {
+  /**
+   * When the last successful and the last failed backup began, in microseconds since 1970 UTC. 0: there is none.
+   *
+   * @generated from field: uint64 succeeded_us = 1;
+   */
+  succeededUs: bigint;
+
+  /**
+   * @generated from field: uint64 failed_us = 2;
+   */
+  failedUs: bigint;
+
+  /**
+   * Why that backup failed.
+   *
+   * @generated from field: string error = 3;
+   */
+  error: string;
+};
+
+/**
+ * Describes the message reckon.v1.BackupAttempts.
+ * Use `create(BackupAttemptsSchema)` to create a new message.
+ */
+export const BackupAttemptsSchema: GenMessage<BackupAttempts> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_cluster, 10);
 
 /**
  * The point at which a store began. The fields are as in RestoredStore.
@@ -551,7 +589,7 @@ export type OriginStatus = Message<"reckon.v1.OriginStatus"> & {
  * Use `create(OriginStatusSchema)` to create a new message.
  */
 export const OriginStatusSchema: GenMessage<OriginStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 10);
+  messageDesc(file_reckon_v1_cluster, 11);
 
 /**
  * A node that follows the backups of another store, its source.
@@ -644,7 +682,7 @@ export type StandbyStatus = Message<"reckon.v1.StandbyStatus"> & {
  * Use `create(StandbyStatusSchema)` to create a new message.
  */
 export const StandbyStatusSchema: GenMessage<StandbyStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 11);
+  messageDesc(file_reckon_v1_cluster, 12);
 
 /**
  * @generated from message reckon.v1.PromotionStatus
@@ -678,7 +716,7 @@ export type PromotionStatus = Message<"reckon.v1.PromotionStatus"> & {
  * Use `create(PromotionStatusSchema)` to create a new message.
  */
 export const PromotionStatusSchema: GenMessage<PromotionStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 12);
+  messageDesc(file_reckon_v1_cluster, 13);
 
 /**
  * @generated from message reckon.v1.ContinuousBackupStatus
@@ -744,7 +782,7 @@ export type ContinuousBackupStatus = Message<"reckon.v1.ContinuousBackupStatus">
  * Use `create(ContinuousBackupStatusSchema)` to create a new message.
  */
 export const ContinuousBackupStatusSchema: GenMessage<ContinuousBackupStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 13);
+  messageDesc(file_reckon_v1_cluster, 14);
 
 /**
  * Why a member cannot advance.
@@ -770,7 +808,7 @@ export type Stall = Message<"reckon.v1.Stall"> & {
  * Use `create(StallSchema)` to create a new message.
  */
 export const StallSchema: GenMessage<Stall> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 14);
+  messageDesc(file_reckon_v1_cluster, 15);
 
 /**
  * @generated from message reckon.v1.ReportMajorityRequest
@@ -789,7 +827,7 @@ export type ReportMajorityRequest = Message<"reckon.v1.ReportMajorityRequest"> &
  * Use `create(ReportMajorityRequestSchema)` to create a new message.
  */
 export const ReportMajorityRequestSchema: GenMessage<ReportMajorityRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 15);
+  messageDesc(file_reckon_v1_cluster, 16);
 
 /**
  * @generated from message reckon.v1.ReportMajorityResponse
@@ -802,7 +840,7 @@ export type ReportMajorityResponse = Message<"reckon.v1.ReportMajorityResponse">
  * Use `create(ReportMajorityResponseSchema)` to create a new message.
  */
 export const ReportMajorityResponseSchema: GenMessage<ReportMajorityResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 16);
+  messageDesc(file_reckon_v1_cluster, 17);
 
 /**
  * The security files that a node uses, and its clients without TLS or credentials.
@@ -851,7 +889,7 @@ export type SecurityStatus = Message<"reckon.v1.SecurityStatus"> & {
  * Use `create(SecurityStatusSchema)` to create a new message.
  */
 export const SecurityStatusSchema: GenMessage<SecurityStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 17);
+  messageDesc(file_reckon_v1_cluster, 18);
 
 /**
  * Whether a member has enough free memory and disk space for appends.
@@ -879,7 +917,7 @@ export type AppendRoom = Message<"reckon.v1.AppendRoom"> & {
  * Use `create(AppendRoomSchema)` to create a new message.
  */
 export const AppendRoomSchema: GenMessage<AppendRoom> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 18);
+  messageDesc(file_reckon_v1_cluster, 19);
 
 /**
  * The fence of a member.
@@ -939,7 +977,7 @@ export type FenceStatus = Message<"reckon.v1.FenceStatus"> & {
  * Use `create(FenceStatusSchema)` to create a new message.
  */
 export const FenceStatusSchema: GenMessage<FenceStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 19);
+  messageDesc(file_reckon_v1_cluster, 20);
 
 /**
  * Describes how a store continued after the loss of its quorum.
@@ -993,7 +1031,7 @@ export type RecoveryStatus = Message<"reckon.v1.RecoveryStatus"> & {
  * Use `create(RecoveryStatusSchema)` to create a new message.
  */
 export const RecoveryStatusSchema: GenMessage<RecoveryStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 20);
+  messageDesc(file_reckon_v1_cluster, 21);
 
 /**
  * One seal of a replica.
@@ -1028,7 +1066,7 @@ export type Seal = Message<"reckon.v1.Seal"> & {
  * Use `create(SealSchema)` to create a new message.
  */
 export const SealSchema: GenMessage<Seal> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 21);
+  messageDesc(file_reckon_v1_cluster, 22);
 
 /**
  * @generated from message reckon.v1.DiscoverRequest
@@ -1041,7 +1079,7 @@ export type DiscoverRequest = Message<"reckon.v1.DiscoverRequest"> & {
  * Use `create(DiscoverRequestSchema)` to create a new message.
  */
 export const DiscoverRequestSchema: GenMessage<DiscoverRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 22);
+  messageDesc(file_reckon_v1_cluster, 23);
 
 /**
  * @generated from message reckon.v1.DiscoverResponse
@@ -1067,7 +1105,7 @@ export type DiscoverResponse = Message<"reckon.v1.DiscoverResponse"> & {
  * Use `create(DiscoverResponseSchema)` to create a new message.
  */
 export const DiscoverResponseSchema: GenMessage<DiscoverResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 23);
+  messageDesc(file_reckon_v1_cluster, 24);
 
 /**
  * @generated from message reckon.v1.MembersRequest
@@ -1080,7 +1118,7 @@ export type MembersRequest = Message<"reckon.v1.MembersRequest"> & {
  * Use `create(MembersRequestSchema)` to create a new message.
  */
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 24);
+  messageDesc(file_reckon_v1_cluster, 25);
 
 /**
  * @generated from message reckon.v1.Membership
@@ -1117,7 +1155,7 @@ export type Membership = Message<"reckon.v1.Membership"> & {
  * Use `create(MembershipSchema)` to create a new message.
  */
 export const MembershipSchema: GenMessage<Membership> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 25);
+  messageDesc(file_reckon_v1_cluster, 26);
 
 /**
  * @generated from message reckon.v1.Member
@@ -1192,7 +1230,7 @@ export type Member = Message<"reckon.v1.Member"> & {
  * Use `create(MemberSchema)` to create a new message.
  */
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 26);
+  messageDesc(file_reckon_v1_cluster, 27);
 
 /**
  * @generated from message reckon.v1.MembersResponse
@@ -1224,7 +1262,7 @@ export type MembersResponse = Message<"reckon.v1.MembersResponse"> & {
  * Use `create(MembersResponseSchema)` to create a new message.
  */
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 27);
+  messageDesc(file_reckon_v1_cluster, 28);
 
 /**
  * The membership on which the caller based a change. If another membership is committed, the change is refused with
@@ -1249,7 +1287,7 @@ export type MembershipToken = Message<"reckon.v1.MembershipToken"> & {
  * Use `create(MembershipTokenSchema)` to create a new message.
  */
 export const MembershipTokenSchema: GenMessage<MembershipToken> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 28);
+  messageDesc(file_reckon_v1_cluster, 29);
 
 /**
  * @generated from message reckon.v1.AddLearnerRequest
@@ -1306,7 +1344,7 @@ export type AddLearnerRequest = Message<"reckon.v1.AddLearnerRequest"> & {
  * Use `create(AddLearnerRequestSchema)` to create a new message.
  */
 export const AddLearnerRequestSchema: GenMessage<AddLearnerRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 29);
+  messageDesc(file_reckon_v1_cluster, 30);
 
 /**
  * @generated from message reckon.v1.PromoteRequest
@@ -1328,7 +1366,7 @@ export type PromoteRequest = Message<"reckon.v1.PromoteRequest"> & {
  * Use `create(PromoteRequestSchema)` to create a new message.
  */
 export const PromoteRequestSchema: GenMessage<PromoteRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 30);
+  messageDesc(file_reckon_v1_cluster, 31);
 
 /**
  * @generated from message reckon.v1.RemoveRequest
@@ -1350,7 +1388,7 @@ export type RemoveRequest = Message<"reckon.v1.RemoveRequest"> & {
  * Use `create(RemoveRequestSchema)` to create a new message.
  */
 export const RemoveRequestSchema: GenMessage<RemoveRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 31);
+  messageDesc(file_reckon_v1_cluster, 32);
 
 /**
  * @generated from message reckon.v1.MembershipResponse
@@ -1367,7 +1405,7 @@ export type MembershipResponse = Message<"reckon.v1.MembershipResponse"> & {
  * Use `create(MembershipResponseSchema)` to create a new message.
  */
 export const MembershipResponseSchema: GenMessage<MembershipResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 32);
+  messageDesc(file_reckon_v1_cluster, 33);
 
 /**
  * @generated from message reckon.v1.TransferLeaderRequest
@@ -1386,7 +1424,7 @@ export type TransferLeaderRequest = Message<"reckon.v1.TransferLeaderRequest"> &
  * Use `create(TransferLeaderRequestSchema)` to create a new message.
  */
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 33);
+  messageDesc(file_reckon_v1_cluster, 34);
 
 /**
  * @generated from message reckon.v1.TransferLeaderResponse
@@ -1408,7 +1446,7 @@ export type TransferLeaderResponse = Message<"reckon.v1.TransferLeaderResponse">
  * Use `create(TransferLeaderResponseSchema)` to create a new message.
  */
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 34);
+  messageDesc(file_reckon_v1_cluster, 35);
 
 /**
  * @generated from message reckon.v1.SetLogLevelRequest
@@ -1434,7 +1472,7 @@ export type SetLogLevelRequest = Message<"reckon.v1.SetLogLevelRequest"> & {
  * Use `create(SetLogLevelRequestSchema)` to create a new message.
  */
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 35);
+  messageDesc(file_reckon_v1_cluster, 36);
 
 /**
  * @generated from message reckon.v1.SetLogLevelResponse
@@ -1453,7 +1491,7 @@ export type SetLogLevelResponse = Message<"reckon.v1.SetLogLevelResponse"> & {
  * Use `create(SetLogLevelResponseSchema)` to create a new message.
  */
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 36);
+  messageDesc(file_reckon_v1_cluster, 37);
 
 /**
  * @generated from message reckon.v1.RaiseFeatureLevelRequest
@@ -1466,7 +1504,7 @@ export type RaiseFeatureLevelRequest = Message<"reckon.v1.RaiseFeatureLevelReque
  * Use `create(RaiseFeatureLevelRequestSchema)` to create a new message.
  */
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 37);
+  messageDesc(file_reckon_v1_cluster, 38);
 
 /**
  * @generated from message reckon.v1.RaiseFeatureLevelResponse
@@ -1485,7 +1523,7 @@ export type RaiseFeatureLevelResponse = Message<"reckon.v1.RaiseFeatureLevelResp
  * Use `create(RaiseFeatureLevelResponseSchema)` to create a new message.
  */
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 38);
+  messageDesc(file_reckon_v1_cluster, 39);
 
 /**
  * @generated from message reckon.v1.CheckpointRequest
@@ -1505,7 +1543,7 @@ export type CheckpointRequest = Message<"reckon.v1.CheckpointRequest"> & {
  * Use `create(CheckpointRequestSchema)` to create a new message.
  */
 export const CheckpointRequestSchema: GenMessage<CheckpointRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 39);
+  messageDesc(file_reckon_v1_cluster, 40);
 
 /**
  * @generated from message reckon.v1.CheckpointResponse
@@ -1531,7 +1569,7 @@ export type CheckpointResponse = Message<"reckon.v1.CheckpointResponse"> & {
  * Use `create(CheckpointResponseSchema)` to create a new message.
  */
 export const CheckpointResponseSchema: GenMessage<CheckpointResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 40);
+  messageDesc(file_reckon_v1_cluster, 41);
 
 /**
  * @generated from message reckon.v1.FenceRequest
@@ -1571,7 +1609,7 @@ export type FenceRequest = Message<"reckon.v1.FenceRequest"> & {
  * Use `create(FenceRequestSchema)` to create a new message.
  */
 export const FenceRequestSchema: GenMessage<FenceRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 41);
+  messageDesc(file_reckon_v1_cluster, 42);
 
 /**
  * @generated from message reckon.v1.FenceResponse
@@ -1584,7 +1622,7 @@ export type FenceResponse = Message<"reckon.v1.FenceResponse"> & {
  * Use `create(FenceResponseSchema)` to create a new message.
  */
 export const FenceResponseSchema: GenMessage<FenceResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 42);
+  messageDesc(file_reckon_v1_cluster, 43);
 
 /**
  * @generated from message reckon.v1.RecoverRequest
@@ -1622,7 +1660,7 @@ export type RecoverRequest = Message<"reckon.v1.RecoverRequest"> & {
  * Use `create(RecoverRequestSchema)` to create a new message.
  */
 export const RecoverRequestSchema: GenMessage<RecoverRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 43);
+  messageDesc(file_reckon_v1_cluster, 44);
 
 /**
  * @generated from message reckon.v1.RecoverResponse
@@ -1641,7 +1679,7 @@ export type RecoverResponse = Message<"reckon.v1.RecoverResponse"> & {
  * Use `create(RecoverResponseSchema)` to create a new message.
  */
 export const RecoverResponseSchema: GenMessage<RecoverResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 44);
+  messageDesc(file_reckon_v1_cluster, 45);
 
 /**
  * @generated from message reckon.v1.SetAsideRequest
@@ -1667,7 +1705,7 @@ export type SetAsideRequest = Message<"reckon.v1.SetAsideRequest"> & {
  * Use `create(SetAsideRequestSchema)` to create a new message.
  */
 export const SetAsideRequestSchema: GenMessage<SetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 45);
+  messageDesc(file_reckon_v1_cluster, 46);
 
 /**
  * @generated from message reckon.v1.SetAsideResponse
@@ -1686,7 +1724,7 @@ export type SetAsideResponse = Message<"reckon.v1.SetAsideResponse"> & {
  * Use `create(SetAsideResponseSchema)` to create a new message.
  */
 export const SetAsideResponseSchema: GenMessage<SetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 46);
+  messageDesc(file_reckon_v1_cluster, 47);
 
 /**
  * @generated from message reckon.v1.ListSetAsideRequest
@@ -1699,7 +1737,7 @@ export type ListSetAsideRequest = Message<"reckon.v1.ListSetAsideRequest"> & {
  * Use `create(ListSetAsideRequestSchema)` to create a new message.
  */
 export const ListSetAsideRequestSchema: GenMessage<ListSetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 47);
+  messageDesc(file_reckon_v1_cluster, 48);
 
 /**
  * @generated from message reckon.v1.ListSetAsideResponse
@@ -1723,7 +1761,7 @@ export type ListSetAsideResponse = Message<"reckon.v1.ListSetAsideResponse"> & {
  * Use `create(ListSetAsideResponseSchema)` to create a new message.
  */
 export const ListSetAsideResponseSchema: GenMessage<ListSetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 48);
+  messageDesc(file_reckon_v1_cluster, 49);
 
 /**
  * @generated from message reckon.v1.SetAsideFolder
@@ -1747,7 +1785,7 @@ export type SetAsideFolder = Message<"reckon.v1.SetAsideFolder"> & {
  * Use `create(SetAsideFolderSchema)` to create a new message.
  */
 export const SetAsideFolderSchema: GenMessage<SetAsideFolder> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 49);
+  messageDesc(file_reckon_v1_cluster, 50);
 
 /**
  * @generated from message reckon.v1.DeleteSetAsideRequest
@@ -1771,7 +1809,7 @@ export type DeleteSetAsideRequest = Message<"reckon.v1.DeleteSetAsideRequest"> &
  * Use `create(DeleteSetAsideRequestSchema)` to create a new message.
  */
 export const DeleteSetAsideRequestSchema: GenMessage<DeleteSetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 50);
+  messageDesc(file_reckon_v1_cluster, 51);
 
 /**
  * @generated from message reckon.v1.DeleteSetAsideResponse
@@ -1790,7 +1828,7 @@ export type DeleteSetAsideResponse = Message<"reckon.v1.DeleteSetAsideResponse">
  * Use `create(DeleteSetAsideResponseSchema)` to create a new message.
  */
 export const DeleteSetAsideResponseSchema: GenMessage<DeleteSetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 51);
+  messageDesc(file_reckon_v1_cluster, 52);
 
 /**
  * @generated from message reckon.v1.HoldsRequest
@@ -1825,7 +1863,7 @@ export type HoldsRequest = Message<"reckon.v1.HoldsRequest"> & {
  * Use `create(HoldsRequestSchema)` to create a new message.
  */
 export const HoldsRequestSchema: GenMessage<HoldsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 52);
+  messageDesc(file_reckon_v1_cluster, 53);
 
 /**
  * @generated from message reckon.v1.HoldsResponse
@@ -1844,7 +1882,7 @@ export type HoldsResponse = Message<"reckon.v1.HoldsResponse"> & {
  * Use `create(HoldsResponseSchema)` to create a new message.
  */
 export const HoldsResponseSchema: GenMessage<HoldsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 53);
+  messageDesc(file_reckon_v1_cluster, 54);
 
 /**
  * @generated from message reckon.v1.HoldingsRequest
@@ -1857,7 +1895,7 @@ export type HoldingsRequest = Message<"reckon.v1.HoldingsRequest"> & {
  * Use `create(HoldingsRequestSchema)` to create a new message.
  */
 export const HoldingsRequestSchema: GenMessage<HoldingsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 54);
+  messageDesc(file_reckon_v1_cluster, 55);
 
 /**
  * @generated from message reckon.v1.HoldingsResponse
@@ -1893,7 +1931,7 @@ export type HoldingsResponse = Message<"reckon.v1.HoldingsResponse"> & {
  * Use `create(HoldingsResponseSchema)` to create a new message.
  */
 export const HoldingsResponseSchema: GenMessage<HoldingsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 55);
+  messageDesc(file_reckon_v1_cluster, 56);
 
 /**
  * @generated from enum reckon.v1.Role

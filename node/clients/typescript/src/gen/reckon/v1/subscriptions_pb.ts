@@ -19,7 +19,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/subscriptions.proto.
  */
 export const file_reckon_v1_subscriptions: GenFile = /*@__PURE__*/
-  fileDesc("Ch1yZWNrb24vdjEvc3Vic2NyaXB0aW9ucy5wcm90bxIJcmVja29uLnYxIusBCgxTdWJzY3JpcHRpb24SCwoDa2V5GAEgASgJEjUKCmRlZmluaXRpb24YAiABKAsyIS5yZWNrb24udjEuU3Vic2NyaXB0aW9uRGVmaW5pdGlvbhIVCg1jcmVhdGVkX2F0X3VzGAMgASgEEhUKDXVwZGF0ZWRfYXRfdXMYBCABKAQSNQoKY2hlY2twb2ludBgFIAEoCzIhLnJlY2tvbi52MS5TdWJzY3JpcHRpb25DaGVja3BvaW50Eg4KBnBhcmtlZBgGIAEoBBIPCgdkcm9wcGVkGAcgASgEEhEKCWNvbnN1bWVycxgIIAMoCSJPChZTdWJzY3JpcHRpb25DaGVja3BvaW50EhUKDW5leHRfcG9zaXRpb24YASABKAQSDwoHcGVuZGluZxgCIAMoBBINCgVhdF91cxgDIAEoBCI4Cg9TdWJzY3JpcHRpb25SZWYSDgoEbmFtZRgBIAEoCUgAEg0KA2tleRgCIAEoCUgAQgYKBGtpbmQiUgoZQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBI1CgpkZWZpbml0aW9uGAEgASgLMiEucmVja29uLnYxLlN1YnNjcmlwdGlvbkRlZmluaXRpb24ikQEKGkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEi0KDHN1YnNjcmlwdGlvbhgBIAEoCzIXLnJlY2tvbi52MS5TdWJzY3JpcHRpb24SDwoHY3JlYXRlZBgCIAEoCBIkCghsZWZ0X291dBgDIAEoCzISLnJlY2tvbi52MS5MZWZ0T3V0Eg0KBWRvdWJ0GAQgASgIIlIKGVVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSNQoKZGVmaW5pdGlvbhgBIAEoCzIhLnJlY2tvbi52MS5TdWJzY3JpcHRpb25EZWZpbml0aW9uIlwKGlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEi0KDHN1YnNjcmlwdGlvbhgBIAEoCzIXLnJlY2tvbi52MS5TdWJzY3JpcHRpb24SDwoHY2hhbmdlZBgCIAEoCCJKChZHZXRTdWJzY3JpcHRpb25SZXF1ZXN0EjAKDHN1YnNjcmlwdGlvbhgBIAEoCzIaLnJlY2tvbi52MS5TdWJzY3JpcHRpb25SZWYiSAoXR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2USLQoMc3Vic2NyaXB0aW9uGAEgASgLMhcucmVja29uLnYxLlN1YnNjcmlwdGlvbiJfChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDAoEdHlwZRgDIAEoCRIOCgZwcmVmaXgYBCABKAkiZAoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIuCg1zdWJzY3JpcHRpb25zGAEgAygLMhcucmVja29uLnYxLlN1YnNjcmlwdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiWwoZRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmEgwKBHR5cGUYAiABKAkiHAoaRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiTQoZRXhpc3RzU3Vic2NyaXB0aW9uUmVxdWVzdBIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmIiwKGkV4aXN0c1N1YnNjcmlwdGlvblJlc3BvbnNlEg4KBmV4aXN0cxgBIAEoCCJuChhSZXNldFN1YnNjcmlwdGlvblJlcXVlc3QSMAoMc3Vic2NyaXB0aW9uGAEgASgLMhoucmVja29uLnYxLlN1YnNjcmlwdGlvblJlZhIgCgJ0bxgCIAEoCzIULnJlY2tvbi52MS5TdGFydEZyb20ifwoZUmVzZXRTdWJzY3JpcHRpb25SZXNwb25zZRItCgxzdWJzY3JpcHRpb24YASABKAsyFy5yZWNrb24udjEuU3Vic2NyaXB0aW9uEiQKCGxlZnRfb3V0GAIgASgLMhIucmVja29uLnYxLkxlZnRPdXQSDQoFZG91YnQYAyABKAgijgEKCkFja1JlcXVlc3QSMAoMc3Vic2NyaXB0aW9uGAEgASgLMhoucmVja29uLnYxLlN1YnNjcmlwdGlvblJlZhISCghwb3NpdGlvbhgCIAEoBEgAEjIKDnN0cmVhbV92ZXJzaW9uGAMgASgLMhgucmVja29uLnYxLlN0cmVhbVZlcnNpb25IAEIGCgR1cHRvIjMKDVN0cmVhbVZlcnNpb24SEQoJc3RyZWFtX2lkGAEgASgJEg8KB3ZlcnNpb24YAiABKAQiRAoLQWNrUmVzcG9uc2USNQoKY2hlY2twb2ludBgBIAEoCzIhLnJlY2tvbi52MS5TdWJzY3JpcHRpb25DaGVja3BvaW50Ip4BCg5Db25zdW1lUmVxdWVzdBInCgRvcGVuGAEgASgLMhcucmVja29uLnYxLk9wZW5Db25zdW1lckgAEiMKBmRlbWFuZBgCIAEoCzIRLnJlY2tvbi52MS5EZW1hbmRIABIjCgZzZXR0bGUYAyABKAsyES5yZWNrb24udjEuU2V0dGxlSAASDgoEbG9zdBgEIAEoCEgAQgkKB21lc3NhZ2UimQEKDE9wZW5Db25zdW1lchIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmEhAKCGNvbnN1bWVyGAIgASgJEhIKCmtleV93aW5kb3cYAyABKA0SDAoEcHVsbBgEIAEoCBIOCgZ1cGNhc3QYBSABKAgSEwoLcGVuZGluZ19tYXgYBiABKA0iQwoGRGVtYW5kEg0KA2FkZBgBIAEoBEgAEg0KA3NldBgCIAEoBEgAEhMKCXVubGltaXRlZBgDIAEoCEgAQgYKBGtpbmQikAEKBlNldHRsZRILCgNhY2sYASADKAQSEAoIYWNrX3VwdG8YAiABKAQSHwoFcmV0cnkYAyADKAsyEC5yZWNrb24udjEuUmV0cnkSHQoEcGFyaxgEIAMoCzIPLnJlY2tvbi52MS5QYXJrEgwKBHNraXAYBSADKAQSGQoRcmVzdF9pc191bmhhbmRsZWQYBiABKAgiRwoFUmV0cnkSCgoCaWQYASABKAQSDgoGcmVhc29uGAIgASgJEhUKCGFmdGVyX21zGAMgASgESACIAQFCCwoJX2FmdGVyX21zIiIKBFBhcmsSCgoCaWQYASABKAQSDgoGcmVhc29uGAIgASgJIskBCg9Db25zdW1lUmVzcG9uc2USKwoGb3BlbmVkGAEgASgLMhkucmVja29uLnYxLkNvbnN1bWVyT3BlbmVkSAASKwoKZGVsaXZlcmllcxgCIAEoCzIVLnJlY2tvbi52MS5EZWxpdmVyaWVzSAASKAoJY2F1Z2h0X3VwGAMgASgLMhMucmVja29uLnYxLkNhdWdodFVwSAASJwoEcm9sZRgEIAEoCzIXLnJlY2tvbi52MS5Db25zdW1lclJvbGVIAEIJCgdtZXNzYWdlIlAKDkNvbnN1bWVyT3BlbmVkEi0KDHN1YnNjcmlwdGlvbhgBIAEoCzIXLnJlY2tvbi52MS5TdWJzY3JpcHRpb24SDwoHc3RhbmRieRgCIAEoCCIfCgxDb25zdW1lclJvbGUSDwoHc3RhbmRieRgBIAEoCCI1CgpEZWxpdmVyaWVzEicKCmRlbGl2ZXJpZXMYASADKAsyEy5yZWNrb24udjEuRGVsaXZlcnkidgoIRGVsaXZlcnkSHwoFZXZlbnQYASABKAsyEC5yZWNrb24udjEuRXZlbnQSCgoCaWQYAiABKAQSDwoHYXR0ZW1wdBgDIAEoDRIQCghyZXBsYXllZBgEIAEoCBILCgNrZXkYBSABKAkSDQoFZXBvY2gYBiABKAQi3QEKDUZvbGxvd1JlcXVlc3QSJQoIc2VsZWN0b3IYASABKAsyEy5yZWNrb24udjEuU2VsZWN0b3ISIQoGZmlsdGVyGAIgASgLMhEucmVja29uLnYxLkZpbHRlchItCgpzdGFydF9mcm9tGAMgASgLMhMucmVja29uLnYxLlJlYWRGcm9tUgRmcm9tEhYKDmluY2x1ZGVfc3lzdGVtGAQgASgIEisKC2NvbnNpc3RlbmN5GAUgASgLMhYucmVja29uLnYxLkNvbnNpc3RlbmN5Eg4KBnVwY2FzdBgGIAEoCCKZAQoORm9sbG93UmVzcG9uc2USKQoGaGVhZGVyGAEgASgLMhcucmVja29uLnYxLkZvbGxvd0hlYWRlckgAEicKBmV2ZW50cxgCIAEoCzIVLnJlY2tvbi52MS5FdmVudEJhdGNoSAASKAoJY2F1Z2h0X3VwGAMgASgLMhMucmVja29uLnYxLkNhdWdodFVwSABCCQoHbWVzc2FnZSKOAQoMRm9sbG93SGVhZGVyEhUKDWZyb21fcG9zaXRpb24YASABKAQSJAoIbGVmdF9vdXQYAiABKAsyEi5yZWNrb24udjEuTGVmdE91dBIZCgxmcm9tX3ZlcnNpb24YAyABKARIAIgBARIVCg1kZWxldGVkX3NpbmNlGAQgASgEQg8KDV9mcm9tX3ZlcnNpb24iZwoHTGVmdE91dBIpCgdyZW1vdmVkGAEgASgLMhgucmVja29uLnYxLlJlbW92ZWRFdmVudHMSGAoQZnV0dXJlX3Bvc2l0aW9ucxgCIAEoBBIXCg9mdXR1cmVfdmVyc2lvbnMYAyABKAQibAoRTGlzdFBhcmtlZFJlcXVlc3QSMAoMc3Vic2NyaXB0aW9uGAEgASgLMhoucmVja29uLnYxLlN1YnNjcmlwdGlvblJlZhIRCglwYWdlX3NpemUYAiABKA0SEgoKcGFnZV90b2tlbhgDIAEoCSJlChJMaXN0UGFya2VkUmVzcG9uc2USJgoGZXZlbnRzGAEgAygLMhYucmVja29uLnYxLlBhcmtlZEV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIOCgZwYXJrZWQYAyABKAQinAEKC1BhcmtlZEV2ZW50EhAKCHBvc2l0aW9uGAEgASgEEhEKCXN0cmVhbV9pZBgCIAEoCRIPCgd2ZXJzaW9uGAMgASgEEhIKCmV2ZW50X3R5cGUYBCABKAkSCwoDa2V5GAUgASgJEg4KBnJlYXNvbhgGIAEoCRIQCghhdHRlbXB0cxgHIAEoDRIUCgxwYXJrZWRfYXRfdXMYCCABKAQiWgoTUmVwbGF5UGFya2VkUmVxdWVzdBIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmEhEKCXBvc2l0aW9ucxgCIAMoBCI5ChRSZXBsYXlQYXJrZWRSZXNwb25zZRIQCghyZXBsYXllZBgBIAEoBBIPCgdyZW1vdmVkGAIgASgEImgKFERpc2NhcmRQYXJrZWRSZXF1ZXN0EjAKDHN1YnNjcmlwdGlvbhgBIAEoCzIaLnJlY2tvbi52MS5TdWJzY3JpcHRpb25SZWYSEQoJcG9zaXRpb25zGAIgAygEEgsKA2FsbBgDIAEoCCIqChVEaXNjYXJkUGFya2VkUmVzcG9uc2USEQoJZGlzY2FyZGVkGAEgASgEIk0KGVN1YnNjcmlwdGlvbkhlYWx0aFJlcXVlc3QSMAoMc3Vic2NyaXB0aW9uGAEgASgLMhoucmVja29uLnYxLlN1YnNjcmlwdGlvblJlZiJSChpTdWJzY3JpcHRpb25IZWFsdGhSZXNwb25zZRI0Cg1zdWJzY3JpcHRpb25zGAEgAygLMh0ucmVja29uLnYxLlN1YnNjcmlwdGlvbkhlYWx0aCLtBAoSU3Vic2NyaXB0aW9uSGVhbHRoEgwKBG5hbWUYASABKAkSCwoDa2V5GAIgASgJEgwKBHR5cGUYAyABKAkSEgoKbGFnX2V2ZW50cxgEIAEoBBIXCg9sYWdfaXNfYXRfbGVhc3QYBSABKAgSDgoGbGFnX21zGAYgASgEEhEKCWNvbnN1bWVycxgHIAEoDRIPCgdzdGFuZGJ5GAggASgNEikKBG1vZGUYCSABKA4yGy5yZWNrb24udjEuU3Vic2NyaXB0aW9uTW9kZRIQCghidWZmZXJlZBgKIAEoBBIQCghjYXBhY2l0eRgLIAEoBBIWCg5idWZmZXJfd2FybmluZxgMIAEoCBIOCgZkZW1hbmQYDSABKAQSGAoQZGVtYW5kX3VubGltaXRlZBgOIAEoCBIRCglpbl9mbGlnaHQYDyABKAQSDgoGcGFya2VkGBAgASgEEg8KB2Ryb3BwZWQYESABKAQSEQoJZGVsaXZlcmVkGBIgASgEEhMKC3JlZGVsaXZlcmVkGBMgASgEEhQKDGFja25vd2xlZGdlZBgUIAEoBBIPCgdza2lwcGVkGBUgASgEEg8KB3N0YWxsZWQYFiABKAgSDgoGcmVhc29uGBcgASgJEhsKE2NoZWNrcG9pbnRfcG9zaXRpb24YGCABKAQSGAoQY2hlY2twb2ludF9hdF91cxgZIAEoBBIaChJsYXN0X3NldHRsZWRfYXRfdXMYGiABKAQSEQoJaGVsZF9rZXlzGBsgASgEEjIKD2ZpbHRlcl9mYWlsdXJlcxgcIAEoCzIZLnJlY2tvbi52MS5GaWx0ZXJGYWlsdXJlcyqQAQoQU3Vic2NyaXB0aW9uTW9kZRIhCh1TVUJTQ1JJUFRJT05fTU9ERV9VTlNQRUNJRklFRBAAEhoKFlNVQlNDUklQVElPTl9NT0RFX0lETEUQARIhCh1TVUJTQ1JJUFRJT05fTU9ERV9DQVRDSElOR19VUBACEhoKFlNVQlNDUklQVElPTl9NT0RFX0xJVkUQAzLPCwoNU3Vic2NyaXB0aW9ucxJyCgZDcmVhdGUSJC5yZWNrb24udjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBolLnJlY2tvbi52MS5DcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIbsoUcE3N1YnNjcmlwdGlvbi9jcmVhdGW4hRwBEnIKBlVwZGF0ZRIkLnJlY2tvbi52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiUucmVja29uLnYxLlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuyhRwTc3Vic2NyaXB0aW9uL2NyZWF0ZbiFHAESYwoDR2V0EiEucmVja29uLnYxLkdldFN1YnNjcmlwdGlvblJlcXVlc3QaIi5yZWNrb24udjEuR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2UiFbKFHBFzdWJzY3JpcHRpb24vbGlzdBJoCgRMaXN0EiMucmVja29uLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBokLnJlY2tvbi52MS5MaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlIhWyhRwRc3Vic2NyaXB0aW9uL2xpc3QScgoGRGVsZXRlEiQucmVja29uLnYxLkRlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QaJS5yZWNrb24udjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG7KFHBNzdWJzY3JpcHRpb24vZGVsZXRluIUcARJsCgZFeGlzdHMSJC5yZWNrb24udjEuRXhpc3RzU3Vic2NyaXB0aW9uUmVxdWVzdBolLnJlY2tvbi52MS5FeGlzdHNTdWJzY3JpcHRpb25SZXNwb25zZSIVsoUcEXN1YnNjcmlwdGlvbi9saXN0Em8KBVJlc2V0EiMucmVja29uLnYxLlJlc2V0U3Vic2NyaXB0aW9uUmVxdWVzdBokLnJlY2tvbi52MS5SZXNldFN1YnNjcmlwdGlvblJlc3BvbnNlIhuyhRwTc3Vic2NyaXB0aW9uL2NyZWF0ZbiFHAESTgoDQWNrEhUucmVja29uLnYxLkFja1JlcXVlc3QaFi5yZWNrb24udjEuQWNrUmVzcG9uc2UiGLKFHBRzdWJzY3JpcHRpb24vY29uc3VtZRJeCgdDb25zdW1lEhkucmVja29uLnYxLkNvbnN1bWVSZXF1ZXN0GhoucmVja29uLnYxLkNvbnN1bWVSZXNwb25zZSIYsoUcFHN1YnNjcmlwdGlvbi9jb25zdW1lKAEwARJVCgZGb2xsb3cSGC5yZWNrb24udjEuRm9sbG93UmVxdWVzdBoZLnJlY2tvbi52MS5Gb2xsb3dSZXNwb25zZSIUsoUcEHN0cmVhbS9zdWJzY3JpYmUwARJgCgpMaXN0UGFya2VkEhwucmVja29uLnYxLkxpc3RQYXJrZWRSZXF1ZXN0Gh0ucmVja29uLnYxLkxpc3RQYXJrZWRSZXNwb25zZSIVsoUcEXN1YnNjcmlwdGlvbi9saXN0EmwKDFJlcGxheVBhcmtlZBIeLnJlY2tvbi52MS5SZXBsYXlQYXJrZWRSZXF1ZXN0Gh8ucmVja29uLnYxLlJlcGxheVBhcmtlZFJlc3BvbnNlIhuyhRwTc3Vic2NyaXB0aW9uL2NyZWF0ZbiFHAESbwoNRGlzY2FyZFBhcmtlZBIfLnJlY2tvbi52MS5EaXNjYXJkUGFya2VkUmVxdWVzdBogLnJlY2tvbi52MS5EaXNjYXJkUGFya2VkUmVzcG9uc2UiG7KFHBNzdWJzY3JpcHRpb24vY3JlYXRluIUcARJsCgZIZWFsdGgSJC5yZWNrb24udjEuU3Vic2NyaXB0aW9uSGVhbHRoUmVxdWVzdBolLnJlY2tvbi52MS5TdWJzY3JpcHRpb25IZWFsdGhSZXNwb25zZSIVsoUcEXN1YnNjcmlwdGlvbi9saXN0QkQKDWRldi5yZWNrb24udjFCElN1YnNjcmlwdGlvbnNQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_filter, file_reckon_v1_rights, file_reckon_v1_streams, file_reckon_v1_subscription]);
+  fileDesc("Ch1yZWNrb24vdjEvc3Vic2NyaXB0aW9ucy5wcm90bxIJcmVja29uLnYxIqECCgxTdWJzY3JpcHRpb24SCwoDa2V5GAEgASgJEjUKCmRlZmluaXRpb24YAiABKAsyIS5yZWNrb24udjEuU3Vic2NyaXB0aW9uRGVmaW5pdGlvbhIVCg1jcmVhdGVkX2F0X3VzGAMgASgEEhUKDXVwZGF0ZWRfYXRfdXMYBCABKAQSNQoKY2hlY2twb2ludBgFIAEoCzIhLnJlY2tvbi52MS5TdWJzY3JpcHRpb25DaGVja3BvaW50Eg4KBnBhcmtlZBgGIAEoBBIPCgdkcm9wcGVkGAcgASgEEhEKCWNvbnN1bWVycxgIIAMoCRI0ChFjb25zdW1lcl9zdGF0dXNlcxgJIAMoCzIZLnJlY2tvbi52MS5Db25zdW1lclN0YXR1cyKGAQoOQ29uc3VtZXJTdGF0dXMSDAoEdXNlchgBIAEoCRITCgtwZW5kaW5nX21heBgCIAEoDRIRCglkZWxpdmVyZWQYAyABKAQSEQoJaW5fZmxpZ2h0GAQgASgEEhQKDGNvbm5lY3RlZF9tcxgFIAEoBBIVCg1zZXR0bGVtZW50X21zGAYgAygEIk8KFlN1YnNjcmlwdGlvbkNoZWNrcG9pbnQSFQoNbmV4dF9wb3NpdGlvbhgBIAEoBBIPCgdwZW5kaW5nGAIgAygEEg0KBWF0X3VzGAMgASgEIjgKD1N1YnNjcmlwdGlvblJlZhIOCgRuYW1lGAEgASgJSAASDQoDa2V5GAIgASgJSABCBgoEa2luZCJxChlDcmVhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EjUKCmRlZmluaXRpb24YASABKAsyIS5yZWNrb24udjEuU3Vic2NyaXB0aW9uRGVmaW5pdGlvbhIdChVrZWVwX29taXR0ZWRfc2V0dGluZ3MYAiABKAgikQEKGkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEi0KDHN1YnNjcmlwdGlvbhgBIAEoCzIXLnJlY2tvbi52MS5TdWJzY3JpcHRpb24SDwoHY3JlYXRlZBgCIAEoCBIkCghsZWZ0X291dBgDIAEoCzISLnJlY2tvbi52MS5MZWZ0T3V0Eg0KBWRvdWJ0GAQgASgIIlIKGVVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSNQoKZGVmaW5pdGlvbhgBIAEoCzIhLnJlY2tvbi52MS5TdWJzY3JpcHRpb25EZWZpbml0aW9uIlwKGlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEi0KDHN1YnNjcmlwdGlvbhgBIAEoCzIXLnJlY2tvbi52MS5TdWJzY3JpcHRpb24SDwoHY2hhbmdlZBgCIAEoCCJKChZHZXRTdWJzY3JpcHRpb25SZXF1ZXN0EjAKDHN1YnNjcmlwdGlvbhgBIAEoCzIaLnJlY2tvbi52MS5TdWJzY3JpcHRpb25SZWYiSAoXR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2USLQoMc3Vic2NyaXB0aW9uGAEgASgLMhcucmVja29uLnYxLlN1YnNjcmlwdGlvbiJfChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgNEhIKCnBhZ2VfdG9rZW4YAiABKAkSDAoEdHlwZRgDIAEoCRIOCgZwcmVmaXgYBCABKAkiZAoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIuCg1zdWJzY3JpcHRpb25zGAEgAygLMhcucmVja29uLnYxLlN1YnNjcmlwdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiWwoZRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmEgwKBHR5cGUYAiABKAkiHAoaRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiTQoZRXhpc3RzU3Vic2NyaXB0aW9uUmVxdWVzdBIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmIiwKGkV4aXN0c1N1YnNjcmlwdGlvblJlc3BvbnNlEg4KBmV4aXN0cxgBIAEoCCJuChhSZXNldFN1YnNjcmlwdGlvblJlcXVlc3QSMAoMc3Vic2NyaXB0aW9uGAEgASgLMhoucmVja29uLnYxLlN1YnNjcmlwdGlvblJlZhIgCgJ0bxgCIAEoCzIULnJlY2tvbi52MS5TdGFydEZyb20ifwoZUmVzZXRTdWJzY3JpcHRpb25SZXNwb25zZRItCgxzdWJzY3JpcHRpb24YASABKAsyFy5yZWNrb24udjEuU3Vic2NyaXB0aW9uEiQKCGxlZnRfb3V0GAIgASgLMhIucmVja29uLnYxLkxlZnRPdXQSDQoFZG91YnQYAyABKAgijgEKCkFja1JlcXVlc3QSMAoMc3Vic2NyaXB0aW9uGAEgASgLMhoucmVja29uLnYxLlN1YnNjcmlwdGlvblJlZhISCghwb3NpdGlvbhgCIAEoBEgAEjIKDnN0cmVhbV92ZXJzaW9uGAMgASgLMhgucmVja29uLnYxLlN0cmVhbVZlcnNpb25IAEIGCgR1cHRvIjMKDVN0cmVhbVZlcnNpb24SEQoJc3RyZWFtX2lkGAEgASgJEg8KB3ZlcnNpb24YAiABKAQiRAoLQWNrUmVzcG9uc2USNQoKY2hlY2twb2ludBgBIAEoCzIhLnJlY2tvbi52MS5TdWJzY3JpcHRpb25DaGVja3BvaW50Ip4BCg5Db25zdW1lUmVxdWVzdBInCgRvcGVuGAEgASgLMhcucmVja29uLnYxLk9wZW5Db25zdW1lckgAEiMKBmRlbWFuZBgCIAEoCzIRLnJlY2tvbi52MS5EZW1hbmRIABIjCgZzZXR0bGUYAyABKAsyES5yZWNrb24udjEuU2V0dGxlSAASDgoEbG9zdBgEIAEoCEgAQgkKB21lc3NhZ2UipwEKDE9wZW5Db25zdW1lchIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmEhAKCGNvbnN1bWVyGAIgASgJEhIKCmtleV93aW5kb3cYAyABKA0SDAoEcHVsbBgEIAEoCBIOCgZ1cGNhc3QYBSABKAgSEwoLcGVuZGluZ19tYXgYBiABKA0SDAoEdXNlchgHIAEoCSJDCgZEZW1hbmQSDQoDYWRkGAEgASgESAASDQoDc2V0GAIgASgESAASEwoJdW5saW1pdGVkGAMgASgISABCBgoEa2luZCKgAQoGU2V0dGxlEgsKA2FjaxgBIAMoBBIQCghhY2tfdXB0bxgCIAEoBBIfCgVyZXRyeRgDIAMoCzIQLnJlY2tvbi52MS5SZXRyeRIdCgRwYXJrGAQgAygLMg8ucmVja29uLnYxLlBhcmsSDAoEc2tpcBgFIAMoBBIZChFyZXN0X2lzX3VuaGFuZGxlZBgGIAEoCBIOCgZleHRlbmQYByADKAQiRwoFUmV0cnkSCgoCaWQYASABKAQSDgoGcmVhc29uGAIgASgJEhUKCGFmdGVyX21zGAMgASgESACIAQFCCwoJX2FmdGVyX21zIiIKBFBhcmsSCgoCaWQYASABKAQSDgoGcmVhc29uGAIgASgJIskBCg9Db25zdW1lUmVzcG9uc2USKwoGb3BlbmVkGAEgASgLMhkucmVja29uLnYxLkNvbnN1bWVyT3BlbmVkSAASKwoKZGVsaXZlcmllcxgCIAEoCzIVLnJlY2tvbi52MS5EZWxpdmVyaWVzSAASKAoJY2F1Z2h0X3VwGAMgASgLMhMucmVja29uLnYxLkNhdWdodFVwSAASJwoEcm9sZRgEIAEoCzIXLnJlY2tvbi52MS5Db25zdW1lclJvbGVIAEIJCgdtZXNzYWdlImQKDkNvbnN1bWVyT3BlbmVkEi0KDHN1YnNjcmlwdGlvbhgBIAEoCzIXLnJlY2tvbi52MS5TdWJzY3JpcHRpb24SDwoHc3RhbmRieRgCIAEoCBISCgpjYW5fZXh0ZW5kGAMgASgIIh8KDENvbnN1bWVyUm9sZRIPCgdzdGFuZGJ5GAEgASgIIjUKCkRlbGl2ZXJpZXMSJwoKZGVsaXZlcmllcxgBIAMoCzITLnJlY2tvbi52MS5EZWxpdmVyeSJ2CghEZWxpdmVyeRIfCgVldmVudBgBIAEoCzIQLnJlY2tvbi52MS5FdmVudBIKCgJpZBgCIAEoBBIPCgdhdHRlbXB0GAMgASgNEhAKCHJlcGxheWVkGAQgASgIEgsKA2tleRgFIAEoCRINCgVlcG9jaBgGIAEoBCLdAQoNRm9sbG93UmVxdWVzdBIlCghzZWxlY3RvchgBIAEoCzITLnJlY2tvbi52MS5TZWxlY3RvchIhCgZmaWx0ZXIYAiABKAsyES5yZWNrb24udjEuRmlsdGVyEi0KCnN0YXJ0X2Zyb20YAyABKAsyEy5yZWNrb24udjEuUmVhZEZyb21SBGZyb20SFgoOaW5jbHVkZV9zeXN0ZW0YBCABKAgSKwoLY29uc2lzdGVuY3kYBSABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3kSDgoGdXBjYXN0GAYgASgIIpkBCg5Gb2xsb3dSZXNwb25zZRIpCgZoZWFkZXIYASABKAsyFy5yZWNrb24udjEuRm9sbG93SGVhZGVySAASJwoGZXZlbnRzGAIgASgLMhUucmVja29uLnYxLkV2ZW50QmF0Y2hIABIoCgljYXVnaHRfdXAYAyABKAsyEy5yZWNrb24udjEuQ2F1Z2h0VXBIAEIJCgdtZXNzYWdlIo4BCgxGb2xsb3dIZWFkZXISFQoNZnJvbV9wb3NpdGlvbhgBIAEoBBIkCghsZWZ0X291dBgCIAEoCzISLnJlY2tvbi52MS5MZWZ0T3V0EhkKDGZyb21fdmVyc2lvbhgDIAEoBEgAiAEBEhUKDWRlbGV0ZWRfc2luY2UYBCABKARCDwoNX2Zyb21fdmVyc2lvbiJnCgdMZWZ0T3V0EikKB3JlbW92ZWQYASABKAsyGC5yZWNrb24udjEuUmVtb3ZlZEV2ZW50cxIYChBmdXR1cmVfcG9zaXRpb25zGAIgASgEEhcKD2Z1dHVyZV92ZXJzaW9ucxgDIAEoBCJsChFMaXN0UGFya2VkUmVxdWVzdBIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmEhEKCXBhZ2Vfc2l6ZRgCIAEoDRISCgpwYWdlX3Rva2VuGAMgASgJImUKEkxpc3RQYXJrZWRSZXNwb25zZRImCgZldmVudHMYASADKAsyFi5yZWNrb24udjEuUGFya2VkRXZlbnQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEg4KBnBhcmtlZBgDIAEoBCKcAQoLUGFya2VkRXZlbnQSEAoIcG9zaXRpb24YASABKAQSEQoJc3RyZWFtX2lkGAIgASgJEg8KB3ZlcnNpb24YAyABKAQSEgoKZXZlbnRfdHlwZRgEIAEoCRILCgNrZXkYBSABKAkSDgoGcmVhc29uGAYgASgJEhAKCGF0dGVtcHRzGAcgASgNEhQKDHBhcmtlZF9hdF91cxgIIAEoBCJaChNSZXBsYXlQYXJrZWRSZXF1ZXN0EjAKDHN1YnNjcmlwdGlvbhgBIAEoCzIaLnJlY2tvbi52MS5TdWJzY3JpcHRpb25SZWYSEQoJcG9zaXRpb25zGAIgAygEIjkKFFJlcGxheVBhcmtlZFJlc3BvbnNlEhAKCHJlcGxheWVkGAEgASgEEg8KB3JlbW92ZWQYAiABKAQiaAoURGlzY2FyZFBhcmtlZFJlcXVlc3QSMAoMc3Vic2NyaXB0aW9uGAEgASgLMhoucmVja29uLnYxLlN1YnNjcmlwdGlvblJlZhIRCglwb3NpdGlvbnMYAiADKAQSCwoDYWxsGAMgASgIIioKFURpc2NhcmRQYXJrZWRSZXNwb25zZRIRCglkaXNjYXJkZWQYASABKAQiTQoZU3Vic2NyaXB0aW9uSGVhbHRoUmVxdWVzdBIwCgxzdWJzY3JpcHRpb24YASABKAsyGi5yZWNrb24udjEuU3Vic2NyaXB0aW9uUmVmIlIKGlN1YnNjcmlwdGlvbkhlYWx0aFJlc3BvbnNlEjQKDXN1YnNjcmlwdGlvbnMYASADKAsyHS5yZWNrb24udjEuU3Vic2NyaXB0aW9uSGVhbHRoIq8FChJTdWJzY3JpcHRpb25IZWFsdGgSDAoEbmFtZRgBIAEoCRILCgNrZXkYAiABKAkSDAoEdHlwZRgDIAEoCRISCgpsYWdfZXZlbnRzGAQgASgEEhcKD2xhZ19pc19hdF9sZWFzdBgFIAEoCBIOCgZsYWdfbXMYBiABKAQSEQoJY29uc3VtZXJzGAcgASgNEg8KB3N0YW5kYnkYCCABKA0SKQoEbW9kZRgJIAEoDjIbLnJlY2tvbi52MS5TdWJzY3JpcHRpb25Nb2RlEhAKCGJ1ZmZlcmVkGAogASgEEhAKCGNhcGFjaXR5GAsgASgEEhYKDmJ1ZmZlcl93YXJuaW5nGAwgASgIEg4KBmRlbWFuZBgNIAEoBBIYChBkZW1hbmRfdW5saW1pdGVkGA4gASgIEhEKCWluX2ZsaWdodBgPIAEoBBIOCgZwYXJrZWQYECABKAQSDwoHZHJvcHBlZBgRIAEoBBIRCglkZWxpdmVyZWQYEiABKAQSEwoLcmVkZWxpdmVyZWQYEyABKAQSFAoMYWNrbm93bGVkZ2VkGBQgASgEEg8KB3NraXBwZWQYFSABKAQSDwoHc3RhbGxlZBgWIAEoCBIOCgZyZWFzb24YFyABKAkSGwoTY2hlY2twb2ludF9wb3NpdGlvbhgYIAEoBBIYChBjaGVja3BvaW50X2F0X3VzGBkgASgEEhoKEmxhc3Rfc2V0dGxlZF9hdF91cxgaIAEoBBIRCgloZWxkX2tleXMYGyABKAQSMgoPZmlsdGVyX2ZhaWx1cmVzGBwgASgLMhkucmVja29uLnYxLkZpbHRlckZhaWx1cmVzEigKB2ZhaWxpbmcYHSABKAsyFy5yZWNrb24udjEuRmFpbGluZ0V2ZW50EhYKDmZhaWxpbmdfZXZlbnRzGB4gASgEInoKDEZhaWxpbmdFdmVudBIQCghwb3NpdGlvbhgBIAEoBBIRCglzdHJlYW1faWQYAiABKAkSDwoHdmVyc2lvbhgDIAEoBBISCgpldmVudF90eXBlGAQgASgJEhAKCGF0dGVtcHRzGAUgASgNEg4KBnJlYXNvbhgGIAEoCSqQAQoQU3Vic2NyaXB0aW9uTW9kZRIhCh1TVUJTQ1JJUFRJT05fTU9ERV9VTlNQRUNJRklFRBAAEhoKFlNVQlNDUklQVElPTl9NT0RFX0lETEUQARIhCh1TVUJTQ1JJUFRJT05fTU9ERV9DQVRDSElOR19VUBACEhoKFlNVQlNDUklQVElPTl9NT0RFX0xJVkUQAzLPCwoNU3Vic2NyaXB0aW9ucxJyCgZDcmVhdGUSJC5yZWNrb24udjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBolLnJlY2tvbi52MS5DcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIbsoUcE3N1YnNjcmlwdGlvbi9jcmVhdGW4hRwBEnIKBlVwZGF0ZRIkLnJlY2tvbi52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiUucmVja29uLnYxLlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIhuyhRwTc3Vic2NyaXB0aW9uL2NyZWF0ZbiFHAESYwoDR2V0EiEucmVja29uLnYxLkdldFN1YnNjcmlwdGlvblJlcXVlc3QaIi5yZWNrb24udjEuR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2UiFbKFHBFzdWJzY3JpcHRpb24vbGlzdBJoCgRMaXN0EiMucmVja29uLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBokLnJlY2tvbi52MS5MaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlIhWyhRwRc3Vic2NyaXB0aW9uL2xpc3QScgoGRGVsZXRlEiQucmVja29uLnYxLkRlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QaJS5yZWNrb24udjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiG7KFHBNzdWJzY3JpcHRpb24vZGVsZXRluIUcARJsCgZFeGlzdHMSJC5yZWNrb24udjEuRXhpc3RzU3Vic2NyaXB0aW9uUmVxdWVzdBolLnJlY2tvbi52MS5FeGlzdHNTdWJzY3JpcHRpb25SZXNwb25zZSIVsoUcEXN1YnNjcmlwdGlvbi9saXN0Em8KBVJlc2V0EiMucmVja29uLnYxLlJlc2V0U3Vic2NyaXB0aW9uUmVxdWVzdBokLnJlY2tvbi52MS5SZXNldFN1YnNjcmlwdGlvblJlc3BvbnNlIhuyhRwTc3Vic2NyaXB0aW9uL2NyZWF0ZbiFHAESTgoDQWNrEhUucmVja29uLnYxLkFja1JlcXVlc3QaFi5yZWNrb24udjEuQWNrUmVzcG9uc2UiGLKFHBRzdWJzY3JpcHRpb24vY29uc3VtZRJeCgdDb25zdW1lEhkucmVja29uLnYxLkNvbnN1bWVSZXF1ZXN0GhoucmVja29uLnYxLkNvbnN1bWVSZXNwb25zZSIYsoUcFHN1YnNjcmlwdGlvbi9jb25zdW1lKAEwARJVCgZGb2xsb3cSGC5yZWNrb24udjEuRm9sbG93UmVxdWVzdBoZLnJlY2tvbi52MS5Gb2xsb3dSZXNwb25zZSIUsoUcEHN0cmVhbS9zdWJzY3JpYmUwARJgCgpMaXN0UGFya2VkEhwucmVja29uLnYxLkxpc3RQYXJrZWRSZXF1ZXN0Gh0ucmVja29uLnYxLkxpc3RQYXJrZWRSZXNwb25zZSIVsoUcEXN1YnNjcmlwdGlvbi9saXN0EmwKDFJlcGxheVBhcmtlZBIeLnJlY2tvbi52MS5SZXBsYXlQYXJrZWRSZXF1ZXN0Gh8ucmVja29uLnYxLlJlcGxheVBhcmtlZFJlc3BvbnNlIhuyhRwTc3Vic2NyaXB0aW9uL2NyZWF0ZbiFHAESbwoNRGlzY2FyZFBhcmtlZBIfLnJlY2tvbi52MS5EaXNjYXJkUGFya2VkUmVxdWVzdBogLnJlY2tvbi52MS5EaXNjYXJkUGFya2VkUmVzcG9uc2UiG7KFHBNzdWJzY3JpcHRpb24vY3JlYXRluIUcARJsCgZIZWFsdGgSJC5yZWNrb24udjEuU3Vic2NyaXB0aW9uSGVhbHRoUmVxdWVzdBolLnJlY2tvbi52MS5TdWJzY3JpcHRpb25IZWFsdGhSZXNwb25zZSIVsoUcEXN1YnNjcmlwdGlvbi9saXN0QkQKDWRldi5yZWNrb24udjFCElN1YnNjcmlwdGlvbnNQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_filter, file_reckon_v1_rights, file_reckon_v1_streams, file_reckon_v1_subscription]);
 
 /**
  * A subscription and its state.
@@ -79,6 +79,13 @@ export type Subscription = Message<"reckon.v1.Subscription"> & {
    * @generated from field: repeated string consumers = 8;
    */
   consumers: string[];
+
+  /**
+   * The same consumers in the same order. Empty from nodes before version 0.2.4.
+   *
+   * @generated from field: repeated reckon.v1.ConsumerStatus consumer_statuses = 9;
+   */
+  consumerStatuses: ConsumerStatus[];
 };
 
 /**
@@ -87,6 +94,55 @@ export type Subscription = Message<"reckon.v1.Subscription"> & {
  */
 export const SubscriptionSchema: GenMessage<Subscription> = /*@__PURE__*/
   messageDesc(file_reckon_v1_subscriptions, 0);
+
+/**
+ * @generated from message reckon.v1.ConsumerStatus
+ */
+export type ConsumerStatus = Message<"reckon.v1.ConsumerStatus"> & {
+  /**
+   * As in OpenConsumer.
+   *
+   * @generated from field: string user = 1;
+   */
+  user: string;
+
+  /**
+   * @generated from field: uint32 pending_max = 2;
+   */
+  pendingMax: number;
+
+  /**
+   * The number of deliveries since the consumer has connected.
+   *
+   * @generated from field: uint64 delivered = 3;
+   */
+  delivered: bigint;
+
+  /**
+   * @generated from field: uint64 in_flight = 4;
+   */
+  inFlight: bigint;
+
+  /**
+   * @generated from field: uint64 connected_ms = 5;
+   */
+  connectedMs: bigint;
+
+  /**
+   * Only in a persistent subscription of the KurrentDB protocol: the times from its last 100 deliveries to their
+   * settlements.
+   *
+   * @generated from field: repeated uint64 settlement_ms = 6;
+   */
+  settlementMs: bigint[];
+};
+
+/**
+ * Describes the message reckon.v1.ConsumerStatus.
+ * Use `create(ConsumerStatusSchema)` to create a new message.
+ */
+export const ConsumerStatusSchema: GenMessage<ConsumerStatus> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_subscriptions, 1);
 
 /**
  * The progress of a subscription.
@@ -122,7 +178,7 @@ export type SubscriptionCheckpoint = Message<"reckon.v1.SubscriptionCheckpoint">
  * Use `create(SubscriptionCheckpointSchema)` to create a new message.
  */
 export const SubscriptionCheckpointSchema: GenMessage<SubscriptionCheckpoint> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 1);
+  messageDesc(file_reckon_v1_subscriptions, 2);
 
 /**
  * Identifies a subscription by its name or its key.
@@ -153,7 +209,7 @@ export type SubscriptionRef = Message<"reckon.v1.SubscriptionRef"> & {
  * Use `create(SubscriptionRefSchema)` to create a new message.
  */
 export const SubscriptionRefSchema: GenMessage<SubscriptionRef> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 2);
+  messageDesc(file_reckon_v1_subscriptions, 3);
 
 /**
  * @generated from message reckon.v1.CreateSubscriptionRequest
@@ -163,6 +219,14 @@ export type CreateSubscriptionRequest = Message<"reckon.v1.CreateSubscriptionReq
    * @generated from field: reckon.v1.SubscriptionDefinition definition = 1;
    */
   definition?: SubscriptionDefinition | undefined;
+
+  /**
+   * True: an existing subscription may differ in the settings that `definition` omits and `Update` can change. It keeps
+   * them. Nodes before version 0.2.4 ignore this field.
+   *
+   * @generated from field: bool keep_omitted_settings = 2;
+   */
+  keepOmittedSettings: boolean;
 };
 
 /**
@@ -170,7 +234,7 @@ export type CreateSubscriptionRequest = Message<"reckon.v1.CreateSubscriptionReq
  * Use `create(CreateSubscriptionRequestSchema)` to create a new message.
  */
 export const CreateSubscriptionRequestSchema: GenMessage<CreateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 3);
+  messageDesc(file_reckon_v1_subscriptions, 4);
 
 /**
  * @generated from message reckon.v1.CreateSubscriptionResponse
@@ -208,7 +272,7 @@ export type CreateSubscriptionResponse = Message<"reckon.v1.CreateSubscriptionRe
  * Use `create(CreateSubscriptionResponseSchema)` to create a new message.
  */
 export const CreateSubscriptionResponseSchema: GenMessage<CreateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 4);
+  messageDesc(file_reckon_v1_subscriptions, 5);
 
 /**
  * @generated from message reckon.v1.UpdateSubscriptionRequest
@@ -227,7 +291,7 @@ export type UpdateSubscriptionRequest = Message<"reckon.v1.UpdateSubscriptionReq
  * Use `create(UpdateSubscriptionRequestSchema)` to create a new message.
  */
 export const UpdateSubscriptionRequestSchema: GenMessage<UpdateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 5);
+  messageDesc(file_reckon_v1_subscriptions, 6);
 
 /**
  * @generated from message reckon.v1.UpdateSubscriptionResponse
@@ -251,7 +315,7 @@ export type UpdateSubscriptionResponse = Message<"reckon.v1.UpdateSubscriptionRe
  * Use `create(UpdateSubscriptionResponseSchema)` to create a new message.
  */
 export const UpdateSubscriptionResponseSchema: GenMessage<UpdateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 6);
+  messageDesc(file_reckon_v1_subscriptions, 7);
 
 /**
  * @generated from message reckon.v1.GetSubscriptionRequest
@@ -268,7 +332,7 @@ export type GetSubscriptionRequest = Message<"reckon.v1.GetSubscriptionRequest">
  * Use `create(GetSubscriptionRequestSchema)` to create a new message.
  */
 export const GetSubscriptionRequestSchema: GenMessage<GetSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 7);
+  messageDesc(file_reckon_v1_subscriptions, 8);
 
 /**
  * @generated from message reckon.v1.GetSubscriptionResponse
@@ -285,7 +349,7 @@ export type GetSubscriptionResponse = Message<"reckon.v1.GetSubscriptionResponse
  * Use `create(GetSubscriptionResponseSchema)` to create a new message.
  */
 export const GetSubscriptionResponseSchema: GenMessage<GetSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 8);
+  messageDesc(file_reckon_v1_subscriptions, 9);
 
 /**
  * @generated from message reckon.v1.ListSubscriptionsRequest
@@ -325,7 +389,7 @@ export type ListSubscriptionsRequest = Message<"reckon.v1.ListSubscriptionsReque
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 9);
+  messageDesc(file_reckon_v1_subscriptions, 10);
 
 /**
  * @generated from message reckon.v1.ListSubscriptionsResponse
@@ -349,7 +413,7 @@ export type ListSubscriptionsResponse = Message<"reckon.v1.ListSubscriptionsResp
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 10);
+  messageDesc(file_reckon_v1_subscriptions, 11);
 
 /**
  * @generated from message reckon.v1.DeleteSubscriptionRequest
@@ -373,7 +437,7 @@ export type DeleteSubscriptionRequest = Message<"reckon.v1.DeleteSubscriptionReq
  * Use `create(DeleteSubscriptionRequestSchema)` to create a new message.
  */
 export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 11);
+  messageDesc(file_reckon_v1_subscriptions, 12);
 
 /**
  * @generated from message reckon.v1.DeleteSubscriptionResponse
@@ -386,7 +450,7 @@ export type DeleteSubscriptionResponse = Message<"reckon.v1.DeleteSubscriptionRe
  * Use `create(DeleteSubscriptionResponseSchema)` to create a new message.
  */
 export const DeleteSubscriptionResponseSchema: GenMessage<DeleteSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 12);
+  messageDesc(file_reckon_v1_subscriptions, 13);
 
 /**
  * @generated from message reckon.v1.ExistsSubscriptionRequest
@@ -403,7 +467,7 @@ export type ExistsSubscriptionRequest = Message<"reckon.v1.ExistsSubscriptionReq
  * Use `create(ExistsSubscriptionRequestSchema)` to create a new message.
  */
 export const ExistsSubscriptionRequestSchema: GenMessage<ExistsSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 13);
+  messageDesc(file_reckon_v1_subscriptions, 14);
 
 /**
  * @generated from message reckon.v1.ExistsSubscriptionResponse
@@ -420,7 +484,7 @@ export type ExistsSubscriptionResponse = Message<"reckon.v1.ExistsSubscriptionRe
  * Use `create(ExistsSubscriptionResponseSchema)` to create a new message.
  */
 export const ExistsSubscriptionResponseSchema: GenMessage<ExistsSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 14);
+  messageDesc(file_reckon_v1_subscriptions, 15);
 
 /**
  * @generated from message reckon.v1.ResetSubscriptionRequest
@@ -444,7 +508,7 @@ export type ResetSubscriptionRequest = Message<"reckon.v1.ResetSubscriptionReque
  * Use `create(ResetSubscriptionRequestSchema)` to create a new message.
  */
 export const ResetSubscriptionRequestSchema: GenMessage<ResetSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 15);
+  messageDesc(file_reckon_v1_subscriptions, 16);
 
 /**
  * @generated from message reckon.v1.ResetSubscriptionResponse
@@ -473,7 +537,7 @@ export type ResetSubscriptionResponse = Message<"reckon.v1.ResetSubscriptionResp
  * Use `create(ResetSubscriptionResponseSchema)` to create a new message.
  */
 export const ResetSubscriptionResponseSchema: GenMessage<ResetSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 16);
+  messageDesc(file_reckon_v1_subscriptions, 17);
 
 /**
  * @generated from message reckon.v1.AckRequest
@@ -509,7 +573,7 @@ export type AckRequest = Message<"reckon.v1.AckRequest"> & {
  * Use `create(AckRequestSchema)` to create a new message.
  */
 export const AckRequestSchema: GenMessage<AckRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 17);
+  messageDesc(file_reckon_v1_subscriptions, 18);
 
 /**
  * @generated from message reckon.v1.StreamVersion
@@ -531,7 +595,7 @@ export type StreamVersion = Message<"reckon.v1.StreamVersion"> & {
  * Use `create(StreamVersionSchema)` to create a new message.
  */
 export const StreamVersionSchema: GenMessage<StreamVersion> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 18);
+  messageDesc(file_reckon_v1_subscriptions, 19);
 
 /**
  * @generated from message reckon.v1.AckResponse
@@ -548,7 +612,7 @@ export type AckResponse = Message<"reckon.v1.AckResponse"> & {
  * Use `create(AckResponseSchema)` to create a new message.
  */
 export const AckResponseSchema: GenMessage<AckResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 19);
+  messageDesc(file_reckon_v1_subscriptions, 20);
 
 /**
  * @generated from message reckon.v1.ConsumeRequest
@@ -597,7 +661,7 @@ export type ConsumeRequest = Message<"reckon.v1.ConsumeRequest"> & {
  * Use `create(ConsumeRequestSchema)` to create a new message.
  */
 export const ConsumeRequestSchema: GenMessage<ConsumeRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 20);
+  messageDesc(file_reckon_v1_subscriptions, 21);
 
 /**
  * @generated from message reckon.v1.OpenConsumer
@@ -644,6 +708,13 @@ export type OpenConsumer = Message<"reckon.v1.OpenConsumer"> & {
    * @generated from field: uint32 pending_max = 6;
    */
   pendingMax: number;
+
+  /**
+   * A user name to display. It is not verified.
+   *
+   * @generated from field: string user = 7;
+   */
+  user: string;
 };
 
 /**
@@ -651,7 +722,7 @@ export type OpenConsumer = Message<"reckon.v1.OpenConsumer"> & {
  * Use `create(OpenConsumerSchema)` to create a new message.
  */
 export const OpenConsumerSchema: GenMessage<OpenConsumer> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 21);
+  messageDesc(file_reckon_v1_subscriptions, 22);
 
 /**
  * @generated from message reckon.v1.Demand
@@ -692,7 +763,7 @@ export type Demand = Message<"reckon.v1.Demand"> & {
  * Use `create(DemandSchema)` to create a new message.
  */
 export const DemandSchema: GenMessage<Demand> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 22);
+  messageDesc(file_reckon_v1_subscriptions, 23);
 
 /**
  * Reports the results of deliveries by their ids. If a delivery no longer belongs to this consumer, its id is ignored:
@@ -742,6 +813,13 @@ export type Settle = Message<"reckon.v1.Settle"> & {
    * @generated from field: bool rest_is_unhandled = 6;
    */
   restIsUnhandled: boolean;
+
+  /**
+   * The handlers of these deliveries still run. The ack timeouts of their keys begin again, and nothing is settled.
+   *
+   * @generated from field: repeated uint64 extend = 7;
+   */
+  extend: bigint[];
 };
 
 /**
@@ -749,7 +827,7 @@ export type Settle = Message<"reckon.v1.Settle"> & {
  * Use `create(SettleSchema)` to create a new message.
  */
 export const SettleSchema: GenMessage<Settle> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 23);
+  messageDesc(file_reckon_v1_subscriptions, 24);
 
 /**
  * @generated from message reckon.v1.Retry
@@ -778,7 +856,7 @@ export type Retry = Message<"reckon.v1.Retry"> & {
  * Use `create(RetrySchema)` to create a new message.
  */
 export const RetrySchema: GenMessage<Retry> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 24);
+  messageDesc(file_reckon_v1_subscriptions, 25);
 
 /**
  * @generated from message reckon.v1.Park
@@ -800,7 +878,7 @@ export type Park = Message<"reckon.v1.Park"> & {
  * Use `create(ParkSchema)` to create a new message.
  */
 export const ParkSchema: GenMessage<Park> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 25);
+  messageDesc(file_reckon_v1_subscriptions, 26);
 
 /**
  * @generated from message reckon.v1.ConsumeResponse
@@ -848,7 +926,7 @@ export type ConsumeResponse = Message<"reckon.v1.ConsumeResponse"> & {
  * Use `create(ConsumeResponseSchema)` to create a new message.
  */
 export const ConsumeResponseSchema: GenMessage<ConsumeResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 26);
+  messageDesc(file_reckon_v1_subscriptions, 27);
 
 /**
  * @generated from message reckon.v1.ConsumerOpened
@@ -865,6 +943,13 @@ export type ConsumerOpened = Message<"reckon.v1.ConsumerOpened"> & {
    * @generated from field: bool standby = 2;
    */
   standby: boolean;
+
+  /**
+   * False: a node before version 0.2.4 serves the call, and ignores `Settle.extend`.
+   *
+   * @generated from field: bool can_extend = 3;
+   */
+  canExtend: boolean;
 };
 
 /**
@@ -872,7 +957,7 @@ export type ConsumerOpened = Message<"reckon.v1.ConsumerOpened"> & {
  * Use `create(ConsumerOpenedSchema)` to create a new message.
  */
 export const ConsumerOpenedSchema: GenMessage<ConsumerOpened> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 27);
+  messageDesc(file_reckon_v1_subscriptions, 28);
 
 /**
  * @generated from message reckon.v1.ConsumerRole
@@ -889,7 +974,7 @@ export type ConsumerRole = Message<"reckon.v1.ConsumerRole"> & {
  * Use `create(ConsumerRoleSchema)` to create a new message.
  */
 export const ConsumerRoleSchema: GenMessage<ConsumerRole> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 28);
+  messageDesc(file_reckon_v1_subscriptions, 29);
 
 /**
  * @generated from message reckon.v1.Deliveries
@@ -906,7 +991,7 @@ export type Deliveries = Message<"reckon.v1.Deliveries"> & {
  * Use `create(DeliveriesSchema)` to create a new message.
  */
 export const DeliveriesSchema: GenMessage<Deliveries> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 29);
+  messageDesc(file_reckon_v1_subscriptions, 30);
 
 /**
  * @generated from message reckon.v1.Delivery
@@ -961,7 +1046,7 @@ export type Delivery = Message<"reckon.v1.Delivery"> & {
  * Use `create(DeliverySchema)` to create a new message.
  */
 export const DeliverySchema: GenMessage<Delivery> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 30);
+  messageDesc(file_reckon_v1_subscriptions, 31);
 
 /**
  * @generated from message reckon.v1.FollowRequest
@@ -1017,7 +1102,7 @@ export type FollowRequest = Message<"reckon.v1.FollowRequest"> & {
  * Use `create(FollowRequestSchema)` to create a new message.
  */
 export const FollowRequestSchema: GenMessage<FollowRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 31);
+  messageDesc(file_reckon_v1_subscriptions, 32);
 
 /**
  * @generated from message reckon.v1.FollowResponse
@@ -1057,7 +1142,7 @@ export type FollowResponse = Message<"reckon.v1.FollowResponse"> & {
  * Use `create(FollowResponseSchema)` to create a new message.
  */
 export const FollowResponseSchema: GenMessage<FollowResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 32);
+  messageDesc(file_reckon_v1_subscriptions, 33);
 
 /**
  * @generated from message reckon.v1.FollowHeader
@@ -1095,7 +1180,7 @@ export type FollowHeader = Message<"reckon.v1.FollowHeader"> & {
  * Use `create(FollowHeaderSchema)` to create a new message.
  */
 export const FollowHeaderSchema: GenMessage<FollowHeader> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 33);
+  messageDesc(file_reckon_v1_subscriptions, 34);
 
 /**
  * The selected events that a follower stream or a subscription does not deliver, although its start suggests it. Absent:
@@ -1131,7 +1216,7 @@ export type LeftOut = Message<"reckon.v1.LeftOut"> & {
  * Use `create(LeftOutSchema)` to create a new message.
  */
 export const LeftOutSchema: GenMessage<LeftOut> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 34);
+  messageDesc(file_reckon_v1_subscriptions, 35);
 
 /**
  * @generated from message reckon.v1.ListParkedRequest
@@ -1162,7 +1247,7 @@ export type ListParkedRequest = Message<"reckon.v1.ListParkedRequest"> & {
  * Use `create(ListParkedRequestSchema)` to create a new message.
  */
 export const ListParkedRequestSchema: GenMessage<ListParkedRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 35);
+  messageDesc(file_reckon_v1_subscriptions, 36);
 
 /**
  * @generated from message reckon.v1.ListParkedResponse
@@ -1193,7 +1278,7 @@ export type ListParkedResponse = Message<"reckon.v1.ListParkedResponse"> & {
  * Use `create(ListParkedResponseSchema)` to create a new message.
  */
 export const ListParkedResponseSchema: GenMessage<ListParkedResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 36);
+  messageDesc(file_reckon_v1_subscriptions, 37);
 
 /**
  * @generated from message reckon.v1.ParkedEvent
@@ -1251,7 +1336,7 @@ export type ParkedEvent = Message<"reckon.v1.ParkedEvent"> & {
  * Use `create(ParkedEventSchema)` to create a new message.
  */
 export const ParkedEventSchema: GenMessage<ParkedEvent> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 37);
+  messageDesc(file_reckon_v1_subscriptions, 38);
 
 /**
  * @generated from message reckon.v1.ReplayParkedRequest
@@ -1275,7 +1360,7 @@ export type ReplayParkedRequest = Message<"reckon.v1.ReplayParkedRequest"> & {
  * Use `create(ReplayParkedRequestSchema)` to create a new message.
  */
 export const ReplayParkedRequestSchema: GenMessage<ReplayParkedRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 38);
+  messageDesc(file_reckon_v1_subscriptions, 39);
 
 /**
  * @generated from message reckon.v1.ReplayParkedResponse
@@ -1301,7 +1386,7 @@ export type ReplayParkedResponse = Message<"reckon.v1.ReplayParkedResponse"> & {
  * Use `create(ReplayParkedResponseSchema)` to create a new message.
  */
 export const ReplayParkedResponseSchema: GenMessage<ReplayParkedResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 39);
+  messageDesc(file_reckon_v1_subscriptions, 40);
 
 /**
  * @generated from message reckon.v1.DiscardParkedRequest
@@ -1333,7 +1418,7 @@ export type DiscardParkedRequest = Message<"reckon.v1.DiscardParkedRequest"> & {
  * Use `create(DiscardParkedRequestSchema)` to create a new message.
  */
 export const DiscardParkedRequestSchema: GenMessage<DiscardParkedRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 40);
+  messageDesc(file_reckon_v1_subscriptions, 41);
 
 /**
  * @generated from message reckon.v1.DiscardParkedResponse
@@ -1350,7 +1435,7 @@ export type DiscardParkedResponse = Message<"reckon.v1.DiscardParkedResponse"> &
  * Use `create(DiscardParkedResponseSchema)` to create a new message.
  */
 export const DiscardParkedResponseSchema: GenMessage<DiscardParkedResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 41);
+  messageDesc(file_reckon_v1_subscriptions, 42);
 
 /**
  * @generated from message reckon.v1.SubscriptionHealthRequest
@@ -1369,7 +1454,7 @@ export type SubscriptionHealthRequest = Message<"reckon.v1.SubscriptionHealthReq
  * Use `create(SubscriptionHealthRequestSchema)` to create a new message.
  */
 export const SubscriptionHealthRequestSchema: GenMessage<SubscriptionHealthRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 42);
+  messageDesc(file_reckon_v1_subscriptions, 43);
 
 /**
  * @generated from message reckon.v1.SubscriptionHealthResponse
@@ -1386,7 +1471,7 @@ export type SubscriptionHealthResponse = Message<"reckon.v1.SubscriptionHealthRe
  * Use `create(SubscriptionHealthResponseSchema)` to create a new message.
  */
 export const SubscriptionHealthResponseSchema: GenMessage<SubscriptionHealthResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 43);
+  messageDesc(file_reckon_v1_subscriptions, 44);
 
 /**
  * @generated from message reckon.v1.SubscriptionHealth
@@ -1528,8 +1613,8 @@ export type SubscriptionHealth = Message<"reckon.v1.SubscriptionHealth"> & {
 
   /**
    * True if the subscription has unprocessed events and makes no progress: either the oldest of them is older than the
-   * ack timeout and no event was settled within that time, or reading is suspended because of `held_keys` or a missing
-   * master key.
+   * ack timeout and no consumer has acknowledged, skipped or parked an event within that time, or reading is suspended
+   * because of `held_keys` or a missing master key.
    *
    * @generated from field: bool stalled = 22;
    */
@@ -1576,6 +1661,21 @@ export type SubscriptionHealth = Message<"reckon.v1.SubscriptionHealth"> & {
    * @generated from field: reckon.v1.FilterFailures filter_failures = 28;
    */
   filterFailures?: FilterFailures | undefined;
+
+  /**
+   * The oldest event that has failed and is neither processed nor parked. Absent: there is none, or the subscription has
+   * had no consumer for a while.
+   *
+   * @generated from field: reckon.v1.FailingEvent failing = 29;
+   */
+  failing?: FailingEvent | undefined;
+
+  /**
+   * The number of such events.
+   *
+   * @generated from field: uint64 failing_events = 30;
+   */
+  failingEvents: bigint;
 };
 
 /**
@@ -1583,7 +1683,53 @@ export type SubscriptionHealth = Message<"reckon.v1.SubscriptionHealth"> & {
  * Use `create(SubscriptionHealthSchema)` to create a new message.
  */
 export const SubscriptionHealthSchema: GenMessage<SubscriptionHealth> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_subscriptions, 44);
+  messageDesc(file_reckon_v1_subscriptions, 45);
+
+/**
+ * @generated from message reckon.v1.FailingEvent
+ */
+export type FailingEvent = Message<"reckon.v1.FailingEvent"> & {
+  /**
+   * @generated from field: uint64 position = 1;
+   */
+  position: bigint;
+
+  /**
+   * @generated from field: string stream_id = 2;
+   */
+  streamId: string;
+
+  /**
+   * @generated from field: uint64 version = 3;
+   */
+  version: bigint;
+
+  /**
+   * @generated from field: string event_type = 4;
+   */
+  eventType: string;
+
+  /**
+   * How many times the event was delivered, counted as in `Delivery.attempt`.
+   *
+   * @generated from field: uint32 attempts = 5;
+   */
+  attempts: number;
+
+  /**
+   * The reason of its last failure.
+   *
+   * @generated from field: string reason = 6;
+   */
+  reason: string;
+};
+
+/**
+ * Describes the message reckon.v1.FailingEvent.
+ * Use `create(FailingEventSchema)` to create a new message.
+ */
+export const FailingEventSchema: GenMessage<FailingEvent> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_subscriptions, 46);
 
 /**
  * @generated from enum reckon.v1.SubscriptionMode

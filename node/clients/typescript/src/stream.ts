@@ -1,0 +1,61 @@
+// The version of a stream, and the removal of its data.
+
+import { encodeExpect, type Expect } from "./append.js";
+import { checkKeys, integer } from "./check.js";
+import type { Abortable, Connection } from "./connection.js";
+import * as v1 from "./gen/v1.js";
+import { ask } from "./retry.js";
+import { warn } from "./warnings.js";
+
+export interface DeleteOptions extends Abortable {
+  expect: Expect;
+}
+
+export async function streamVersion(
+  connection: Connection,
+  streamId: string,
+  options: Abortable,
+): Promise<bigint | undefined> {
+  checkKeys("options", options, ["signal"]);
+  const { stream } = await ask(connection, v1.Streams.method.getStream, { streamId }, options.signal);
+  return stream?.exists ? stream.lastVersion : undefined;
+}
+
+export async function deleteStream(
+  connection: Connection,
+  streamId: string,
+  options: DeleteOptions,
+): Promise<v1.DeleteResponse> {
+  checkKeys("options", options, ["expect", "signal"]);
+  const request = { streamId, expectation: { kind: encodeExpect(options.expect) } };
+  return ask(connection, v1.Streams.method.delete, request, options.signal);
+}
+
+export async function truncateStream(
+  connection: Connection,
+  streamId: string,
+  before: bigint | number,
+  options: Abortable,
+): Promise<v1.TruncateResponse> {
+  checkKeys("options", options, ["signal"]);
+  const request = { streamId, beforeVersion: integer("before", before) };
+  return ask(connection, v1.Streams.method.truncate, request, options.signal);
+}
+
+export async function erase(
+  connection: Connection,
+  kind: "streamId" | "key",
+  name: string,
+  options: Abortable,
+): Promise<v1.EraseResponse> {
+  checkKeys("options", options, ["signal"]);
+  const answer = await ask(
+    connection,
+    v1.Streams.method.erase,
+    { target: { case: kind, value: name } },
+    options.signal,
+  );
+  if (answer.readableEvents || answer.uncovered.length > 0 || answer.versionedLocations.length > 0 || answer.restored)
+    warn(`data may stay readable after the erasure of ${name}; the result says where`);
+  return answer;
+}

@@ -1,0 +1,155 @@
+// The client against `service-cases.json`, which explains the steps.
+
+import { tracer } from "./tracing.js";
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import {
+  connect,
+  InvalidArgumentError,
+  ReckonError,
+  type BatchHandler,
+  type Client,
+  type NewEvent,
+} from "../../src/index.js";
+import { makeEvent, startNode } from "../../src/testing/index.js";
+import { BLANK_STATES, Colour, CONVERSIONS, encoder, HANDLERS, UUID, VALUES } from "./samples.js";
+
+const shared = JSON.parse(readFileSync("../service-cases.json", "utf8")) as {
+  warnings: Record<string, string>;
+  cases: { name: string; steps: string[] }[];
+};
+
+test("client passes the shared cases", { timeout: 240_000 }, async (t) => {
+  const node = await startNode();
+  const store = connect(`${node.url}?timeout=1m`, { encoder });
+  t.after(() => store.close());
+  t.after(node.stop);
+  const warnings = new Set<string>();
+  t.mock.method(process, "emitWarning", (text: string) =>
+    warnings.add(`!${Object.entries(shared.warnings).find(([, pattern]) => text.match(pattern))?.[0] ?? text}`),
+  );
+  for (const [index, { name, steps }] of shared.cases.entries())
+    await t.test(name, async () => {
+      for (const step of steps) {
+        const [given = "", expected = ""] = step.split(/ > ?/);
+        const [verb = "", ...words] = given.split(" ");
+        warnings.clear();
+        const result = await find(defineSteps(store, `case-${index}`), verb)(...words).catch(nameRefusal);
+        const pattern = expected.replace(/[.+?^${}()|[\]\\]/g, "\\$&").replaceAll("*", ".*");
+        const actual = [result ?? [], ...warnings].flat().map(String).join(" ");
+        assert.match(actual, new RegExp(`^${pattern}$`, "s"), `${step}, but got: ${actual}`);
+      }
+    });
+});
+
+function find<T>(known: Record<string, T>, word: string): T {
+  assert.ok(word in known, `${word} is unknown`);
+  return known[word] as T;
+}
+
+function nameRefusal(error: unknown): string {
+  if (!(error instanceof ReckonError)) throw error;
+  return error.reason ?? (error instanceof InvalidArgumentError ? "INVALID_FIELD" : error.message);
+}
+
+function parseSettings(words: string[]): Record<string, number> {
+  return Object.fromEntries(words.map((word) => word.split("=")).map(([key = "", value]) => [key, Number(value)]));
+}
+
+function defineSteps(store: Client, name: string): Record<string, (...words: string[]) => Promise<unknown>> {
+  const roundTrip = async (event: Partial<NewEvent>) => {
+    await store.append(name, [{ type: name, ...event }], { expect: "any" });
+    return (await store.read(name).toArray()).at(-1)?.raw ?? assert.fail();
+  };
+  const decide = async (value: string, every?: string, restore?: (saved: unknown) => unknown) => {
+    const expected = [find(VALUES, value)];
+    let folded = 0;
+    const { state } = await store.decide<unknown>(name, {
+      initial: () => [],
+      evolve: () => (folded++, expected),
+      decide: () => [],
+      snapshot: { restore },
+      snapshotEvery: every ? Number(every) : undefined,
+      allowRemoved: true,
+    });
+    assert.deepEqual(state, expected);
+    return folded;
+  };
+  const parked = async () => {
+    const { events } = await store.raw.subscriptions.listParked({
+      subscription: { kind: { case: "name", value: name } },
+    });
+    return events.map(({ version, reason }) => `${version} ${reason}`);
+  };
+  const hanging = async () => {
+    while ((await parked()).length === 0) await setTimeout(20);
+  };
+  const consume = async (handler: string, extendForMs?: string, inBatches = false) => {
+    const act = find<() => unknown>({ ...HANDLERS, hanging }, handler);
+    const handled: string[] = [];
+    const handle: BatchHandler = async (events, deliveries) => {
+      const applies = events.some(({ version }, index) => version === 1n && deliveries[index]?.attempt === 1);
+      return (applies && (await act())) || handled.push(events.map(({ version }) => version).join("+"));
+    };
+    const options = { upcast: true, untilCaughtUp: true, extendForMs: extendForMs ? Number(extendForMs) : undefined };
+    if (inBatches) await store.consumeBatches(name, handle, options);
+    else await store.consume(name, (event, delivery) => handle([event], [delivery]), options);
+    return handled;
+  };
+  const silently = (call: Promise<unknown>) => call.then(() => undefined);
+  return {
+    append: async (count) =>
+      (await store.append(name, Array<NewEvent>(Number(count)).fill({ type: name, data: {} }), { expect: "any" }))
+        .version,
+    store: async (value) => Buffer.from((await roundTrip({ data: find(VALUES, value) })).data).toString(),
+    construct: (value) => {
+      const { stream, version, data } = makeEvent({ type: "T", data: find(VALUES, value) }, { version: 7 });
+      return Promise.resolve([stream, version, JSON.stringify(data)]);
+    },
+    ids: () => roundTrip({ correlationId: UUID, tags: [Colour.Red] }).then((it) => [it.correlationId, ...it.tags]),
+    trace: () =>
+      tracer.startActiveSpan("request", async (span) =>
+        (await roundTrip({})).traceparent.includes(span.spanContext().traceId),
+      ),
+    read: async () => (await store.read(name, { upcast: true }).toArray()).map(({ version }) => version),
+    follow: async () => {
+      const versions = [];
+      for await (const it of store.follow({ stream: name, upcast: true, untilCaughtUp: true }))
+        versions.push(it.version);
+      return versions;
+    },
+    first: async () => {
+      for await (const { version } of store.follow({ stream: name })) return version;
+    },
+    version: async () => (await store.streamVersion(name)) ?? "none",
+    delete: (version) => silently(store.deleteStream(name, { expect: Number(version) })),
+    truncate: (before) => silently(store.truncateStream(name, Number(before))),
+    encrypt: () => silently(store.raw.keys.encrypt({ rule: { streams: { case: "streamId", value: name } } })),
+    erase: async (target) =>
+      (await store[find({ stream: "eraseStream", key: "eraseKey" } as const, target)](name)).changed,
+    "break-upcast": () => {
+      const upcasts = [{ fromVersion: 1, transform: '{"data": event.data.missing}' }];
+      return silently(store.raw.schemas.register({ eventType: name, version: 2, definition: { upcasts } }));
+    },
+    save: (value) =>
+      store.saveSnapshot(name, 1, value in BLANK_STATES ? find(BLANK_STATES, value) : [find(VALUES, value)]),
+    decide: (value, every) => decide(value, every),
+    restore: (value, every) => {
+      const convert = find(CONVERSIONS, value);
+      return decide(value, every, (saved) => (saved as never[]).map(convert));
+    },
+    create: async (...words) => (await store.createSubscription(name, { stream: name }, parseSettings(words))).created,
+    update: async (...words) => {
+      const { subscription } = await store.updateSubscription(name, parseSettings(words));
+      return [subscription?.definition?.ackTimeoutMs, subscription?.definition?.maxRetries];
+    },
+    reset: (to) => store.resetSubscription(name, to === "start" ? to : Number(to)),
+    replay: (none) => store.replayParked(name, { positions: none ? [] : undefined }),
+    parked,
+    consume: (handler, extendForMs) => consume(handler, extendForMs),
+    batches: (handler) => consume(handler, undefined, true),
+  };
+}
