@@ -71,7 +71,7 @@ func (c *Client) Append(ctx context.Context, stream string, guard Guard, events 
 // AppendMany is [Client.Append] for several streams: it changes all of them or none. The condition may be nil.
 func (c *Client) AppendMany(ctx context.Context, appends []StreamAppend, condition *Condition) (*Appended, error) {
 	appends = withIDs(appends)
-	request, err := appendRequest(appends, condition)
+	request, err := appendRequest(appends, condition, c.encoder)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func withIDs(appends []StreamAppend) []StreamAppend {
 	return appends
 }
 
-func appendRequest(appends []StreamAppend, condition *Condition) (*reckonv1.AppendRequest, error) {
+func appendRequest(appends []StreamAppend, condition *Condition, encoder Encoder) (*reckonv1.AppendRequest, error) {
 	request := &reckonv1.AppendRequest{}
 	if condition != nil {
 		request.Condition = &reckonv1.AppendCondition{Query: condition.Query.message(), FromPosition: &condition.FromPosition}
@@ -133,7 +133,7 @@ func appendRequest(appends []StreamAppend, condition *Condition) (*reckonv1.Appe
 		}
 		converted := &reckonv1.StreamAppend{StreamId: part.Stream, Expectation: part.Expect.message}
 		for _, event := range part.Events {
-			message, err := event.message()
+			message, err := event.message(encoder)
 			if err != nil {
 				return nil, err
 			}

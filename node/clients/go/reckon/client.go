@@ -29,6 +29,7 @@ type Client struct {
 	settings       settings
 	attemptTimeout time.Duration
 	dialOptions    []grpc.DialOption
+	encoder        Encoder
 	conn           *grpc.ClientConn
 	streams        reckonv1.StreamsClient
 	snapshots      reckonv1.SnapshotsClient
@@ -45,7 +46,7 @@ type Client struct {
 // parameters ca_file, token_file, certificate_file, key_file, server_name and store, which imply TLS, and timeout.
 //
 // Connect checks the URL and its files; the first call opens the connection. The options are for additions such as
-// tracing.
+// tracing and [WithEncoder].
 func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 	settings, err := parseURL(url)
 	if err != nil {
@@ -69,6 +70,11 @@ func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 		grpc.WithStaticConnWindowSize(connectionWindowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)),
 	)
+	for _, option := range options {
+		if option, isEncoder := option.(encoderOption); isEncoder {
+			c.encoder = option.encoder
+		}
+	}
 	c.dialOptions = append(defaults, options...)
 	if c.conn, err = grpc.NewClient("reckon:///"+settings.addresses[0], c.dialOptions...); err != nil {
 		return nil, err

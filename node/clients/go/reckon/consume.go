@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"runtime/debug"
-	"strings"
+	"slices"
 	"time"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
@@ -27,12 +26,10 @@ type Delivery struct {
 // [ErrPark] parks it. After any other error or a panic, the store retries it as the subscription defines.
 type Handler func(context.Context, Delivery) error
 
-// ErrPark makes a consumer park an event without retries:
-//
-//	return fmt.Errorf("%w: unknown currency", reckon.ErrPark)
-var ErrPark = errors.New("parked by the handler")
+// BatchHandler is a [Handler] for at least one event.
+type BatchHandler func(context.Context, []Delivery) error
 
-// ConsumeOptions are the options of [Client.Consume].
+// ConsumeOptions are the options of [Client.Consume] and [Client.ConsumeBatches].
 type ConsumeOptions struct {
 	// Name is displayed among the consumers of the subscription.
 	Name string
@@ -42,6 +39,11 @@ type ConsumeOptions struct {
 	Upcast bool
 	// UntilCaughtUp ends the consumer when all stored events are acknowledged, parked, or at other consumers.
 	UntilCaughtUp bool
+	// ExtendFor is for how long the ack timeout of a running handler is extended. Negative: not at all. Default: 10
+	// minutes.
+	ExtendFor time.Duration
+	// MaxEvents limits a batch of [Client.ConsumeBatches]. Default: 100.
+	MaxEvents uint
 }
 
 // Consume passes the events of a subscription to a handler, in order for each key. Once it has begun, it continues
@@ -51,8 +53,31 @@ func (c *Client) Consume(ctx context.Context, subscription string, handler Handl
 	if handler == nil {
 		return invalidField("handler", "is nil")
 	}
+	o := orDefault(options)
+	if o.MaxEvents > 1 {
+		return invalidField("MaxEvents", "is %d, but only ConsumeBatches takes more than 1", o.MaxEvents)
+	}
+	o.MaxEvents = 1
+	return c.consume(ctx, subscription, func(ctx context.Context, batch []Delivery) error { return handler(ctx, batch[0]) }, o)
+}
+
+// ConsumeBatches is [Client.Consume] with one slice of the available events at a time. A failed batch runs again event
+// by event.
+func (c *Client) ConsumeBatches(
+	ctx context.Context, subscription string, handler BatchHandler, options *ConsumeOptions,
+) error {
+	o := orDefault(options)
+	if handler == nil {
+		return invalidField("handler", "is nil")
+	} else if o.Concurrency > 1 {
+		return invalidField("Concurrency", "is %d, but must be 1 for batches", o.Concurrency)
+	}
+	return c.consume(ctx, subscription, handler, o)
+}
+
+func (c *Client) consume(ctx context.Context, subscription string, handler BatchHandler, options ConsumeOptions) error {
 	s := consumer{
-		ConsumeOptions: orDefault(options), client: c, subscription: subscription, handler: handler,
+		ConsumeOptions: options, client: c, subscription: subscription, handler: handler,
 		keyWindow: prefetchEventsMax, results: make(chan handlerResult),
 	}
 	return c.reopen(ctx, func() (bool, error) {
@@ -74,7 +99,7 @@ type consumer struct {
 	ConsumeOptions
 	client       *Client
 	subscription string
-	handler      Handler
+	handler      BatchHandler
 	keyWindow    uint32
 	results      chan handlerResult
 
@@ -85,13 +110,16 @@ type consumer struct {
 type handlerResult struct {
 	delivery *reckonv1.Delivery
 	err      error
+	took     time.Duration
+	// stack is set after a panic.
+	stack []byte
 }
 
 func (s *consumer) start(ctx context.Context) (_ func() (*reckonv1.ConsumeResponse, error), err error) {
 	if s.stream, err = s.client.subscriptions.Consume(ctx); err != nil {
 		return nil, err
 	}
-	name := &reckonv1.SubscriptionRef{Kind: &reckonv1.SubscriptionRef_Name{Name: s.subscription}}
+	name := referTo(s.subscription)
 	first := &reckonv1.OpenConsumer{Subscription: name, Consumer: s.Name, Pull: true, Upcast: s.Upcast, KeyWindow: s.keyWindow}
 	if err := s.stream.Send(&reckonv1.ConsumeRequest{Message: &reckonv1.ConsumeRequest_Open{Open: first}}); err != io.EOF {
 		return s.stream.Recv, err
@@ -105,7 +133,9 @@ func (s *consumer) run(ctx context.Context, call openCall[*reckonv1.ConsumeRespo
 	definition := call.first.GetOpened().GetSubscription().GetDefinition()
 	concurrency := int(min(max(s.Concurrency, 1), concurrencyMax))
 	pause := orDefault(s.window).prefetchPause
-	s.window = newWindow(definition, concurrency, s.send)
+	batchMax := int(min(cmp.Or(s.MaxEvents, batchEventsDefault), concurrencyMax))
+	how := handling{concurrency, batchMax, cmp.Or(s.ExtendFor, extendDefault)}
+	s.window = newWindow(definition, how, call.first.GetOpened().GetCanExtend(), s.send)
 	s.window.prefetchPause = pause
 	if keyWindow := chooseKeyWindow(definition, concurrency); keyWindow != s.keyWindow {
 		s.keyWindow = keyWindow
@@ -147,7 +177,7 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 			s.window.stop()
 		}
 		for _, delivery := range s.window.advance(time.Now()) {
-			go s.handle(ctx, delivery)
+			go s.handle(ctx, s.window.batchOf(delivery))
 		}
 		if s.window.isDone() {
 			return isBroken
@@ -170,38 +200,56 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 	}
 }
 
-func (s *consumer) handle(ctx context.Context, delivery *reckonv1.Delivery) {
-	err := errors.New("the handler did not return")
+func (s *consumer) handle(ctx context.Context, batch []*reckonv1.Delivery) {
+	result := handlerResult{delivery: batch[0], err: errors.New("the handler did not return")}
 	began := time.Now()
 	defer func() {
 		if value := recover(); value != nil {
-			err = fmt.Errorf("the handler panicked: %v\n%s", value, debug.Stack())
+			result.err, result.stack = &handlerPanic{value}, debug.Stack()
 		}
-		if took := time.Since(began); took > s.window.ackTimeout {
-			slog.WarnContext(ctx, "reckon: a handler exceeded the ack timeout, so the store ignores its result; "+
-				"raise ack_timeout_ms of the subscription, or shorten the handler", "subscription", s.subscription,
-				"stream", delivery.Event.GetStreamId(), "version", delivery.Event.GetVersion(), "took", took, "ack_timeout", s.window.ackTimeout)
-		}
-		s.results <- handlerResult{delivery, err}
+		result.took = time.Since(began)
+		s.results <- result
 	}()
-	err = s.handler(ctx, Delivery{Event{delivery.Event}, delivery.Attempt, delivery.Replayed})
+	deliveries := make([]Delivery, len(batch))
+	for index, delivery := range batch {
+		deliveries[index] = Delivery{receiveEvent(delivery.Event), delivery.Attempt, delivery.Replayed}
+	}
+	result.err = s.handler(ctx, deliveries)
 }
 
 func (s *consumer) finish(ctx context.Context, result handlerResult) {
-	delivery, err := result.delivery, result.err
-	switch {
-	case err == nil:
-		s.window.finish(delivery, nil, time.Now())
-	case errors.Is(err, ErrPark):
-		s.window.finish(delivery, &reckonv1.Settle{Park: []*reckonv1.Park{{Id: delivery.Id, Reason: reasonOf(err)}}}, time.Now())
-	case ctx.Err() != nil:
-		// A shutdown must not use up the retries of an event. The store releases it when the call ends.
-		s.window.abandon(delivery)
-	default:
-		slog.WarnContext(ctx, "reckon: a handler failed", "subscription", s.subscription,
-			"position", delivery.Event.GetPosition(), "attempt", delivery.Attempt, "error", err)
-		s.window.finish(delivery, &reckonv1.Settle{Retry: []*reckonv1.Retry{{Id: delivery.Id, Reason: reasonOf(err)}}}, time.Now())
+	delivery := result.delivery
+	var failure *reckonv1.Settle
+	if result.err != nil {
+		var isIntended bool
+		if failure, isIntended = encodeFailure(delivery.Id, result.err); !isIntended {
+			s.logFailure(ctx, result)
+			if ctx.Err() != nil {
+				// A shutdown must not use up the retries of an event. The store releases it when the call ends.
+				s.window.abandon(delivery)
+				return
+			}
+		}
 	}
+	if isLate := s.window.finish(delivery, failure, time.Now()); isLate {
+		slog.WarnContext(ctx, "reckon: a handler exceeded the ack timeout, so the store ignores its result; "+
+			"raise ExtendFor or the subscription's ack_timeout_ms", "subscription", s.subscription,
+			"stream", delivery.Event.GetStreamId(), "version", delivery.Event.GetVersion(),
+			"took", result.took, "ack_timeout", s.window.ackTimeout)
+	}
+}
+
+// logFailure omits an error that only reports the shutdown.
+func (s *consumer) logFailure(ctx context.Context, result handlerResult) {
+	if slices.Contains(listCauses(result.err, causesMax), ctx.Err()) {
+		return
+	}
+	logger := slog.Default()
+	if result.stack != nil {
+		logger = logger.With("stack", string(result.stack))
+	}
+	logger.WarnContext(ctx, "reckon: a handler failed", "subscription", s.subscription,
+		"position", result.delivery.Event.GetPosition(), "attempt", result.delivery.Attempt, "error", result.err)
 }
 
 // send ignores errors, because Recv returns their cause.
@@ -211,8 +259,4 @@ func (s *consumer) send(request *reckonv1.ConsumeRequest) {
 	} else {
 		_ = s.stream.Send(request)
 	}
-}
-
-func reasonOf(err error) string {
-	return fmt.Sprintf("%.*s", reasonCharsMax, strings.ToValidUTF8(err.Error(), "?"))
 }

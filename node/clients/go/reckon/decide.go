@@ -35,6 +35,9 @@ type Decider[State any] struct {
 	AllowErased bool
 	// RefuseDoubt makes [DecideByQuery] fail if the store cannot tell whether a removed event matched.
 	RefuseDoubt bool
+	// SnapshotEvery makes [Decide] save a snapshot when it has folded this many events, if its JSON restores the same
+	// state. SnapshotSchemaVersion is then 1 by default.
+	SnapshotEvery uint
 }
 
 // Decision is the result of [Decide] and [DecideByQuery].
@@ -60,12 +63,17 @@ func Decide[State any](ctx context.Context, c *Client, stream string, decider De
 		}
 		// The read begins with the last event of the snapshot, so that it reports a deletion since the loading.
 		r := reading{stream: &stream, ReadOptions: ReadOptions{From: At(max(included, 1) - 1), Upcast: decider.Upcast}}
-		err = decider.fold(decision, included, r.events(ctx, c))
+		isWhole, err := decider.fold(decision, included, r.events(ctx, c))
 		if r.header == nil && isAbsent(err) {
 			*decision = decider.begin()
 			return NoStream, nil
 		} else if err != nil {
 			return nil, err
+		}
+		// A snapshot of an incomplete history would hide the lack from later decisions.
+		folded := r.header.end - min(max(included, r.header.first), r.header.end)
+		if every := uint64(decider.SnapshotEvery); isWhole && every > 0 && folded >= every {
+			decider.save(ctx, c, stream, r.header.end-1, decision.State)
 		}
 		return AtVersion(r.header.end - 1), nil
 	})
@@ -82,11 +90,14 @@ func DecideByQuery[State any](
 	if version := decider.SnapshotSchemaVersion; version != 0 {
 		return Decision[State]{}, invalidField("SnapshotSchemaVersion", "is %d, but a query has no snapshots", version)
 	}
+	if every := decider.SnapshotEvery; every != 0 {
+		return Decision[State]{}, invalidField("SnapshotEvery", "is %d, but a query has no snapshots", every)
+	}
 	return decider.run(ctx, c, stream, func(decision *Decision[State]) (Guard, error) {
 		condition := Condition{Query: query}
 		options := &ReadOptions{Upcast: decider.Upcast, OnOpen: func(next uint64) { condition.FromPosition = next }}
 		options.OnDoubt = func() { decision.Doubt = true }
-		err := decider.fold(decision, 0, c.ReadAll(ctx, Filter{Query: query}, options))
+		_, err := decider.fold(decision, 0, c.ReadAll(ctx, Filter{Query: query}, options))
 		if err == nil && decision.Doubt && decider.RefuseDoubt {
 			err = &IncompleteError{Removed: &reckonv1.RemovedEvents{}}
 		}
@@ -123,22 +134,6 @@ func (d Decider[State]) run(
 	}
 }
 
-// restore replaces state by the latest snapshot, and returns the number of versions that this includes.
-func (d Decider[State]) restore(ctx context.Context, c *Client, stream string, state *State) (uint64, error) {
-	if d.SnapshotSchemaVersion == 0 {
-		return 0, nil
-	}
-	snapshot, err := c.LoadSnapshot(ctx, stream, &LoadSnapshotOptions{SchemaVersion: d.SnapshotSchemaVersion})
-	if errors.Is(err, ErrSnapshotNotFound) || isAbsent(err) {
-		return 0, nil
-	} else if err != nil {
-		return 0, err
-	}
-	// Decoding would merge the snapshot with the initial state.
-	*state = *new(State)
-	return snapshot.Version + 1, snapshot.Decode(state)
-}
-
 func (d Decider[State]) begin() (decision Decision[State]) {
 	if d.Initial != nil {
 		decision.State = d.Initial()
@@ -151,7 +146,10 @@ func isAbsent(err error) bool {
 }
 
 // fold applies events to a state that already includes a number of versions.
-func (d Decider[State]) fold(decision *Decision[State], included uint64, events iter.Seq2[Event, error]) error {
+func (d Decider[State]) fold(
+	decision *Decision[State], included uint64, events iter.Seq2[Event, error],
+) (isWhole bool, _ error) {
+	isWhole = true
 	for event, err := range events {
 		var lack *IncompleteError
 		switch {
@@ -160,23 +158,24 @@ func (d Decider[State]) fold(decision *Decision[State], included uint64, events 
 		case lack != nil:
 			isIncluded := included > 0 && lack.Removed.GetFirstVersion() == included
 			if !isIncluded && !d.AllowRemoved && !d.AllowIncomplete {
-				return refuseIncomplete(lack, "AllowRemoved")
+				return false, refuseIncomplete(lack, "AllowRemoved")
 			}
+			isWhole = isWhole && isIncluded
 		case err != nil:
-			return err
+			return false, err
 		case event.Version < included:
 		case event.Erased && !d.AllowErased && !d.AllowIncomplete:
-			return refuseIncomplete(&IncompleteError{Erased: event.Event}, "AllowErased")
+			return false, refuseIncomplete(&IncompleteError{Erased: event.Event}, "AllowErased")
 		case event.UpcastError != "":
-			return fmt.Errorf("cannot upcast version %d of %q: %s", event.Version, event.StreamId, event.UpcastError)
+			return false, fmt.Errorf("cannot upcast version %d of %q: %s", event.Version, event.StreamId, event.UpcastError)
 		default:
 			if decision.State, err = d.Evolve(decision.State, event); err != nil {
-				return err
+				return false, err
 			}
-			decision.Last = &event
+			decision.Last, isWhole = &event, isWhole && !event.Erased
 		}
 	}
-	return nil
+	return isWhole, nil
 }
 
 func refuseIncomplete(lack *IncompleteError, option string) error {

@@ -1,15 +1,11 @@
 package reckon
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"reflect"
+	"log/slog"
 	"time"
 
+	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
@@ -21,7 +17,7 @@ type NewEvent struct {
 	ID   string
 	Type string
 	// Data and Metadata are encoded as JSON, except that a []byte is stored unchanged. Pass encoded JSON as a
-	// [json.RawMessage]. A value in an unexported field is refused, unless the field has the tag `json:"-"`.
+	// [encoding/json.RawMessage]. A value in an unexported field is refused, unless the field has the tag `json:"-"`.
 	Data, Metadata any
 	// Default: application/json, or application/octet-stream for a []byte.
 	DataContentType, MetadataContentType string
@@ -36,7 +32,23 @@ type NewEvent struct {
 // Event is a stored event, with all fields of the protocol.
 type Event struct{ *reckonv1.Event }
 
-// Decode decodes the JSON data into target. A number in an interface value becomes a [json.Number], so that it stays
+// MakeEvent returns an event as Evolve or a handler receives it, for tests. It has version 0 of the stream "test"; the
+// caller may change its fields. MakeEvent panics if the event cannot be encoded.
+func MakeEvent(event NewEvent) Event {
+	m, err := event.message(nil)
+	if err != nil {
+		panic(err)
+	}
+	return Event{&reckonv1.Event{
+		EventId: cmp.Or(event.ID, uuid.NewString()), StreamId: "test", EventType: m.EventType, Tags: m.Tags,
+		Data: m.Data, DataContentType: cmp.Or(m.DataContentType, "application/json"),
+		Metadata: m.Metadata, MetadataContentType: cmp.Or(m.MetadataContentType, "application/json"),
+		CausationId: m.CausationId, CorrelationId: m.CorrelationId, ActorId: m.ActorId,
+		SchemaVersion: max(event.SchemaVersion, 1), OccurredAtUs: m.OccurredAtUs, EpochUs: uint64(time.Now().UnixMicro()),
+	}}
+}
+
+// Decode decodes the JSON data into target. A number in an interface value becomes a [encoding/json.Number], so that it stays
 // exact. Erased data is an [IncompleteError].
 func (e Event) Decode(target any) error {
 	if e.Erased {
@@ -51,12 +63,12 @@ func (e Event) DecodeMetadata(target any) error { return decode(e.Metadata, targ
 // Time returns when the leader accepted the append.
 func (e Event) Time() time.Time { return time.UnixMicro(int64(e.EpochUs)) }
 
-func (e NewEvent) message() (*reckonv1.NewEvent, error) {
-	data, dataType, err := encode("Data", e.Data)
+func (e NewEvent) message(encoder Encoder) (*reckonv1.NewEvent, error) {
+	data, dataType, err := encoder.encode("Data", e.Data, e.Type)
 	if err != nil {
 		return nil, err
 	}
-	metadata, metadataType, err := encode("Metadata", e.Metadata)
+	metadata, metadataType, err := encoder.encode("Metadata", e.Metadata, e.Type)
 	if err != nil {
 		return nil, err
 	}
@@ -72,46 +84,13 @@ func (e NewEvent) message() (*reckonv1.NewEvent, error) {
 	return message, nil
 }
 
-// encode returns no content type for JSON, which is the default of the store.
-func encode(field string, value any) (data []byte, contentType string, err error) {
-	switch value := value.(type) {
-	case nil:
-		return nil, "", nil
-	case []byte:
-		return value, "application/octet-stream", nil
+// receiveEvent prepares an event of the store for the caller.
+func receiveEvent(event *reckonv1.Event) Event {
+	if event.GetUpcastError() != "" {
+		warnThrottled("cannot upcast an event, so it has an earlier schema version", slog.String("type", event.EventType),
+			"stream", event.StreamId, "version", event.Version, "error", event.UpcastError)
 	}
-	var buffer bytes.Buffer
-	encoder := json.NewEncoder(&buffer)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(value); err != nil {
-		return nil, "", invalidField(field, "cannot be encoded: %v", err)
-	}
-	if name := findUnexported(reflect.ValueOf(value)); name != "" {
-		return nil, "", invalidField(field, "would lose its unexported field %s: export it, or tag it `json:\"-\"`", name)
-	}
-	return bytes.TrimSpace(buffer.Bytes()), "", nil
-}
-
-// versioned is an event or a snapshot.
-type versioned interface {
-	GetStreamId() string
-	GetVersion() uint64
-}
-
-func decode(data []byte, target any, part string, owner versioned) error {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	if _, isSnapshot := owner.(Snapshot); isSnapshot {
-		decoder.DisallowUnknownFields()
-	}
-	err := decoder.Decode(target)
-	if err == io.EOF || err == nil && len(bytes.TrimSpace(data[decoder.InputOffset():])) > 0 {
-		err = errors.New("it is not one JSON value")
-	}
-	if err != nil {
-		return fmt.Errorf("cannot decode the %s of version %d of %q: %w", part, owner.GetVersion(), owner.GetStreamId(), err)
-	}
-	return nil
+	return Event{event}
 }
 
 // optional converts the zero value to an absent field.

@@ -184,7 +184,7 @@ func (f *following) deliver(ctx context.Context, batch *reckonv1.EventBatch) (bo
 		if event.EpochUs < f.sinceUs {
 			continue
 		}
-		if err := ctx.Err(); err != nil || !f.yield(Event{event}, nil) {
+		if err := ctx.Err(); err != nil || !f.yield(receiveEvent(event), nil) {
 			return false, err
 		}
 	}

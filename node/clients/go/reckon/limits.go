@@ -53,8 +53,24 @@ const (
 
 	// Twice the size of the largest append or snapshot.
 	messageBytesMax = 16 << 20
-	// The text of a handler's error is stored with a parked event.
-	reasonCharsMax = 1000
+	// The store keeps this much of the reason for a retry or a parked event. It names at most this many errors.
+	reasonBytesMax  = 1024
+	reasonErrorsMax = 8
+	// The search for ErrPark ends after this many wrapped errors.
+	causesMax = 1000
+	// The store shortens a longer delay.
+	retryDelayMax = 24 * time.Hour
+	// A consumer extends the ack timeout of a running handler for this time.
+	extendDefault      = 10 * time.Minute
+	batchEventsDefault = 100
 
+	// An equal warning is repeated after this time, or after this many other ones.
+	warningInterval    = time.Minute
+	warningsRemembered = 1000
+
+	// SnapshotEvery keeps this many snapshots of a stream.
+	snapshotsKept = 3
+	// The comparison of two states gives up at a longer path of fields.
+	statePathBytesMax     = 4096
 	decideAttemptsDefault = 10
 )

@@ -207,7 +207,7 @@ func (r *reading) deliver(event *reckonv1.Event) bool {
 		return true
 	}
 	due, isDue := r.dueVersion()
-	if !r.yield.report(IncompleteError{Overtaken: isDue && number != due}) || isNewer || !r.yield(Event{event}, nil) {
+	if !r.yield.report(IncompleteError{Overtaken: isDue && number != due}) || isNewer || !r.yield(receiveEvent(event), nil) {
 		return false
 	}
 	r.delivered++

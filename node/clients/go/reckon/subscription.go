@@ -10,22 +10,73 @@ import (
 // Subscription defines a subscription. Name and Selector are required.
 type Subscription = reckonv1.SubscriptionDefinition
 
-// CreateSubscription creates a subscription unless it exists. One with another definition is [ErrSubscriptionExists].
+// CreateSubscription creates a subscription unless it exists. An existing one keeps the settings that are zero in
+// definition. Other differences are [ErrSubscriptionExists].
 // LeftOut of the answer says if events from its start on were removed. That is also logged with [log/slog].
 func (c *Client) CreateSubscription(
 	ctx context.Context, definition *Subscription,
 ) (*reckonv1.CreateSubscriptionResponse, error) {
-	answer, err := Call(ctx, c, c.subscriptions.Create, &reckonv1.CreateSubscriptionRequest{Definition: definition})
-	var start Start
-	if from, isVersion := definition.GetStartFrom().GetKind().(*reckonv1.StartFrom_Version); isVersion {
-		start = At(from.Version)
-	}
-	leftOut := answer.GetLeftOut()
-	lack := IncompleteError{Removed: start.selectRemoved(leftOut.GetRemoved()), FuturePositions: leftOut.GetFuturePositions()}
-	if lack != (IncompleteError{}) {
-		slog.WarnContext(ctx, "reckon: a new subscription lacks events", "subscription", definition.GetName(), "error", &lack)
-	}
+	request := &reckonv1.CreateSubscriptionRequest{Definition: definition, KeepOmittedSettings: true}
+	answer, err := Call(ctx, c, c.subscriptions.Create, request)
+	reportLeftOut(ctx, definition.GetName(), definition.GetStartFrom(), answer.GetLeftOut())
 	return answer, err
+}
+
+// UpdateSubscription reads the definition, lets change set its fields, and writes it back.
+func (c *Client) UpdateSubscription(
+	ctx context.Context, name string, change func(*Subscription),
+) (*reckonv1.UpdateSubscriptionResponse, error) {
+	if change == nil {
+		return nil, invalidField("change", "is nil")
+	}
+	definition, err := c.getDefinition(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if change(definition); definition.Name != name {
+		return nil, invalidField("Name", "is %q, but must stay %q", definition.Name, name)
+	}
+	return Call(ctx, c, c.subscriptions.Update, &reckonv1.UpdateSubscriptionRequest{Definition: definition})
+}
+
+// ResetSubscription moves the checkpoint backward or forward. The zero [Start] is the beginning. Removed events are
+// reported as by [Client.CreateSubscription].
+func (c *Client) ResetSubscription(
+	ctx context.Context, name string, to Start,
+) (*reckonv1.ResetSubscriptionResponse, error) {
+	from := &reckonv1.StartFrom{Kind: &reckonv1.StartFrom_Beginning{Beginning: true}}
+	switch kind := to.message.GetKind().(type) {
+	case *reckonv1.ReadFrom_End:
+		from.Kind = &reckonv1.StartFrom_End{End: true}
+	case *reckonv1.ReadFrom_TimeUs:
+		from.Kind = &reckonv1.StartFrom_TimeUs{TimeUs: kind.TimeUs}
+	case *reckonv1.ReadFrom_At:
+		definition, err := c.getDefinition(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		from.Kind = &reckonv1.StartFrom_Version{Version: kind.At}
+		if stream := definition.GetSelector().GetStream(); stream == "" || stream == "$all" {
+			from.Kind = &reckonv1.StartFrom_Position{Position: kind.At}
+		}
+	}
+	request := &reckonv1.ResetSubscriptionRequest{Subscription: referTo(name), To: from}
+	answer, err := Call(ctx, c, c.subscriptions.Reset, request)
+	reportLeftOut(ctx, name, from, answer.GetLeftOut())
+	return answer, err
+}
+
+// ReplayParked delivers all parked events again, and returns their number.
+func (c *Client) ReplayParked(ctx context.Context, name string) (uint64, error) {
+	return c.replay(ctx, name, nil)
+}
+
+// ReplayParkedAt is [Client.ReplayParked] for the events at these positions.
+func (c *Client) ReplayParkedAt(ctx context.Context, name string, positions ...uint64) (uint64, error) {
+	if len(positions) == 0 {
+		return 0, nil
+	}
+	return c.replay(ctx, name, positions)
 }
 
 // SelectAll selects all events.
@@ -52,4 +103,33 @@ func SelectType(eventType string) *reckonv1.Selector {
 // SelectTags selects the events that have all of these tags.
 func SelectTags(tags ...string) *reckonv1.Selector {
 	return &reckonv1.Selector{Kind: &reckonv1.Selector_Tags{Tags: &reckonv1.Tags{Tags: tags, All: true}}}
+}
+
+func (c *Client) replay(ctx context.Context, name string, positions []uint64) (uint64, error) {
+	request := &reckonv1.ReplayParkedRequest{Subscription: referTo(name), Positions: positions}
+	answer, err := Call(ctx, c, c.subscriptions.ReplayParked, request)
+	if removed := answer.GetRemoved(); removed > 0 {
+		slog.WarnContext(ctx, "reckon: a subscription lacks parked events", "subscription", name, "removed", removed)
+	}
+	return answer.GetReplayed(), err
+}
+
+func (c *Client) getDefinition(ctx context.Context, name string) (*Subscription, error) {
+	answer, err := Call(ctx, c, c.subscriptions.Get, &reckonv1.GetSubscriptionRequest{Subscription: referTo(name)})
+	return answer.GetSubscription().GetDefinition(), err
+}
+
+func referTo(name string) *reckonv1.SubscriptionRef {
+	return &reckonv1.SubscriptionRef{Kind: &reckonv1.SubscriptionRef_Name{Name: name}}
+}
+
+func reportLeftOut(ctx context.Context, name string, from *reckonv1.StartFrom, leftOut *reckonv1.LeftOut) {
+	var start Start
+	if from, isVersion := from.GetKind().(*reckonv1.StartFrom_Version); isVersion {
+		start = At(from.Version)
+	}
+	lack := IncompleteError{Removed: start.selectRemoved(leftOut.GetRemoved()), FuturePositions: leftOut.GetFuturePositions()}
+	if lack != (IncompleteError{}) {
+		slog.WarnContext(ctx, "reckon: a subscription lacks events", "subscription", name, "error", &lack)
+	}
 }

@@ -18,11 +18,11 @@ func TestUnexportedValuesAreRefused(t *testing.T) {
 		"count":       hidden{5},
 		"Items.count": &struct{ Items map[string][]any }{map[string][]any{"a": {nil, &hidden{5}}}},
 	} {
-		if _, _, err := encode("state", value); err == nil || !strings.Contains(err.Error(), name) {
+		if _, _, err := Encoder(nil).encode("state", value, ""); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, _, err := encode("state", &struct{ shown }{shown{time.Now(), *big.NewInt(7), 1}}); err != nil {
+	if _, _, err := Encoder(nil).encode("state", &struct{ shown }{shown{time.Now(), *big.NewInt(7), 1}}, ""); err != nil {
 		t.Error(err)
 	}
 }

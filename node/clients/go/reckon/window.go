@@ -14,8 +14,10 @@ import (
 // clock or lock. Call advance after each change, and at least once per tick.
 type window struct {
 	// send ends the requests if it gets nil.
-	send                      func(*reckonv1.ConsumeRequest)
-	concurrency, prefetchMax  int
+	send func(*reckonv1.ConsumeRequest)
+	handling
+	canExtend                 bool
+	prefetchMax               int
 	ackTimeout, waitMax, tick time.Duration
 
 	waiting      []arrival
@@ -24,18 +26,27 @@ type window struct {
 	revocations  map[string]revocation
 	acks         []uint64
 	acksDue      time.Time
+
+	extensionDue, waitingRenewed time.Time
+
 	// demand is the unmet demand. No delivery id exceeds demandSum, the sum of all demands.
 	demand      int
 	demandSum   uint64
 	demanded    time.Time
 	acksInARow  int64
 	handlerMean time.Duration
-	// prefetchPause is the number of events to handle without prefetching. The next call continues with it.
+	// prefetchPause is the number of events to handle without prefetching or batches. The next call continues with it.
 	prefetchPause int
 
 	isDraining, isStopping, hasAbandoned, hasLeft bool
 	// needsNewCall is true if events are delivered again. Only a new call reports again that it has caught up.
 	needsNewCall bool
+}
+
+// handling says how a consumer runs its handler. Batches need a concurrency of 1.
+type handling struct {
+	concurrency, batchMax int
+	extendFor             time.Duration
 }
 
 // arrival is a delivery that waits for a free handler. Its ack timeout may be running.
@@ -46,9 +57,13 @@ type arrival struct {
 
 // lane is a key that occupies a handler. The ack timeouts of the events behind the handler have not begun.
 type lane struct {
-	began  time.Time
-	behind []*reckonv1.Delivery
+	running, behind []*reckonv1.Delivery
+	// renewed is when the ack timeout last began, and silence the longest time that it has run.
+	began, renewed time.Time
+	silence        time.Duration
 }
+
+func (l *lane) renew(now time.Time) { l.silence, l.renewed = max(l.silence, now.Sub(l.renewed)), now }
 
 // revocation says that the store has taken back the deliveries of a key up to an epoch and id, or may have.
 type revocation struct {
@@ -65,15 +80,16 @@ func chooseKeyWindow(definition *reckonv1.SubscriptionDefinition, concurrency in
 	return max(1, min(definition.GetMaxInFlight()/handlers, prefetchEventsMax))
 }
 
-func newWindow(definition *reckonv1.SubscriptionDefinition, concurrency int, send func(*reckonv1.ConsumeRequest)) *window {
-	w := &window{send: send, concurrency: concurrency, lanes: map[string]*lane{}, revocations: map[string]revocation{}}
+func newWindow(definition *Subscription, how handling, canExtend bool, send func(*reckonv1.ConsumeRequest)) *window {
+	w := &window{send: send, handling: how, canExtend: canExtend}
+	w.lanes, w.revocations = map[string]*lane{}, map[string]revocation{}
 	w.ackTimeout = cmp.Or(time.Duration(definition.GetAckTimeoutMs())*time.Millisecond, math.MaxInt64)
 	w.waitMax = min(w.ackTimeout/ackTimeoutDivisor, prefetchWaitMax)
 	w.tick = min(w.waitMax/2, consumerTickMax)
 	// Without retries, a frozen process would let the store park all prefetched events.
-	if definition.GetMaxRetries() > 0 {
+	if definition.GetMaxRetries() > 0 && w.batchMax == 1 {
 		share := int(definition.GetMaxInFlight() / max(definition.GetPoolSize(), 1))
-		w.prefetchMax = max(0, min(share-concurrency, prefetchEventsMax))
+		w.prefetchMax = max(0, min(share-w.concurrency, prefetchEventsMax))
 	}
 	return w
 }
@@ -85,27 +101,46 @@ func (w *window) receive(deliveries []*reckonv1.Delivery, now time.Time) {
 	w.enqueue(deliveries, now)
 }
 
+// batchOf returns all deliveries for the handler that starts with this one.
+func (w *window) batchOf(first *reckonv1.Delivery) []*reckonv1.Delivery {
+	return w.lanes[keyOf(first)].running
+}
+
 // finish records the result of a handler. A failure has one retry or park; nil acknowledges the event.
-func (w *window) finish(delivery *reckonv1.Delivery, failure *reckonv1.Settle, now time.Time) {
+func (w *window) finish(delivery *reckonv1.Delivery, failure *reckonv1.Settle, now time.Time) (isLate bool) {
 	key, isRetry := keyOf(delivery), len(failure.GetRetry()) > 0
 	w.finishedKeys = append(w.finishedKeys, key)
-	took := now.Sub(w.lanes[key].began)
+	lane := w.lanes[key]
+	took, renewed := now.Sub(lane.began), lane.renewed
+	lane.renew(now)
+	isLate, mayBeLate := lane.silence > w.ackTimeout, lane.silence >= w.ackTimeout-2*w.waitMax
+	if len(lane.running) > 1 && mayBeLate {
+		w.handBack()
+	}
+	if len(lane.running) > 1 && failure != nil {
+		// The events run again one by one, so that only the failing ones use up retries.
+		later := w.waiting
+		w.waiting, w.prefetchPause = nil, len(lane.running)
+		w.enqueue(lane.running, renewed)
+		w.waiting = append(w.waiting, later...)
+		return isLate
+	}
 	w.acksInARow++
 	w.prefetchPause = max(w.prefetchPause-1, 0)
 	w.handlerMean += (took - w.handlerMean) / time.Duration(min(w.acksInARow, handlerSamples))
 	if failure != nil {
 		w.settle(failure)
 	} else {
-		w.acks = append(w.acks, delivery.Id)
+		w.acks = appendIDs(w.acks, lane.running)
 		if took >= ackDelay {
 			w.acksDue = now
 		}
-		if took < w.ackTimeout-2*w.waitMax {
-			return
+		if !mayBeLate {
+			return false
 		}
 	}
 	w.acksInARow, w.needsNewCall = 0, w.needsNewCall || isRetry
-	if took > w.ackTimeout {
+	if isLate {
 		// A handler that blocks the whole process lets prefetched events time out. They must not time out again.
 		w.needsNewCall, w.prefetchPause = true, prefetchPauseEvents
 	}
@@ -114,6 +149,7 @@ func (w *window) finish(delivery *reckonv1.Delivery, failure *reckonv1.Settle, n
 	if len(w.revocations) > revokedKeysMax {
 		w.handBack()
 	}
+	return isLate
 }
 
 // abandon stops because a handler has ended without a result.
@@ -143,14 +179,16 @@ func (w *window) advance(now time.Time) []*reckonv1.Delivery {
 	starts := w.assignWaiting(w.continueLanes(now), now)
 	switch isEnding := w.isStopping || w.isDraining; {
 	case w.hasLeft:
-	case isEnding && len(w.lanes) == 0 || waited > w.ackTimeout-w.waitMax:
+	case isEnding && len(w.lanes) == 0 || min(waited, now.Sub(w.waitingRenewed)) > w.ackTimeout-w.waitMax:
 		w.settle(&reckonv1.Settle{RestIsUnhandled: len(w.lanes) == 0 && !w.hasAbandoned})
 		w.send(nil)
 		w.isStopping, w.hasLeft = true, true
 	case isEnding:
+		w.extend(now)
 		w.request(0, len(starts) > 0, now)
 	default:
-		w.request(w.concurrency-len(w.lanes), len(starts) > 0, now)
+		w.extend(now)
+		w.request((w.concurrency-len(w.lanes))*w.batchSize(), len(starts) > 0, now)
 	}
 	return starts
 }
@@ -168,7 +206,8 @@ func (w *window) continueLanes(now time.Time) (starts []*reckonv1.Delivery) {
 			shift(&lane.behind)
 		}
 		if len(lane.behind) > 0 && !w.isStopping {
-			lane.began, starts = now, append(starts, shift(&lane.behind))
+			next := shift(&lane.behind)
+			starts = append(starts, w.openLane(next, lane.behind, now))
 		} else {
 			w.enqueue(lane.behind, now)
 			delete(w.lanes, key)
@@ -183,19 +222,71 @@ func (w *window) assignWaiting(starts []*reckonv1.Delivery, now time.Time) []*re
 	for ; len(w.waiting) > 0; shift(&w.waiting) {
 		delivery := w.waiting[0].delivery
 		key := keyOf(delivery)
-		if busy := w.lanes[key]; busy != nil {
+		if busy := w.lanes[key]; busy != nil && w.batchMax == 1 {
 			if len(busy.behind) > 0 && busy.behind[0].Epoch < delivery.Epoch {
 				busy.behind = nil
 			}
 			busy.behind = append(busy.behind, delivery)
 		} else if !w.isRevoked(key, delivery) {
-			if w.isStopping || len(w.lanes) == w.concurrency {
+			if !w.isStopping && len(w.lanes) < w.concurrency {
+				starts = append(starts, w.openLane(delivery, nil, now))
+			} else if w.isStopping || len(starts) == 0 || !w.joinBatch(starts[0], delivery) {
 				break
 			}
-			w.lanes[key], starts = &lane{began: now}, append(starts, delivery)
 		}
 	}
 	return starts
+}
+
+func (w *window) openLane(first *reckonv1.Delivery, behind []*reckonv1.Delivery, now time.Time) *reckonv1.Delivery {
+	w.lanes[keyOf(first)] = &lane{running: []*reckonv1.Delivery{first}, behind: behind, began: now, renewed: now}
+	return first
+}
+
+func (w *window) batchSize() int {
+	if w.prefetchPause > 0 {
+		return 1
+	}
+	return w.batchMax
+}
+
+// joinBatch lets a retried event run alone, because it may fail again.
+func (w *window) joinBatch(first, delivery *reckonv1.Delivery) (fits bool) {
+	lane := w.lanes[keyOf(first)]
+	if fits = len(lane.running) < w.batchSize() && max(first.Attempt, delivery.Attempt) <= 1; fits {
+		lane.running = append(lane.running, delivery)
+	}
+	return fits
+}
+
+// extend restarts the ack timeouts of slow handlers, and of the events that wait for them.
+func (w *window) extend(now time.Time) {
+	if !w.canExtend || now.Before(w.extensionDue) {
+		return
+	}
+	w.extensionDue = now.Add(w.waitMax)
+	var ids []uint64
+	for _, lane := range w.lanes {
+		if took := now.Sub(lane.began); w.waitMax <= took && took < w.extendFor {
+			lane.renew(now)
+			ids = appendIDs(ids, lane.running)
+		}
+	}
+	if len(ids) > 0 {
+		w.waitingRenewed = now
+		for _, waiting := range w.waiting {
+			ids = append(ids, waiting.delivery.Id)
+		}
+	}
+	for _, lane := range w.lanes {
+		// The store has taken back the handler's event, so the timeout of the next delivery is running.
+		if len(lane.behind) > 0 && lane.behind[0].Epoch > lane.running[0].Epoch {
+			ids = append(ids, lane.behind[0].Id)
+		}
+	}
+	if len(ids) > 0 {
+		w.settle(&reckonv1.Settle{Extend: ids})
+	}
 }
 
 // isRevoked hands all events back if only the store knows the answer.
@@ -212,23 +303,23 @@ func (w *window) isRevoked(key string, delivery *reckonv1.Delivery) bool {
 }
 
 // request asks for events only if a handler is free. Between two batches, other consumers can take over the keys.
-func (w *window) request(freeHandlers int, hasStarted bool, now time.Time) {
+func (w *window) request(capacity int, hasStarted bool, now time.Time) {
 	if len(w.acks) > 0 && (!hasStarted || !now.Before(w.acksDue)) {
 		w.settle(&reckonv1.Settle{})
 		w.acksDue = now.Add(ackDelay)
 	}
-	if w.demand < freeHandlers {
+	if w.demand < capacity {
 		affordable := int64(time.Duration(w.concurrency) * prefetchWork / max(w.handlerMean, 1))
-		events := freeHandlers - w.demand
+		events := capacity - w.demand
 		if w.prefetchPause == 0 {
 			events += int(min(affordable, w.acksInARow, int64(w.prefetchMax)))
 		}
 		w.sendDemand(&reckonv1.Demand{Kind: &reckonv1.Demand_Add{Add: uint64(events)}})
 		w.demand, w.demanded = w.demand+events, now
-	} else if w.demand > freeHandlers && now.Sub(w.demanded) >= w.tick {
+	} else if w.demand > capacity && now.Sub(w.demanded) >= w.tick {
 		// With unmet demand, the store would repeat the event of a hanging handler until it is parked.
-		w.sendDemand(&reckonv1.Demand{Kind: &reckonv1.Demand_Set{Set: uint64(freeHandlers)}})
-		w.demand = freeHandlers
+		w.sendDemand(&reckonv1.Demand{Kind: &reckonv1.Demand_Set{Set: uint64(capacity)}})
+		w.demand = capacity
 	}
 }
 
@@ -242,6 +333,13 @@ func (w *window) settle(settle *reckonv1.Settle) {
 	if !w.hasLeft && proto.Size(settle) > 0 {
 		w.send(&reckonv1.ConsumeRequest{Message: &reckonv1.ConsumeRequest_Settle{Settle: settle}})
 	}
+}
+
+func appendIDs(ids []uint64, deliveries []*reckonv1.Delivery) []uint64 {
+	for _, delivery := range deliveries {
+		ids = append(ids, delivery.Id)
+	}
+	return ids
 }
 
 func keyOf(delivery *reckonv1.Delivery) string {

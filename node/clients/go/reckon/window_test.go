@@ -22,6 +22,9 @@ func TestWindowPassesTheSharedCases(t *testing.T) {
 			Name         string
 			Definition   map[string]int
 			Concurrency  int
+			BatchMax     int
+			CanExtend    bool
+			ExtendForMs  int
 			KeyWindow    uint32
 			NeedsNewCall bool
 			Steps        []string
@@ -34,13 +37,14 @@ func TestWindowPassesTheSharedCases(t *testing.T) {
 			maps.Copy(fields, c.Definition)
 			equal(t, protojson.Unmarshal(must(json.Marshal(fields)), definition), nil)
 			var run windowRun
-			run.window = newWindow(definition, c.Concurrency, run.record)
+			how := handling{c.Concurrency, max(c.BatchMax, 1), time.Duration(c.ExtendForMs) * time.Millisecond}
+			run.window = newWindow(definition, how, c.CanExtend, run.record)
 			for _, step := range c.Steps {
 				given, _, _ := strings.Cut(step, ">")
 				run.words = nil
 				run.apply(strings.Fields(given))
 				for _, delivery := range run.advance(run.now) {
-					run.words = append(run.words, fmt.Sprint("start ", delivery.Id))
+					run.words = append(run.words, "start "+strings.Trim(fmt.Sprint(appendIDs(nil, run.batchOf(delivery))), "[]"))
 				}
 				equal(t, strings.TrimSpace(given+"> "+strings.Join(run.words, ", ")), step)
 			}
@@ -65,7 +69,7 @@ func (r *windowRun) apply(input []string) {
 	case "receive":
 		for _, key := range input[1:] {
 			index := len(r.deliveries)
-			r.deliveries = append(r.deliveries, &reckonv1.Delivery{Id: uint64(index + 1), Key: key[:1], Epoch: uint64(len(key) - 1)})
+			r.deliveries = append(r.deliveries, &reckonv1.Delivery{Id: uint64(index + 1), Key: key[:1], Epoch: uint64(len(key) - 1), Attempt: uint32(len(key))})
 			r.receive(r.deliveries[index:], r.now)
 		}
 	case "drain":
@@ -97,5 +101,6 @@ func (r *windowRun) record(request *reckonv1.ConsumeRequest) {
 	for _, park := range settle.GetPark() {
 		note(true, "park ", park.Id)
 	}
+	note(len(settle.GetExtend()) > 0, "extend ", strings.Trim(fmt.Sprint(settle.GetExtend()), "[]"))
 	note(settle.GetRestIsUnhandled(), "unhandled")
 }

@@ -936,6 +936,113 @@ func (x *StatisticsResponse) GetEventsWithoutObject() uint64 {
 	return 0
 }
 
+type ListTypesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `next_page_token` of the previous answer. Empty: the first page.
+	PageToken     string       `protobuf:"bytes,1,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	Consistency   *Consistency `protobuf:"bytes,2,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTypesRequest) Reset() {
+	*x = ListTypesRequest{}
+	mi := &file_reckon_v1_aggregates_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTypesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTypesRequest) ProtoMessage() {}
+
+func (x *ListTypesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_aggregates_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTypesRequest.ProtoReflect.Descriptor instead.
+func (*ListTypesRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_aggregates_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListTypesRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListTypesRequest) GetConsistency() *Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+type ListTypesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 100. A page may have fewer although more pages follow.
+	Types []string `protobuf:"bytes,1,rep,name=types,proto3" json:"types,omitempty"`
+	// Empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListTypesResponse) Reset() {
+	*x = ListTypesResponse{}
+	mi := &file_reckon_v1_aggregates_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListTypesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListTypesResponse) ProtoMessage() {}
+
+func (x *ListTypesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_aggregates_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListTypesResponse.ProtoReflect.Descriptor instead.
+func (*ListTypesResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_aggregates_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ListTypesResponse) GetTypes() []string {
+	if x != nil {
+		return x.Types
+	}
+	return nil
+}
+
+func (x *ListTypesResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
 var File_reckon_v1_aggregates_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_aggregates_proto_rawDesc = "" +
@@ -1025,13 +1132,21 @@ const file_reckon_v1_aggregates_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1a9\n" +
 	"\vFieldsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x012\x88\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"k\n" +
+	"\x10ListTypesRequest\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x01 \x01(\tR\tpageToken\x128\n" +
+	"\vconsistency\x18\x02 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"Q\n" +
+	"\x11ListTypesResponse\x12\x14\n" +
+	"\x05types\x18\x01 \x03(\tR\x05types\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2\xe1\x02\n" +
 	"\n" +
 	"Aggregates\x12W\n" +
 	"\tAggregate\x12\x1b.reckon.v1.AggregateRequest\x1a\x1c.reckon.v1.AggregateResponse\"\x0f\xb2\x85\x1c\vstream/read\x12E\n" +
 	"\x03Sum\x12\x15.reckon.v1.SumRequest\x1a\x16.reckon.v1.SumResponse\"\x0f\xb2\x85\x1c\vstream/read\x12Z\n" +
 	"\n" +
-	"Statistics\x12\x1c.reckon.v1.StatisticsRequest\x1a\x1d.reckon.v1.StatisticsResponse\"\x0f\xb2\x85\x1c\vstream/readBA\n" +
+	"Statistics\x12\x1c.reckon.v1.StatisticsRequest\x1a\x1d.reckon.v1.StatisticsResponse\"\x0f\xb2\x85\x1c\vstream/read\x12W\n" +
+	"\tListTypes\x12\x1b.reckon.v1.ListTypesRequest\x1a\x1c.reckon.v1.ListTypesResponse\"\x0f\xb2\x85\x1c\vstream/readBA\n" +
 	"\rdev.reckon.v1B\x0fAggregatesProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
 
 var (
@@ -1046,7 +1161,7 @@ func file_reckon_v1_aggregates_proto_rawDescGZIP() []byte {
 	return file_reckon_v1_aggregates_proto_rawDescData
 }
 
-var file_reckon_v1_aggregates_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_reckon_v1_aggregates_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_reckon_v1_aggregates_proto_goTypes = []any{
 	(*EventSelection)(nil),     // 0: reckon.v1.EventSelection
 	(*StreamSelection)(nil),    // 1: reckon.v1.StreamSelection
@@ -1060,44 +1175,49 @@ var file_reckon_v1_aggregates_proto_goTypes = []any{
 	(*SumResponse)(nil),        // 9: reckon.v1.SumResponse
 	(*StatisticsRequest)(nil),  // 10: reckon.v1.StatisticsRequest
 	(*StatisticsResponse)(nil), // 11: reckon.v1.StatisticsResponse
-	nil,                        // 12: reckon.v1.StatisticsResponse.TypesEntry
-	nil,                        // 13: reckon.v1.StatisticsResponse.FieldsEntry
-	(*Consistency)(nil),        // 14: reckon.v1.Consistency
-	(*Filter)(nil),             // 15: reckon.v1.Filter
-	(*RemovedEvents)(nil),      // 16: reckon.v1.RemovedEvents
-	(*FilterFailures)(nil),     // 17: reckon.v1.FilterFailures
-	(Direction)(0),             // 18: reckon.v1.Direction
+	(*ListTypesRequest)(nil),   // 12: reckon.v1.ListTypesRequest
+	(*ListTypesResponse)(nil),  // 13: reckon.v1.ListTypesResponse
+	nil,                        // 14: reckon.v1.StatisticsResponse.TypesEntry
+	nil,                        // 15: reckon.v1.StatisticsResponse.FieldsEntry
+	(*Consistency)(nil),        // 16: reckon.v1.Consistency
+	(*Filter)(nil),             // 17: reckon.v1.Filter
+	(*RemovedEvents)(nil),      // 18: reckon.v1.RemovedEvents
+	(*FilterFailures)(nil),     // 19: reckon.v1.FilterFailures
+	(Direction)(0),             // 20: reckon.v1.Direction
 }
 var file_reckon_v1_aggregates_proto_depIdxs = []int32{
 	1,  // 0: reckon.v1.EventSelection.stream:type_name -> reckon.v1.StreamSelection
 	2,  // 1: reckon.v1.EventSelection.all:type_name -> reckon.v1.StoreSelection
-	14, // 2: reckon.v1.EventSelection.consistency:type_name -> reckon.v1.Consistency
-	15, // 3: reckon.v1.StoreSelection.filter:type_name -> reckon.v1.Filter
+	16, // 2: reckon.v1.EventSelection.consistency:type_name -> reckon.v1.Consistency
+	17, // 3: reckon.v1.StoreSelection.filter:type_name -> reckon.v1.Filter
 	5,  // 4: reckon.v1.CoveredEvents.first:type_name -> reckon.v1.EventReference
 	5,  // 5: reckon.v1.CoveredEvents.last:type_name -> reckon.v1.EventReference
-	16, // 6: reckon.v1.CoveredEvents.removed:type_name -> reckon.v1.RemovedEvents
-	17, // 7: reckon.v1.CoveredEvents.filter_failures:type_name -> reckon.v1.FilterFailures
+	18, // 6: reckon.v1.CoveredEvents.removed:type_name -> reckon.v1.RemovedEvents
+	19, // 7: reckon.v1.CoveredEvents.filter_failures:type_name -> reckon.v1.FilterFailures
 	4,  // 8: reckon.v1.CoveredEvents.upcast_failures:type_name -> reckon.v1.UpcastFailures
 	0,  // 9: reckon.v1.AggregateRequest.events:type_name -> reckon.v1.EventSelection
-	18, // 10: reckon.v1.AggregateRequest.direction:type_name -> reckon.v1.Direction
+	20, // 10: reckon.v1.AggregateRequest.direction:type_name -> reckon.v1.Direction
 	3,  // 11: reckon.v1.AggregateResponse.covered:type_name -> reckon.v1.CoveredEvents
 	0,  // 12: reckon.v1.SumRequest.events:type_name -> reckon.v1.EventSelection
 	3,  // 13: reckon.v1.SumResponse.covered:type_name -> reckon.v1.CoveredEvents
 	0,  // 14: reckon.v1.StatisticsRequest.events:type_name -> reckon.v1.EventSelection
 	3,  // 15: reckon.v1.StatisticsResponse.covered:type_name -> reckon.v1.CoveredEvents
-	12, // 16: reckon.v1.StatisticsResponse.types:type_name -> reckon.v1.StatisticsResponse.TypesEntry
-	13, // 17: reckon.v1.StatisticsResponse.fields:type_name -> reckon.v1.StatisticsResponse.FieldsEntry
-	6,  // 18: reckon.v1.Aggregates.Aggregate:input_type -> reckon.v1.AggregateRequest
-	8,  // 19: reckon.v1.Aggregates.Sum:input_type -> reckon.v1.SumRequest
-	10, // 20: reckon.v1.Aggregates.Statistics:input_type -> reckon.v1.StatisticsRequest
-	7,  // 21: reckon.v1.Aggregates.Aggregate:output_type -> reckon.v1.AggregateResponse
-	9,  // 22: reckon.v1.Aggregates.Sum:output_type -> reckon.v1.SumResponse
-	11, // 23: reckon.v1.Aggregates.Statistics:output_type -> reckon.v1.StatisticsResponse
-	21, // [21:24] is the sub-list for method output_type
-	18, // [18:21] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	14, // 16: reckon.v1.StatisticsResponse.types:type_name -> reckon.v1.StatisticsResponse.TypesEntry
+	15, // 17: reckon.v1.StatisticsResponse.fields:type_name -> reckon.v1.StatisticsResponse.FieldsEntry
+	16, // 18: reckon.v1.ListTypesRequest.consistency:type_name -> reckon.v1.Consistency
+	6,  // 19: reckon.v1.Aggregates.Aggregate:input_type -> reckon.v1.AggregateRequest
+	8,  // 20: reckon.v1.Aggregates.Sum:input_type -> reckon.v1.SumRequest
+	10, // 21: reckon.v1.Aggregates.Statistics:input_type -> reckon.v1.StatisticsRequest
+	12, // 22: reckon.v1.Aggregates.ListTypes:input_type -> reckon.v1.ListTypesRequest
+	7,  // 23: reckon.v1.Aggregates.Aggregate:output_type -> reckon.v1.AggregateResponse
+	9,  // 24: reckon.v1.Aggregates.Sum:output_type -> reckon.v1.SumResponse
+	11, // 25: reckon.v1.Aggregates.Statistics:output_type -> reckon.v1.StatisticsResponse
+	13, // 26: reckon.v1.Aggregates.ListTypes:output_type -> reckon.v1.ListTypesResponse
+	23, // [23:27] is the sub-list for method output_type
+	19, // [19:23] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_aggregates_proto_init() }
@@ -1123,7 +1243,7 @@ func file_reckon_v1_aggregates_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_aggregates_proto_rawDesc), len(file_reckon_v1_aggregates_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

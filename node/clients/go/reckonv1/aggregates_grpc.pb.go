@@ -21,6 +21,7 @@ const (
 	Aggregates_Aggregate_FullMethodName  = "/reckon.v1.Aggregates/Aggregate"
 	Aggregates_Sum_FullMethodName        = "/reckon.v1.Aggregates/Sum"
 	Aggregates_Statistics_FullMethodName = "/reckon.v1.Aggregates/Statistics"
+	Aggregates_ListTypes_FullMethodName  = "/reckon.v1.Aggregates/ListTypes"
 )
 
 // AggregatesClient is the client API for Aggregates service.
@@ -40,6 +41,9 @@ type AggregatesClient interface {
 	Sum(ctx context.Context, in *SumRequest, opts ...grpc.CallOption) (*SumResponse, error)
 	// Counts events by type, and by the names of the fields in their data.
 	Statistics(ctx context.Context, in *StatisticsRequest, opts ...grpc.CallOption) (*StatisticsResponse, error)
+	// Lists the event types of the store in byte order, in pages, without those that start with `$`. It reads only the
+	// index, so a listed type may have no readable event. `Streams.Count` counts the events of a type.
+	ListTypes(ctx context.Context, in *ListTypesRequest, opts ...grpc.CallOption) (*ListTypesResponse, error)
 }
 
 type aggregatesClient struct {
@@ -80,6 +84,16 @@ func (c *aggregatesClient) Statistics(ctx context.Context, in *StatisticsRequest
 	return out, nil
 }
 
+func (c *aggregatesClient) ListTypes(ctx context.Context, in *ListTypesRequest, opts ...grpc.CallOption) (*ListTypesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListTypesResponse)
+	err := c.cc.Invoke(ctx, Aggregates_ListTypes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AggregatesServer is the server API for Aggregates service.
 // All implementations must embed UnimplementedAggregatesServer
 // for forward compatibility.
@@ -97,6 +111,9 @@ type AggregatesServer interface {
 	Sum(context.Context, *SumRequest) (*SumResponse, error)
 	// Counts events by type, and by the names of the fields in their data.
 	Statistics(context.Context, *StatisticsRequest) (*StatisticsResponse, error)
+	// Lists the event types of the store in byte order, in pages, without those that start with `$`. It reads only the
+	// index, so a listed type may have no readable event. `Streams.Count` counts the events of a type.
+	ListTypes(context.Context, *ListTypesRequest) (*ListTypesResponse, error)
 	mustEmbedUnimplementedAggregatesServer()
 }
 
@@ -115,6 +132,9 @@ func (UnimplementedAggregatesServer) Sum(context.Context, *SumRequest) (*SumResp
 }
 func (UnimplementedAggregatesServer) Statistics(context.Context, *StatisticsRequest) (*StatisticsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Statistics not implemented")
+}
+func (UnimplementedAggregatesServer) ListTypes(context.Context, *ListTypesRequest) (*ListTypesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListTypes not implemented")
 }
 func (UnimplementedAggregatesServer) mustEmbedUnimplementedAggregatesServer() {}
 func (UnimplementedAggregatesServer) testEmbeddedByValue()                    {}
@@ -191,6 +211,24 @@ func _Aggregates_Statistics_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Aggregates_ListTypes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListTypesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AggregatesServer).ListTypes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Aggregates_ListTypes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AggregatesServer).ListTypes(ctx, req.(*ListTypesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Aggregates_ServiceDesc is the grpc.ServiceDesc for Aggregates service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -209,6 +247,10 @@ var Aggregates_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Statistics",
 			Handler:    _Aggregates_Statistics_Handler,
+		},
+		{
+			MethodName: "ListTypes",
+			Handler:    _Aggregates_ListTypes_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

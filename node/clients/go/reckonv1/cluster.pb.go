@@ -677,7 +677,9 @@ type StatusResponse struct {
 	// A standby has replaced the store, which refuses clients with STORE_REPLACED.
 	Replaced bool `protobuf:"varint,45,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	// Only set on the member that has restored the store, or has founded it as a standby.
-	Origin        *OriginStatus `protobuf:"bytes,46,opt,name=origin,proto3,oneof" json:"origin,omitempty"`
+	Origin *OriginStatus `protobuf:"bytes,46,opt,name=origin,proto3,oneof" json:"origin,omitempty"`
+	// The calls of `Backups.Create` on this node since its start. Absent: none has ended.
+	Backups       *BackupAttempts `protobuf:"bytes,47,opt,name=backups,proto3,oneof" json:"backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1013,6 +1015,75 @@ func (x *StatusResponse) GetOrigin() *OriginStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetBackups() *BackupAttempts {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
+}
+
+type BackupAttempts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the last successful and the last failed backup began, in microseconds since 1970 UTC. 0: there is none.
+	SucceededUs uint64 `protobuf:"varint,1,opt,name=succeeded_us,json=succeededUs,proto3" json:"succeeded_us,omitempty"`
+	FailedUs    uint64 `protobuf:"varint,2,opt,name=failed_us,json=failedUs,proto3" json:"failed_us,omitempty"`
+	// Why that backup failed.
+	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupAttempts) Reset() {
+	*x = BackupAttempts{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupAttempts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupAttempts) ProtoMessage() {}
+
+func (x *BackupAttempts) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupAttempts.ProtoReflect.Descriptor instead.
+func (*BackupAttempts) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *BackupAttempts) GetSucceededUs() uint64 {
+	if x != nil {
+		return x.SucceededUs
+	}
+	return 0
+}
+
+func (x *BackupAttempts) GetFailedUs() uint64 {
+	if x != nil {
+		return x.FailedUs
+	}
+	return 0
+}
+
+func (x *BackupAttempts) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // The point at which a store began. The fields are as in RestoredStore.
 type OriginStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1026,7 +1097,7 @@ type OriginStatus struct {
 
 func (x *OriginStatus) Reset() {
 	*x = OriginStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1038,7 +1109,7 @@ func (x *OriginStatus) String() string {
 func (*OriginStatus) ProtoMessage() {}
 
 func (x *OriginStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1051,7 +1122,7 @@ func (x *OriginStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OriginStatus.ProtoReflect.Descriptor instead.
 func (*OriginStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *OriginStatus) GetFromClusterId() string {
@@ -1113,7 +1184,7 @@ type StandbyStatus struct {
 
 func (x *StandbyStatus) Reset() {
 	*x = StandbyStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1196,7 @@ func (x *StandbyStatus) String() string {
 func (*StandbyStatus) ProtoMessage() {}
 
 func (x *StandbyStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1209,7 @@ func (x *StandbyStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyStatus.ProtoReflect.Descriptor instead.
 func (*StandbyStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StandbyStatus) GetUrl() string {
@@ -1240,7 +1311,7 @@ type PromotionStatus struct {
 
 func (x *PromotionStatus) Reset() {
 	*x = PromotionStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1323,7 @@ func (x *PromotionStatus) String() string {
 func (*PromotionStatus) ProtoMessage() {}
 
 func (x *PromotionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1336,7 @@ func (x *PromotionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromotionStatus.ProtoReflect.Descriptor instead.
 func (*PromotionStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PromotionStatus) GetIsAnnounced() bool {
@@ -1313,7 +1384,7 @@ type ContinuousBackupStatus struct {
 
 func (x *ContinuousBackupStatus) Reset() {
 	*x = ContinuousBackupStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +1396,7 @@ func (x *ContinuousBackupStatus) String() string {
 func (*ContinuousBackupStatus) ProtoMessage() {}
 
 func (x *ContinuousBackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +1409,7 @@ func (x *ContinuousBackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContinuousBackupStatus.ProtoReflect.Descriptor instead.
 func (*ContinuousBackupStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ContinuousBackupStatus) GetIntervalMs() uint64 {
@@ -1409,7 +1480,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1492,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1505,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Stall) GetCause() StallCause {
@@ -1461,7 +1532,7 @@ type ReportMajorityRequest struct {
 
 func (x *ReportMajorityRequest) Reset() {
 	*x = ReportMajorityRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1544,7 @@ func (x *ReportMajorityRequest) String() string {
 func (*ReportMajorityRequest) ProtoMessage() {}
 
 func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1557,7 @@ func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMajorityRequest.ProtoReflect.Descriptor instead.
 func (*ReportMajorityRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportMajorityRequest) GetServes() bool {
@@ -1504,7 +1575,7 @@ type ReportMajorityResponse struct {
 
 func (x *ReportMajorityResponse) Reset() {
 	*x = ReportMajorityResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1587,7 @@ func (x *ReportMajorityResponse) String() string {
 func (*ReportMajorityResponse) ProtoMessage() {}
 
 func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1600,7 @@ func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMajorityResponse.ProtoReflect.Descriptor instead.
 func (*ReportMajorityResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 // The security files that a node uses, and its clients without TLS or credentials.
@@ -1551,7 +1622,7 @@ type SecurityStatus struct {
 
 func (x *SecurityStatus) Reset() {
 	*x = SecurityStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1634,7 @@ func (x *SecurityStatus) String() string {
 func (*SecurityStatus) ProtoMessage() {}
 
 func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1647,7 @@ func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecurityStatus.ProtoReflect.Descriptor instead.
 func (*SecurityStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SecurityStatus) GetDigest() string {
@@ -1627,7 +1698,7 @@ type AppendRoom struct {
 
 func (x *AppendRoom) Reset() {
 	*x = AppendRoom{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1710,7 @@ func (x *AppendRoom) String() string {
 func (*AppendRoom) ProtoMessage() {}
 
 func (x *AppendRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1723,7 @@ func (x *AppendRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendRoom.ProtoReflect.Descriptor instead.
 func (*AppendRoom) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AppendRoom) GetFull() string {
@@ -1691,7 +1762,7 @@ type FenceStatus struct {
 
 func (x *FenceStatus) Reset() {
 	*x = FenceStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1774,7 @@ func (x *FenceStatus) String() string {
 func (*FenceStatus) ProtoMessage() {}
 
 func (x *FenceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1787,7 @@ func (x *FenceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceStatus.ProtoReflect.Descriptor instead.
 func (*FenceStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FenceStatus) GetNonce() string {
@@ -1788,7 +1859,7 @@ type RecoveryStatus struct {
 
 func (x *RecoveryStatus) Reset() {
 	*x = RecoveryStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1800,7 +1871,7 @@ func (x *RecoveryStatus) String() string {
 func (*RecoveryStatus) ProtoMessage() {}
 
 func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1813,7 +1884,7 @@ func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryStatus.ProtoReflect.Descriptor instead.
 func (*RecoveryStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RecoveryStatus) GetNonce() string {
@@ -1873,7 +1944,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +1956,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +1969,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Seal) GetSeal() uint64 {
@@ -1930,7 +2001,7 @@ type DiscoverRequest struct {
 
 func (x *DiscoverRequest) Reset() {
 	*x = DiscoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2013,7 @@ func (x *DiscoverRequest) String() string {
 func (*DiscoverRequest) ProtoMessage() {}
 
 func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2026,7 @@ func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverRequest.ProtoReflect.Descriptor instead.
 func (*DiscoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 type DiscoverResponse struct {
@@ -1970,7 +2041,7 @@ type DiscoverResponse struct {
 
 func (x *DiscoverResponse) Reset() {
 	*x = DiscoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2053,7 @@ func (x *DiscoverResponse) String() string {
 func (*DiscoverResponse) ProtoMessage() {}
 
 func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2066,7 @@ func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverResponse.ProtoReflect.Descriptor instead.
 func (*DiscoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DiscoverResponse) GetMode() string {
@@ -2020,7 +2091,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2103,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2116,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 type Membership struct {
@@ -2063,7 +2134,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2146,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2159,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Membership) GetLogTerm() uint64 {
@@ -2142,7 +2213,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2225,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2238,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Member) GetNodeId() uint64 {
@@ -2259,7 +2330,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2271,7 +2342,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2284,7 +2355,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MembersResponse) GetMembership() *Membership {
@@ -2327,7 +2398,7 @@ type MembershipToken struct {
 
 func (x *MembershipToken) Reset() {
 	*x = MembershipToken{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2410,7 @@ func (x *MembershipToken) String() string {
 func (*MembershipToken) ProtoMessage() {}
 
 func (x *MembershipToken) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2423,7 @@ func (x *MembershipToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipToken.ProtoReflect.Descriptor instead.
 func (*MembershipToken) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MembershipToken) GetLogTerm() uint64 {
@@ -2388,7 +2459,7 @@ type AddLearnerRequest struct {
 
 func (x *AddLearnerRequest) Reset() {
 	*x = AddLearnerRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2400,7 +2471,7 @@ func (x *AddLearnerRequest) String() string {
 func (*AddLearnerRequest) ProtoMessage() {}
 
 func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2413,7 +2484,7 @@ func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddLearnerRequest.ProtoReflect.Descriptor instead.
 func (*AddLearnerRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AddLearnerRequest) GetNodeId() uint64 {
@@ -2482,7 +2553,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2565,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2578,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PromoteRequest) GetNodeId() uint64 {
@@ -2534,7 +2605,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2617,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2630,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemoveRequest) GetNodeId() uint64 {
@@ -2585,7 +2656,7 @@ type MembershipResponse struct {
 
 func (x *MembershipResponse) Reset() {
 	*x = MembershipResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2668,7 @@ func (x *MembershipResponse) String() string {
 func (*MembershipResponse) ProtoMessage() {}
 
 func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2681,7 @@ func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipResponse.ProtoReflect.Descriptor instead.
 func (*MembershipResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MembershipResponse) GetMembership() *Membership {
@@ -2630,7 +2701,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2713,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2726,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TransferLeaderRequest) GetToNodeId() uint64 {
@@ -2675,7 +2746,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2758,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2771,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TransferLeaderResponse) GetLeaderId() uint64 {
@@ -2729,7 +2800,7 @@ type SetLogLevelRequest struct {
 
 func (x *SetLogLevelRequest) Reset() {
 	*x = SetLogLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2812,7 @@ func (x *SetLogLevelRequest) String() string {
 func (*SetLogLevelRequest) ProtoMessage() {}
 
 func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2825,7 @@ func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetLogLevelRequest) GetLevel() string {
@@ -2781,7 +2852,7 @@ type SetLogLevelResponse struct {
 
 func (x *SetLogLevelResponse) Reset() {
 	*x = SetLogLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +2864,7 @@ func (x *SetLogLevelResponse) String() string {
 func (*SetLogLevelResponse) ProtoMessage() {}
 
 func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +2877,7 @@ func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelResponse.ProtoReflect.Descriptor instead.
 func (*SetLogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetLogLevelResponse) GetLevel() string {
@@ -2824,7 +2895,7 @@ type RaiseFeatureLevelRequest struct {
 
 func (x *RaiseFeatureLevelRequest) Reset() {
 	*x = RaiseFeatureLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +2907,7 @@ func (x *RaiseFeatureLevelRequest) String() string {
 func (*RaiseFeatureLevelRequest) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +2920,7 @@ func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 type RaiseFeatureLevelResponse struct {
@@ -2862,7 +2933,7 @@ type RaiseFeatureLevelResponse struct {
 
 func (x *RaiseFeatureLevelResponse) Reset() {
 	*x = RaiseFeatureLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2874,7 +2945,7 @@ func (x *RaiseFeatureLevelResponse) String() string {
 func (*RaiseFeatureLevelResponse) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2887,7 +2958,7 @@ func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RaiseFeatureLevelResponse) GetFeatureLevel() uint32 {
@@ -2908,7 +2979,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +2991,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3004,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CheckpointRequest) GetWait() bool {
@@ -2955,7 +3026,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +3038,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +3051,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CheckpointResponse) GetSeal() uint64 {
@@ -3013,7 +3084,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3025,7 +3096,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3038,7 +3109,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FenceRequest) GetVolumeId() string {
@@ -3077,7 +3148,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3160,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3173,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 type RecoverRequest struct {
@@ -3120,7 +3191,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3132,7 +3203,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3145,7 +3216,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RecoverRequest) GetVolumeId() string {
@@ -3186,7 +3257,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3198,7 +3269,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3211,7 +3282,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecoverResponse) GetEpoch() uint64 {
@@ -3233,7 +3304,7 @@ type SetAsideRequest struct {
 
 func (x *SetAsideRequest) Reset() {
 	*x = SetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3245,7 +3316,7 @@ func (x *SetAsideRequest) String() string {
 func (*SetAsideRequest) ProtoMessage() {}
 
 func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3258,7 +3329,7 @@ func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideRequest.ProtoReflect.Descriptor instead.
 func (*SetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetAsideRequest) GetVolumeId() string {
@@ -3285,7 +3356,7 @@ type SetAsideResponse struct {
 
 func (x *SetAsideResponse) Reset() {
 	*x = SetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3297,7 +3368,7 @@ func (x *SetAsideResponse) String() string {
 func (*SetAsideResponse) ProtoMessage() {}
 
 func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3310,7 +3381,7 @@ func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideResponse.ProtoReflect.Descriptor instead.
 func (*SetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetAsideResponse) GetFolder() string {
@@ -3328,7 +3399,7 @@ type ListSetAsideRequest struct {
 
 func (x *ListSetAsideRequest) Reset() {
 	*x = ListSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3340,7 +3411,7 @@ func (x *ListSetAsideRequest) String() string {
 func (*ListSetAsideRequest) ProtoMessage() {}
 
 func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3353,7 +3424,7 @@ func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*ListSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 type ListSetAsideResponse struct {
@@ -3367,7 +3438,7 @@ type ListSetAsideResponse struct {
 
 func (x *ListSetAsideResponse) Reset() {
 	*x = ListSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3450,7 @@ func (x *ListSetAsideResponse) String() string {
 func (*ListSetAsideResponse) ProtoMessage() {}
 
 func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3463,7 @@ func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*ListSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListSetAsideResponse) GetVolumeId() string {
@@ -3420,7 +3491,7 @@ type SetAsideFolder struct {
 
 func (x *SetAsideFolder) Reset() {
 	*x = SetAsideFolder{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3432,7 +3503,7 @@ func (x *SetAsideFolder) String() string {
 func (*SetAsideFolder) ProtoMessage() {}
 
 func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3445,7 +3516,7 @@ func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideFolder.ProtoReflect.Descriptor instead.
 func (*SetAsideFolder) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SetAsideFolder) GetName() string {
@@ -3473,7 +3544,7 @@ type DeleteSetAsideRequest struct {
 
 func (x *DeleteSetAsideRequest) Reset() {
 	*x = DeleteSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3485,7 +3556,7 @@ func (x *DeleteSetAsideRequest) String() string {
 func (*DeleteSetAsideRequest) ProtoMessage() {}
 
 func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3498,7 +3569,7 @@ func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DeleteSetAsideRequest) GetVolumeId() string {
@@ -3525,7 +3596,7 @@ type DeleteSetAsideResponse struct {
 
 func (x *DeleteSetAsideResponse) Reset() {
 	*x = DeleteSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3608,7 @@ func (x *DeleteSetAsideResponse) String() string {
 func (*DeleteSetAsideResponse) ProtoMessage() {}
 
 func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3621,7 @@ func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeleteSetAsideResponse) GetBytes() uint64 {
@@ -3574,7 +3645,7 @@ type HoldsRequest struct {
 
 func (x *HoldsRequest) Reset() {
 	*x = HoldsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3657,7 @@ func (x *HoldsRequest) String() string {
 func (*HoldsRequest) ProtoMessage() {}
 
 func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3670,7 @@ func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsRequest.ProtoReflect.Descriptor instead.
 func (*HoldsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HoldsRequest) GetClusterId() string {
@@ -3640,7 +3711,7 @@ type HoldsResponse struct {
 
 func (x *HoldsResponse) Reset() {
 	*x = HoldsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3652,7 +3723,7 @@ func (x *HoldsResponse) String() string {
 func (*HoldsResponse) ProtoMessage() {}
 
 func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3665,7 +3736,7 @@ func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsResponse.ProtoReflect.Descriptor instead.
 func (*HoldsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HoldsResponse) GetHolds() bool {
@@ -3683,7 +3754,7 @@ type HoldingsRequest struct {
 
 func (x *HoldingsRequest) Reset() {
 	*x = HoldingsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3766,7 @@ func (x *HoldingsRequest) String() string {
 func (*HoldingsRequest) ProtoMessage() {}
 
 func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3779,7 @@ func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsRequest.ProtoReflect.Descriptor instead.
 func (*HoldingsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 type HoldingsResponse struct {
@@ -3725,7 +3796,7 @@ type HoldingsResponse struct {
 
 func (x *HoldingsResponse) Reset() {
 	*x = HoldingsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +3808,7 @@ func (x *HoldingsResponse) String() string {
 func (*HoldingsResponse) ProtoMessage() {}
 
 func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +3821,7 @@ func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsResponse.ProtoReflect.Descriptor instead.
 func (*HoldingsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HoldingsResponse) GetLastLogTerm() uint64 {
@@ -3815,7 +3886,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x16AllocateNodeIdResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
-	"\rStatusRequest\"\x8c\x0e\n" +
+	"\rStatusRequest\"\xd2\x0e\n" +
 	"\x0eStatusResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -3865,7 +3936,8 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x11continuous_backup\x18+ \x01(\v2!.reckon.v1.ContinuousBackupStatusH\x05R\x10continuousBackup\x88\x01\x01\x127\n" +
 	"\astandby\x18, \x01(\v2\x18.reckon.v1.StandbyStatusH\x06R\astandby\x88\x01\x01\x12\x1a\n" +
 	"\breplaced\x18- \x01(\bR\breplaced\x124\n" +
-	"\x06origin\x18. \x01(\v2\x17.reckon.v1.OriginStatusH\aR\x06origin\x88\x01\x01\x1a8\n" +
+	"\x06origin\x18. \x01(\v2\x17.reckon.v1.OriginStatusH\aR\x06origin\x88\x01\x01\x128\n" +
+	"\abackups\x18/ \x01(\v2\x19.reckon.v1.BackupAttemptsH\bR\abackups\x88\x01\x01\x1a8\n" +
 	"\n" +
 	"BytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3878,7 +3950,13 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x12_continuous_backupB\n" +
 	"\n" +
 	"\b_standbyB\t\n" +
-	"\a_origin\"\x93\x01\n" +
+	"\a_originB\n" +
+	"\n" +
+	"\b_backups\"f\n" +
+	"\x0eBackupAttempts\x12!\n" +
+	"\fsucceeded_us\x18\x01 \x01(\x04R\vsucceededUs\x12\x1b\n" +
+	"\tfailed_us\x18\x02 \x01(\x04R\bfailedUs\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\x93\x01\n" +
 	"\fOriginStatus\x12&\n" +
 	"\x0ffrom_cluster_id\x18\x01 \x01(\tR\rfromClusterId\x12\x1b\n" +
 	"\tbackup_id\x18\x02 \x01(\tR\bbackupId\x12\x1a\n" +
@@ -4135,7 +4213,7 @@ func file_reckon_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_reckon_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                         // 0: reckon.v1.Role
 	(StallCause)(0),                   // 1: reckon.v1.StallCause
@@ -4149,133 +4227,135 @@ var file_reckon_v1_cluster_proto_goTypes = []any{
 	(*AllocateNodeIdResponse)(nil),    // 9: reckon.v1.AllocateNodeIdResponse
 	(*StatusRequest)(nil),             // 10: reckon.v1.StatusRequest
 	(*StatusResponse)(nil),            // 11: reckon.v1.StatusResponse
-	(*OriginStatus)(nil),              // 12: reckon.v1.OriginStatus
-	(*StandbyStatus)(nil),             // 13: reckon.v1.StandbyStatus
-	(*PromotionStatus)(nil),           // 14: reckon.v1.PromotionStatus
-	(*ContinuousBackupStatus)(nil),    // 15: reckon.v1.ContinuousBackupStatus
-	(*Stall)(nil),                     // 16: reckon.v1.Stall
-	(*ReportMajorityRequest)(nil),     // 17: reckon.v1.ReportMajorityRequest
-	(*ReportMajorityResponse)(nil),    // 18: reckon.v1.ReportMajorityResponse
-	(*SecurityStatus)(nil),            // 19: reckon.v1.SecurityStatus
-	(*AppendRoom)(nil),                // 20: reckon.v1.AppendRoom
-	(*FenceStatus)(nil),               // 21: reckon.v1.FenceStatus
-	(*RecoveryStatus)(nil),            // 22: reckon.v1.RecoveryStatus
-	(*Seal)(nil),                      // 23: reckon.v1.Seal
-	(*DiscoverRequest)(nil),           // 24: reckon.v1.DiscoverRequest
-	(*DiscoverResponse)(nil),          // 25: reckon.v1.DiscoverResponse
-	(*MembersRequest)(nil),            // 26: reckon.v1.MembersRequest
-	(*Membership)(nil),                // 27: reckon.v1.Membership
-	(*Member)(nil),                    // 28: reckon.v1.Member
-	(*MembersResponse)(nil),           // 29: reckon.v1.MembersResponse
-	(*MembershipToken)(nil),           // 30: reckon.v1.MembershipToken
-	(*AddLearnerRequest)(nil),         // 31: reckon.v1.AddLearnerRequest
-	(*PromoteRequest)(nil),            // 32: reckon.v1.PromoteRequest
-	(*RemoveRequest)(nil),             // 33: reckon.v1.RemoveRequest
-	(*MembershipResponse)(nil),        // 34: reckon.v1.MembershipResponse
-	(*TransferLeaderRequest)(nil),     // 35: reckon.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),    // 36: reckon.v1.TransferLeaderResponse
-	(*SetLogLevelRequest)(nil),        // 37: reckon.v1.SetLogLevelRequest
-	(*SetLogLevelResponse)(nil),       // 38: reckon.v1.SetLogLevelResponse
-	(*RaiseFeatureLevelRequest)(nil),  // 39: reckon.v1.RaiseFeatureLevelRequest
-	(*RaiseFeatureLevelResponse)(nil), // 40: reckon.v1.RaiseFeatureLevelResponse
-	(*CheckpointRequest)(nil),         // 41: reckon.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),        // 42: reckon.v1.CheckpointResponse
-	(*FenceRequest)(nil),              // 43: reckon.v1.FenceRequest
-	(*FenceResponse)(nil),             // 44: reckon.v1.FenceResponse
-	(*RecoverRequest)(nil),            // 45: reckon.v1.RecoverRequest
-	(*RecoverResponse)(nil),           // 46: reckon.v1.RecoverResponse
-	(*SetAsideRequest)(nil),           // 47: reckon.v1.SetAsideRequest
-	(*SetAsideResponse)(nil),          // 48: reckon.v1.SetAsideResponse
-	(*ListSetAsideRequest)(nil),       // 49: reckon.v1.ListSetAsideRequest
-	(*ListSetAsideResponse)(nil),      // 50: reckon.v1.ListSetAsideResponse
-	(*SetAsideFolder)(nil),            // 51: reckon.v1.SetAsideFolder
-	(*DeleteSetAsideRequest)(nil),     // 52: reckon.v1.DeleteSetAsideRequest
-	(*DeleteSetAsideResponse)(nil),    // 53: reckon.v1.DeleteSetAsideResponse
-	(*HoldsRequest)(nil),              // 54: reckon.v1.HoldsRequest
-	(*HoldsResponse)(nil),             // 55: reckon.v1.HoldsResponse
-	(*HoldingsRequest)(nil),           // 56: reckon.v1.HoldingsRequest
-	(*HoldingsResponse)(nil),          // 57: reckon.v1.HoldingsResponse
-	nil,                               // 58: reckon.v1.StatusResponse.BytesEntry
-	(*MemoryStatsRequest)(nil),        // 59: reckon.v1.MemoryStatsRequest
-	(*CheckMemoryRequest)(nil),        // 60: reckon.v1.CheckMemoryRequest
-	(*MemoryStatsResponse)(nil),       // 61: reckon.v1.MemoryStatsResponse
-	(*CheckMemoryResponse)(nil),       // 62: reckon.v1.CheckMemoryResponse
+	(*BackupAttempts)(nil),            // 12: reckon.v1.BackupAttempts
+	(*OriginStatus)(nil),              // 13: reckon.v1.OriginStatus
+	(*StandbyStatus)(nil),             // 14: reckon.v1.StandbyStatus
+	(*PromotionStatus)(nil),           // 15: reckon.v1.PromotionStatus
+	(*ContinuousBackupStatus)(nil),    // 16: reckon.v1.ContinuousBackupStatus
+	(*Stall)(nil),                     // 17: reckon.v1.Stall
+	(*ReportMajorityRequest)(nil),     // 18: reckon.v1.ReportMajorityRequest
+	(*ReportMajorityResponse)(nil),    // 19: reckon.v1.ReportMajorityResponse
+	(*SecurityStatus)(nil),            // 20: reckon.v1.SecurityStatus
+	(*AppendRoom)(nil),                // 21: reckon.v1.AppendRoom
+	(*FenceStatus)(nil),               // 22: reckon.v1.FenceStatus
+	(*RecoveryStatus)(nil),            // 23: reckon.v1.RecoveryStatus
+	(*Seal)(nil),                      // 24: reckon.v1.Seal
+	(*DiscoverRequest)(nil),           // 25: reckon.v1.DiscoverRequest
+	(*DiscoverResponse)(nil),          // 26: reckon.v1.DiscoverResponse
+	(*MembersRequest)(nil),            // 27: reckon.v1.MembersRequest
+	(*Membership)(nil),                // 28: reckon.v1.Membership
+	(*Member)(nil),                    // 29: reckon.v1.Member
+	(*MembersResponse)(nil),           // 30: reckon.v1.MembersResponse
+	(*MembershipToken)(nil),           // 31: reckon.v1.MembershipToken
+	(*AddLearnerRequest)(nil),         // 32: reckon.v1.AddLearnerRequest
+	(*PromoteRequest)(nil),            // 33: reckon.v1.PromoteRequest
+	(*RemoveRequest)(nil),             // 34: reckon.v1.RemoveRequest
+	(*MembershipResponse)(nil),        // 35: reckon.v1.MembershipResponse
+	(*TransferLeaderRequest)(nil),     // 36: reckon.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),    // 37: reckon.v1.TransferLeaderResponse
+	(*SetLogLevelRequest)(nil),        // 38: reckon.v1.SetLogLevelRequest
+	(*SetLogLevelResponse)(nil),       // 39: reckon.v1.SetLogLevelResponse
+	(*RaiseFeatureLevelRequest)(nil),  // 40: reckon.v1.RaiseFeatureLevelRequest
+	(*RaiseFeatureLevelResponse)(nil), // 41: reckon.v1.RaiseFeatureLevelResponse
+	(*CheckpointRequest)(nil),         // 42: reckon.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),        // 43: reckon.v1.CheckpointResponse
+	(*FenceRequest)(nil),              // 44: reckon.v1.FenceRequest
+	(*FenceResponse)(nil),             // 45: reckon.v1.FenceResponse
+	(*RecoverRequest)(nil),            // 46: reckon.v1.RecoverRequest
+	(*RecoverResponse)(nil),           // 47: reckon.v1.RecoverResponse
+	(*SetAsideRequest)(nil),           // 48: reckon.v1.SetAsideRequest
+	(*SetAsideResponse)(nil),          // 49: reckon.v1.SetAsideResponse
+	(*ListSetAsideRequest)(nil),       // 50: reckon.v1.ListSetAsideRequest
+	(*ListSetAsideResponse)(nil),      // 51: reckon.v1.ListSetAsideResponse
+	(*SetAsideFolder)(nil),            // 52: reckon.v1.SetAsideFolder
+	(*DeleteSetAsideRequest)(nil),     // 53: reckon.v1.DeleteSetAsideRequest
+	(*DeleteSetAsideResponse)(nil),    // 54: reckon.v1.DeleteSetAsideResponse
+	(*HoldsRequest)(nil),              // 55: reckon.v1.HoldsRequest
+	(*HoldsResponse)(nil),             // 56: reckon.v1.HoldsResponse
+	(*HoldingsRequest)(nil),           // 57: reckon.v1.HoldingsRequest
+	(*HoldingsResponse)(nil),          // 58: reckon.v1.HoldingsResponse
+	nil,                               // 59: reckon.v1.StatusResponse.BytesEntry
+	(*MemoryStatsRequest)(nil),        // 60: reckon.v1.MemoryStatsRequest
+	(*CheckMemoryRequest)(nil),        // 61: reckon.v1.CheckMemoryRequest
+	(*MemoryStatsResponse)(nil),       // 62: reckon.v1.MemoryStatsResponse
+	(*CheckMemoryResponse)(nil),       // 63: reckon.v1.CheckMemoryResponse
 }
 var file_reckon_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.StatusResponse.role:type_name -> reckon.v1.Role
-	27, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
-	58, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
-	23, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
-	21, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
-	22, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
-	20, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
-	19, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
-	16, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
-	15, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
-	13, // 10: reckon.v1.StatusResponse.standby:type_name -> reckon.v1.StandbyStatus
-	12, // 11: reckon.v1.StatusResponse.origin:type_name -> reckon.v1.OriginStatus
-	14, // 12: reckon.v1.StandbyStatus.promotion:type_name -> reckon.v1.PromotionStatus
-	1,  // 13: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
-	28, // 14: reckon.v1.Membership.members:type_name -> reckon.v1.Member
-	27, // 15: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
-	30, // 16: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
-	30, // 17: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
-	30, // 18: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
-	27, // 19: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
-	51, // 20: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
-	2,  // 21: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
-	4,  // 22: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
-	6,  // 23: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
-	8,  // 24: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
-	10, // 25: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
-	17, // 26: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
-	24, // 27: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
-	59, // 28: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
-	60, // 29: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
-	37, // 30: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
-	26, // 31: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
-	31, // 32: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
-	32, // 33: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
-	33, // 34: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
-	35, // 35: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
-	39, // 36: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
-	41, // 37: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
-	43, // 38: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
-	45, // 39: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
-	47, // 40: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
-	49, // 41: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
-	52, // 42: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
-	54, // 43: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
-	56, // 44: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
-	3,  // 45: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
-	5,  // 46: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
-	7,  // 47: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
-	9,  // 48: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
-	11, // 49: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
-	18, // 50: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
-	25, // 51: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
-	61, // 52: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
-	62, // 53: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
-	38, // 54: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
-	29, // 55: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
-	34, // 56: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
-	34, // 57: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
-	34, // 58: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
-	36, // 59: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
-	40, // 60: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
-	42, // 61: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
-	44, // 62: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
-	46, // 63: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
-	48, // 64: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
-	50, // 65: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
-	53, // 66: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
-	55, // 67: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
-	57, // 68: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
-	45, // [45:69] is the sub-list for method output_type
-	21, // [21:45] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	28, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
+	59, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
+	24, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
+	22, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
+	23, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
+	21, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
+	20, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
+	17, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
+	16, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
+	14, // 10: reckon.v1.StatusResponse.standby:type_name -> reckon.v1.StandbyStatus
+	13, // 11: reckon.v1.StatusResponse.origin:type_name -> reckon.v1.OriginStatus
+	12, // 12: reckon.v1.StatusResponse.backups:type_name -> reckon.v1.BackupAttempts
+	15, // 13: reckon.v1.StandbyStatus.promotion:type_name -> reckon.v1.PromotionStatus
+	1,  // 14: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
+	29, // 15: reckon.v1.Membership.members:type_name -> reckon.v1.Member
+	28, // 16: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
+	31, // 17: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
+	31, // 18: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
+	31, // 19: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
+	28, // 20: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
+	52, // 21: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
+	2,  // 22: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
+	4,  // 23: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
+	6,  // 24: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
+	8,  // 25: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
+	10, // 26: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
+	18, // 27: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
+	25, // 28: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
+	60, // 29: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
+	61, // 30: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
+	38, // 31: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
+	27, // 32: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
+	32, // 33: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
+	33, // 34: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
+	34, // 35: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
+	36, // 36: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
+	40, // 37: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
+	42, // 38: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
+	44, // 39: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
+	46, // 40: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
+	48, // 41: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
+	50, // 42: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
+	53, // 43: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
+	55, // 44: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
+	57, // 45: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
+	3,  // 46: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
+	5,  // 47: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
+	7,  // 48: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
+	9,  // 49: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
+	11, // 50: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
+	19, // 51: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
+	26, // 52: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
+	62, // 53: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
+	63, // 54: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
+	39, // 55: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
+	30, // 56: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
+	35, // 57: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
+	35, // 58: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
+	35, // 59: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
+	37, // 60: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
+	41, // 61: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
+	43, // 62: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
+	45, // 63: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
+	47, // 64: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
+	49, // 65: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
+	51, // 66: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
+	54, // 67: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
+	56, // 68: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
+	58, // 69: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
+	46, // [46:70] is the sub-list for method output_type
+	22, // [22:46] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_cluster_proto_init() }
@@ -4286,15 +4366,15 @@ func file_reckon_v1_cluster_proto_init() {
 	file_reckon_v1_memory_proto_init()
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
-	file_reckon_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
-	file_reckon_v1_cluster_proto_msgTypes[26].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_cluster_proto_rawDesc), len(file_reckon_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2410,6 +2410,195 @@ func (x *QuorumMargin) GetCanLose() uint32 {
 	return 0
 }
 
+type OverviewRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverviewRequest) Reset() {
+	*x = OverviewRequest{}
+	mi := &file_reckon_v1_health_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverviewRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverviewRequest) ProtoMessage() {}
+
+func (x *OverviewRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_health_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverviewRequest.ProtoReflect.Descriptor instead.
+func (*OverviewRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_health_proto_rawDescGZIP(), []int{29}
+}
+
+type OverviewResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node that observed this.
+	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// The members that answered, including read replicas and this node.
+	Members     []*StatusResponse `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	Unreachable []*FailedMember   `protobuf:"bytes,3,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// The last report of all checks. Absent: there is none yet.
+	Report *ConsistencyReport `protobuf:"bytes,4,opt,name=report,proto3" json:"report,omitempty"`
+	// One sample for each 10 s since this node has started, for at most an hour, the oldest first.
+	Activity      []*ActivitySample `protobuf:"bytes,5,rep,name=activity,proto3" json:"activity,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverviewResponse) Reset() {
+	*x = OverviewResponse{}
+	mi := &file_reckon_v1_health_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverviewResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverviewResponse) ProtoMessage() {}
+
+func (x *OverviewResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_health_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverviewResponse.ProtoReflect.Descriptor instead.
+func (*OverviewResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_health_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *OverviewResponse) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *OverviewResponse) GetMembers() []*StatusResponse {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *OverviewResponse) GetUnreachable() []*FailedMember {
+	if x != nil {
+		return x.Unreachable
+	}
+	return nil
+}
+
+func (x *OverviewResponse) GetReport() *ConsistencyReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+func (x *OverviewResponse) GetActivity() []*ActivitySample {
+	if x != nil {
+		return x.Activity
+	}
+	return nil
+}
+
+type ActivitySample struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The end of the interval, in microseconds since 1970 UTC.
+	AtUs uint64 `protobuf:"varint,1,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
+	// The events that the node has applied, including those of system streams.
+	EventsPerSecond float64 `protobuf:"fixed64,2,opt,name=events_per_second,json=eventsPerSecond,proto3" json:"events_per_second,omitempty"`
+	// 99% of the successful appends through this node took at most this time. It can be twice the exact one. Absent:
+	// there was none.
+	AppendP99Us *uint64 `protobuf:"varint,3,opt,name=append_p99_us,json=appendP99Us,proto3,oneof" json:"append_p99_us,omitempty"`
+	// The lag of all subscriptions at their last periodic check. Absent: this node was not the leader then.
+	LagEvents     *uint64 `protobuf:"varint,4,opt,name=lag_events,json=lagEvents,proto3,oneof" json:"lag_events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActivitySample) Reset() {
+	*x = ActivitySample{}
+	mi := &file_reckon_v1_health_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActivitySample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActivitySample) ProtoMessage() {}
+
+func (x *ActivitySample) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_health_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActivitySample.ProtoReflect.Descriptor instead.
+func (*ActivitySample) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_health_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ActivitySample) GetAtUs() uint64 {
+	if x != nil {
+		return x.AtUs
+	}
+	return 0
+}
+
+func (x *ActivitySample) GetEventsPerSecond() float64 {
+	if x != nil {
+		return x.EventsPerSecond
+	}
+	return 0
+}
+
+func (x *ActivitySample) GetAppendP99Us() uint64 {
+	if x != nil && x.AppendP99Us != nil {
+		return *x.AppendP99Us
+	}
+	return 0
+}
+
+func (x *ActivitySample) GetLagEvents() uint64 {
+	if x != nil && x.LagEvents != nil {
+		return *x.LagEvents
+	}
+	return 0
+}
+
 var File_reckon_v1_health_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_health_proto_rawDesc = "" +
@@ -2589,7 +2778,22 @@ const file_reckon_v1_health_proto_rawDesc = "" +
 	"\tavailable\x18\x02 \x01(\rR\tavailable\x12\x1a\n" +
 	"\brequired\x18\x03 \x01(\rR\brequired\x12\x16\n" +
 	"\x06margin\x18\x04 \x01(\x11R\x06margin\x12\x19\n" +
-	"\bcan_lose\x18\x05 \x01(\rR\acanLose*f\n" +
+	"\bcan_lose\x18\x05 \x01(\rR\acanLose\"\x11\n" +
+	"\x0fOverviewRequest\"\x88\x02\n" +
+	"\x10OverviewResponse\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x123\n" +
+	"\amembers\x18\x02 \x03(\v2\x19.reckon.v1.StatusResponseR\amembers\x129\n" +
+	"\vunreachable\x18\x03 \x03(\v2\x17.reckon.v1.FailedMemberR\vunreachable\x124\n" +
+	"\x06report\x18\x04 \x01(\v2\x1c.reckon.v1.ConsistencyReportR\x06report\x125\n" +
+	"\bactivity\x18\x05 \x03(\v2\x19.reckon.v1.ActivitySampleR\bactivity\"\xbf\x01\n" +
+	"\x0eActivitySample\x12\x13\n" +
+	"\x05at_us\x18\x01 \x01(\x04R\x04atUs\x12*\n" +
+	"\x11events_per_second\x18\x02 \x01(\x01R\x0feventsPerSecond\x12'\n" +
+	"\rappend_p99_us\x18\x03 \x01(\x04H\x00R\vappendP99Us\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"lag_events\x18\x04 \x01(\x04H\x01R\tlagEvents\x88\x01\x01B\x10\n" +
+	"\x0e_append_p99_usB\r\n" +
+	"\v_lag_events*f\n" +
 	"\tProbeType\x12\x1a\n" +
 	"\x16PROBE_TYPE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fPROBE_TYPE_PING\x10\x01\x12\x12\n" +
@@ -2611,7 +2815,7 @@ const file_reckon_v1_health_proto_rawDesc = "" +
 	"\x1aCONSISTENCY_RESULT_HEALTHY\x10\x01\x12\x1f\n" +
 	"\x1bCONSISTENCY_RESULT_DEGRADED\x10\x02\x12 \n" +
 	"\x1cCONSISTENCY_RESULT_NO_QUORUM\x10\x03\x12\"\n" +
-	"\x1eCONSISTENCY_RESULT_SPLIT_BRAIN\x10\x042\x96\x05\n" +
+	"\x1eCONSISTENCY_RESULT_SPLIT_BRAIN\x10\x042\xed\x05\n" +
 	"\x06Health\x12O\n" +
 	"\x06Health\x12\x18.reckon.v1.HealthRequest\x1a\x19.reckon.v1.HealthResponse\"\x10\xb2\x85\x1c\fcluster/read\x12U\n" +
 	"\bProbeNow\x12\x1a.reckon.v1.ProbeNowRequest\x1a\x1b.reckon.v1.ProbeNowResponse\"\x10\xb2\x85\x1c\fcluster/read\x12Z\n" +
@@ -2620,7 +2824,8 @@ const file_reckon_v1_health_proto_rawDesc = "" +
 	"\x0fConfigureHealth\x12!.reckon.v1.ConfigureHealthRequest\x1a\".reckon.v1.ConfigureHealthResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12U\n" +
 	"\bCheckNow\x12\x1a.reckon.v1.CheckNowRequest\x1a\x1b.reckon.v1.CheckNowResponse\"\x10\xb2\x85\x1c\fcluster/read\x12^\n" +
 	"\vConsistency\x12\x1d.reckon.v1.ConsistencyRequest\x1a\x1e.reckon.v1.ConsistencyResponse\"\x10\xb2\x85\x1c\fcluster/read\x12`\n" +
-	"\vWatchStatus\x12\x1d.reckon.v1.WatchStatusRequest\x1a\x1e.reckon.v1.WatchStatusResponse\"\x10\xb2\x85\x1c\fcluster/read0\x01B=\n" +
+	"\vWatchStatus\x12\x1d.reckon.v1.WatchStatusRequest\x1a\x1e.reckon.v1.WatchStatusResponse\"\x10\xb2\x85\x1c\fcluster/read0\x01\x12U\n" +
+	"\bOverview\x12\x1a.reckon.v1.OverviewRequest\x1a\x1b.reckon.v1.OverviewResponse\"\x10\xb2\x85\x1c\fcluster/readB=\n" +
 	"\rdev.reckon.v1B\vHealthProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
 
 var (
@@ -2636,7 +2841,7 @@ func file_reckon_v1_health_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_reckon_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_reckon_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_reckon_v1_health_proto_goTypes = []any{
 	(ProbeType)(0),                  // 0: reckon.v1.ProbeType
 	(HealthState)(0),                // 1: reckon.v1.HealthState
@@ -2671,8 +2876,12 @@ var file_reckon_v1_health_proto_goTypes = []any{
 	(*LogReport)(nil),               // 30: reckon.v1.LogReport
 	(*Divergence)(nil),              // 31: reckon.v1.Divergence
 	(*QuorumMargin)(nil),            // 32: reckon.v1.QuorumMargin
-	(*MemoryNotice)(nil),            // 33: reckon.v1.MemoryNotice
-	(Role)(0),                       // 34: reckon.v1.Role
+	(*OverviewRequest)(nil),         // 33: reckon.v1.OverviewRequest
+	(*OverviewResponse)(nil),        // 34: reckon.v1.OverviewResponse
+	(*ActivitySample)(nil),          // 35: reckon.v1.ActivitySample
+	(*MemoryNotice)(nil),            // 36: reckon.v1.MemoryNotice
+	(Role)(0),                       // 37: reckon.v1.Role
+	(*StatusResponse)(nil),          // 38: reckon.v1.StatusResponse
 }
 var file_reckon_v1_health_proto_depIdxs = []int32{
 	6,  // 0: reckon.v1.HealthResponse.members:type_name -> reckon.v1.MemberHealth
@@ -2687,7 +2896,7 @@ var file_reckon_v1_health_proto_depIdxs = []int32{
 	1,  // 9: reckon.v1.ProbeResult.state:type_name -> reckon.v1.HealthState
 	5,  // 10: reckon.v1.WatchHealthResponse.current:type_name -> reckon.v1.HealthResponse
 	7,  // 11: reckon.v1.WatchHealthResponse.notice:type_name -> reckon.v1.HealthNotice
-	33, // 12: reckon.v1.WatchHealthResponse.memory:type_name -> reckon.v1.MemoryNotice
+	36, // 12: reckon.v1.WatchHealthResponse.memory:type_name -> reckon.v1.MemoryNotice
 	0,  // 13: reckon.v1.HealthSettings.probe_type:type_name -> reckon.v1.ProbeType
 	0,  // 14: reckon.v1.ConfigureHealthRequest.probe_type:type_name -> reckon.v1.ProbeType
 	13, // 15: reckon.v1.ConfigureHealthResponse.settings:type_name -> reckon.v1.HealthSettings
@@ -2706,28 +2915,34 @@ var file_reckon_v1_health_proto_depIdxs = []int32{
 	25, // 28: reckon.v1.MembershipConsensus.failed:type_name -> reckon.v1.FailedMember
 	26, // 29: reckon.v1.MembershipConsensus.views:type_name -> reckon.v1.MembershipView
 	28, // 30: reckon.v1.LeaderConsensus.reports:type_name -> reckon.v1.LeaderReport
-	34, // 31: reckon.v1.LeaderReport.role:type_name -> reckon.v1.Role
+	37, // 31: reckon.v1.LeaderReport.role:type_name -> reckon.v1.Role
 	30, // 32: reckon.v1.LogConsistency.reports:type_name -> reckon.v1.LogReport
 	31, // 33: reckon.v1.LogConsistency.divergences:type_name -> reckon.v1.Divergence
-	4,  // 34: reckon.v1.Health.Health:input_type -> reckon.v1.HealthRequest
-	8,  // 35: reckon.v1.Health.ProbeNow:input_type -> reckon.v1.ProbeNowRequest
-	11, // 36: reckon.v1.Health.WatchHealth:input_type -> reckon.v1.WatchHealthRequest
-	14, // 37: reckon.v1.Health.ConfigureHealth:input_type -> reckon.v1.ConfigureHealthRequest
-	16, // 38: reckon.v1.Health.CheckNow:input_type -> reckon.v1.CheckNowRequest
-	18, // 39: reckon.v1.Health.Consistency:input_type -> reckon.v1.ConsistencyRequest
-	20, // 40: reckon.v1.Health.WatchStatus:input_type -> reckon.v1.WatchStatusRequest
-	5,  // 41: reckon.v1.Health.Health:output_type -> reckon.v1.HealthResponse
-	9,  // 42: reckon.v1.Health.ProbeNow:output_type -> reckon.v1.ProbeNowResponse
-	12, // 43: reckon.v1.Health.WatchHealth:output_type -> reckon.v1.WatchHealthResponse
-	15, // 44: reckon.v1.Health.ConfigureHealth:output_type -> reckon.v1.ConfigureHealthResponse
-	17, // 45: reckon.v1.Health.CheckNow:output_type -> reckon.v1.CheckNowResponse
-	19, // 46: reckon.v1.Health.Consistency:output_type -> reckon.v1.ConsistencyResponse
-	21, // 47: reckon.v1.Health.WatchStatus:output_type -> reckon.v1.WatchStatusResponse
-	41, // [41:48] is the sub-list for method output_type
-	34, // [34:41] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	38, // 34: reckon.v1.OverviewResponse.members:type_name -> reckon.v1.StatusResponse
+	25, // 35: reckon.v1.OverviewResponse.unreachable:type_name -> reckon.v1.FailedMember
+	22, // 36: reckon.v1.OverviewResponse.report:type_name -> reckon.v1.ConsistencyReport
+	35, // 37: reckon.v1.OverviewResponse.activity:type_name -> reckon.v1.ActivitySample
+	4,  // 38: reckon.v1.Health.Health:input_type -> reckon.v1.HealthRequest
+	8,  // 39: reckon.v1.Health.ProbeNow:input_type -> reckon.v1.ProbeNowRequest
+	11, // 40: reckon.v1.Health.WatchHealth:input_type -> reckon.v1.WatchHealthRequest
+	14, // 41: reckon.v1.Health.ConfigureHealth:input_type -> reckon.v1.ConfigureHealthRequest
+	16, // 42: reckon.v1.Health.CheckNow:input_type -> reckon.v1.CheckNowRequest
+	18, // 43: reckon.v1.Health.Consistency:input_type -> reckon.v1.ConsistencyRequest
+	20, // 44: reckon.v1.Health.WatchStatus:input_type -> reckon.v1.WatchStatusRequest
+	33, // 45: reckon.v1.Health.Overview:input_type -> reckon.v1.OverviewRequest
+	5,  // 46: reckon.v1.Health.Health:output_type -> reckon.v1.HealthResponse
+	9,  // 47: reckon.v1.Health.ProbeNow:output_type -> reckon.v1.ProbeNowResponse
+	12, // 48: reckon.v1.Health.WatchHealth:output_type -> reckon.v1.WatchHealthResponse
+	15, // 49: reckon.v1.Health.ConfigureHealth:output_type -> reckon.v1.ConfigureHealthResponse
+	17, // 50: reckon.v1.Health.CheckNow:output_type -> reckon.v1.CheckNowResponse
+	19, // 51: reckon.v1.Health.Consistency:output_type -> reckon.v1.ConsistencyResponse
+	21, // 52: reckon.v1.Health.WatchStatus:output_type -> reckon.v1.WatchStatusResponse
+	34, // 53: reckon.v1.Health.Overview:output_type -> reckon.v1.OverviewResponse
+	46, // [46:54] is the sub-list for method output_type
+	38, // [38:46] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_health_proto_init() }
@@ -2751,13 +2966,14 @@ func file_reckon_v1_health_proto_init() {
 		(*Check_Quorum)(nil),
 	}
 	file_reckon_v1_health_proto_msgTypes[26].OneofWrappers = []any{}
+	file_reckon_v1_health_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_health_proto_rawDesc), len(file_reckon_v1_health_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   29,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,15 +25,17 @@ const (
 	Health_CheckNow_FullMethodName        = "/reckon.v1.Health/CheckNow"
 	Health_Consistency_FullMethodName     = "/reckon.v1.Health/Consistency"
 	Health_WatchStatus_FullMethodName     = "/reckon.v1.Health/WatchStatus"
+	Health_Overview_FullMethodName        = "/reckon.v1.Health/Overview"
 )
 
 // HealthClient is the client API for Health service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Reports the health of a store's members and the consistency between them, as the called node observes them. No call
-// is forwarded. If two nodes report different results, the network between some members is probably interrupted. A node
-// that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason NOT_INITIALISED.
+// Reports the health of a store's members and the consistency between them, as the called node observes them. Only
+// `Overview` is forwarded. If two nodes report different results, the network between some members is probably
+// interrupted. A node that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason
+// NOT_INITIALISED.
 type HealthClient interface {
 	// Returns the health of all other members, from the periodic probes of this node.
 	Health(ctx context.Context, in *HealthRequest, opts ...grpc.CallOption) (*HealthResponse, error)
@@ -57,6 +59,9 @@ type HealthClient interface {
 	// check, changes, until the caller ends the call. A slow reader receives only the newest report and misses the ones
 	// in between.
 	WatchStatus(ctx context.Context, in *WatchStatusRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchStatusResponse], error)
+	// Returns the status of all members and the recent activity. The leader answers if the node reaches one, otherwise
+	// the node itself.
+	Overview(ctx context.Context, in *OverviewRequest, opts ...grpc.CallOption) (*OverviewResponse, error)
 }
 
 type healthClient struct {
@@ -155,13 +160,24 @@ func (c *healthClient) WatchStatus(ctx context.Context, in *WatchStatusRequest, 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Health_WatchStatusClient = grpc.ServerStreamingClient[WatchStatusResponse]
 
+func (c *healthClient) Overview(ctx context.Context, in *OverviewRequest, opts ...grpc.CallOption) (*OverviewResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(OverviewResponse)
+	err := c.cc.Invoke(ctx, Health_Overview_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // HealthServer is the server API for Health service.
 // All implementations must embed UnimplementedHealthServer
 // for forward compatibility.
 //
-// Reports the health of a store's members and the consistency between them, as the called node observes them. No call
-// is forwarded. If two nodes report different results, the network between some members is probably interrupted. A node
-// that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason NOT_INITIALISED.
+// Reports the health of a store's members and the consistency between them, as the called node observes them. Only
+// `Overview` is forwarded. If two nodes report different results, the network between some members is probably
+// interrupted. A node that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason
+// NOT_INITIALISED.
 type HealthServer interface {
 	// Returns the health of all other members, from the periodic probes of this node.
 	Health(context.Context, *HealthRequest) (*HealthResponse, error)
@@ -185,6 +201,9 @@ type HealthServer interface {
 	// check, changes, until the caller ends the call. A slow reader receives only the newest report and misses the ones
 	// in between.
 	WatchStatus(*WatchStatusRequest, grpc.ServerStreamingServer[WatchStatusResponse]) error
+	// Returns the status of all members and the recent activity. The leader answers if the node reaches one, otherwise
+	// the node itself.
+	Overview(context.Context, *OverviewRequest) (*OverviewResponse, error)
 	mustEmbedUnimplementedHealthServer()
 }
 
@@ -215,6 +234,9 @@ func (UnimplementedHealthServer) Consistency(context.Context, *ConsistencyReques
 }
 func (UnimplementedHealthServer) WatchStatus(*WatchStatusRequest, grpc.ServerStreamingServer[WatchStatusResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchStatus not implemented")
+}
+func (UnimplementedHealthServer) Overview(context.Context, *OverviewRequest) (*OverviewResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Overview not implemented")
 }
 func (UnimplementedHealthServer) mustEmbedUnimplementedHealthServer() {}
 func (UnimplementedHealthServer) testEmbeddedByValue()                {}
@@ -349,6 +371,24 @@ func _Health_WatchStatus_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Health_WatchStatusServer = grpc.ServerStreamingServer[WatchStatusResponse]
 
+func _Health_Overview_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(OverviewRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HealthServer).Overview(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Health_Overview_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HealthServer).Overview(ctx, req.(*OverviewRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Health_ServiceDesc is the grpc.ServiceDesc for Health service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -375,6 +415,10 @@ var Health_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Consistency",
 			Handler:    _Health_Consistency_Handler,
+		},
+		{
+			MethodName: "Overview",
+			Handler:    _Health_Overview_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -1200,6 +1200,95 @@ func (x *RetentionStatus) GetClockProblem() string {
 	return ""
 }
 
+type GetRetentionRuleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	StreamId      string                 `protobuf:"bytes,1,opt,name=stream_id,json=streamId,proto3" json:"stream_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetRetentionRuleRequest) Reset() {
+	*x = GetRetentionRuleRequest{}
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetRetentionRuleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetRetentionRuleRequest) ProtoMessage() {}
+
+func (x *GetRetentionRuleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetRetentionRuleRequest.ProtoReflect.Descriptor instead.
+func (*GetRetentionRuleRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *GetRetentionRuleRequest) GetStreamId() string {
+	if x != nil {
+		return x.StreamId
+	}
+	return ""
+}
+
+type GetRetentionRuleResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absent: no rule matches the stream.
+	Rule          *RetentionRule `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetRetentionRuleResponse) Reset() {
+	*x = GetRetentionRuleResponse{}
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetRetentionRuleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetRetentionRuleResponse) ProtoMessage() {}
+
+func (x *GetRetentionRuleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_scavenge_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetRetentionRuleResponse.ProtoReflect.Descriptor instead.
+func (*GetRetentionRuleResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_scavenge_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *GetRetentionRuleResponse) GetRule() *RetentionRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
 var File_reckon_v1_scavenge_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_scavenge_proto_rawDesc = "" +
@@ -1288,17 +1377,22 @@ const file_reckon_v1_scavenge_proto_rawDesc = "" +
 	"\x1astreams_with_recent_events\x18\n" +
 	" \x01(\x04R\x17streamsWithRecentEvents\x12'\n" +
 	"\x0fsuspended_links\x18\v \x03(\tR\x0esuspendedLinks\x12#\n" +
-	"\rclock_problem\x18\f \x01(\tR\fclockProblem*}\n" +
+	"\rclock_problem\x18\f \x01(\tR\fclockProblem\"6\n" +
+	"\x17GetRetentionRuleRequest\x12\x1b\n" +
+	"\tstream_id\x18\x01 \x01(\tR\bstreamId\"H\n" +
+	"\x18GetRetentionRuleResponse\x12,\n" +
+	"\x04rule\x18\x01 \x01(\v2\x18.reckon.v1.RetentionRuleR\x04rule*}\n" +
 	"\n" +
 	"KeptReason\x12\x1b\n" +
 	"\x17KEPT_REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17KEPT_REASON_NO_SNAPSHOT\x10\x01\x12\x1c\n" +
 	"\x18KEPT_REASON_SUBSCRIPTION\x10\x02\x12\x17\n" +
-	"\x13KEPT_REASON_CHANGED\x10\x032\xe6\x03\n" +
+	"\x13KEPT_REASON_CHANGED\x10\x032\xd4\x04\n" +
 	"\bScavenge\x12U\n" +
 	"\x03Run\x12\x1a.reckon.v1.ScavengeRequest\x1a\x1b.reckon.v1.ScavengeResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x12f\n" +
 	"\fSetRetention\x12\x1e.reckon.v1.SetRetentionRequest\x1a\x1f.reckon.v1.SetRetentionResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01\x12a\n" +
-	"\fGetRetention\x12\x1e.reckon.v1.GetRetentionRequest\x1a\x1f.reckon.v1.GetRetentionResponse\"\x10\xb2\x85\x1c\fcluster/read\x12_\n" +
+	"\fGetRetention\x12\x1e.reckon.v1.GetRetentionRequest\x1a\x1f.reckon.v1.GetRetentionResponse\"\x10\xb2\x85\x1c\fcluster/read\x12l\n" +
+	"\x10GetRetentionRule\x12\".reckon.v1.GetRetentionRuleRequest\x1a#.reckon.v1.GetRetentionRuleResponse\"\x0f\xb2\x85\x1c\vstream/read\x12_\n" +
 	"\vListHolders\x12\x1d.reckon.v1.ListHoldersRequest\x1a\x1e.reckon.v1.ListHoldersResponse\"\x11\xb2\x85\x1c\rstream/delete\x12W\n" +
 	"\aRelease\x12\x19.reckon.v1.ReleaseRequest\x1a\x1a.reckon.v1.ReleaseResponse\"\x15\xb2\x85\x1c\rstream/delete\xb8\x85\x1c\x01B?\n" +
 	"\rdev.reckon.v1B\rScavengeProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
@@ -1316,25 +1410,27 @@ func file_reckon_v1_scavenge_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_scavenge_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_scavenge_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_reckon_v1_scavenge_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_reckon_v1_scavenge_proto_goTypes = []any{
-	(KeptReason)(0),              // 0: reckon.v1.KeptReason
-	(*ScavengeRequest)(nil),      // 1: reckon.v1.ScavengeRequest
-	(*ScavengeResponse)(nil),     // 2: reckon.v1.ScavengeResponse
-	(*ScavengedStream)(nil),      // 3: reckon.v1.ScavengedStream
-	(*KeptEvents)(nil),           // 4: reckon.v1.KeptEvents
-	(*ListHoldersRequest)(nil),   // 5: reckon.v1.ListHoldersRequest
-	(*ListHoldersResponse)(nil),  // 6: reckon.v1.ListHoldersResponse
-	(*ReleaseRequest)(nil),       // 7: reckon.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),      // 8: reckon.v1.ReleaseResponse
-	(*Holder)(nil),               // 9: reckon.v1.Holder
-	(*Retention)(nil),            // 10: reckon.v1.Retention
-	(*RetentionRule)(nil),        // 11: reckon.v1.RetentionRule
-	(*SetRetentionRequest)(nil),  // 12: reckon.v1.SetRetentionRequest
-	(*SetRetentionResponse)(nil), // 13: reckon.v1.SetRetentionResponse
-	(*GetRetentionRequest)(nil),  // 14: reckon.v1.GetRetentionRequest
-	(*GetRetentionResponse)(nil), // 15: reckon.v1.GetRetentionResponse
-	(*RetentionStatus)(nil),      // 16: reckon.v1.RetentionStatus
+	(KeptReason)(0),                  // 0: reckon.v1.KeptReason
+	(*ScavengeRequest)(nil),          // 1: reckon.v1.ScavengeRequest
+	(*ScavengeResponse)(nil),         // 2: reckon.v1.ScavengeResponse
+	(*ScavengedStream)(nil),          // 3: reckon.v1.ScavengedStream
+	(*KeptEvents)(nil),               // 4: reckon.v1.KeptEvents
+	(*ListHoldersRequest)(nil),       // 5: reckon.v1.ListHoldersRequest
+	(*ListHoldersResponse)(nil),      // 6: reckon.v1.ListHoldersResponse
+	(*ReleaseRequest)(nil),           // 7: reckon.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),          // 8: reckon.v1.ReleaseResponse
+	(*Holder)(nil),                   // 9: reckon.v1.Holder
+	(*Retention)(nil),                // 10: reckon.v1.Retention
+	(*RetentionRule)(nil),            // 11: reckon.v1.RetentionRule
+	(*SetRetentionRequest)(nil),      // 12: reckon.v1.SetRetentionRequest
+	(*SetRetentionResponse)(nil),     // 13: reckon.v1.SetRetentionResponse
+	(*GetRetentionRequest)(nil),      // 14: reckon.v1.GetRetentionRequest
+	(*GetRetentionResponse)(nil),     // 15: reckon.v1.GetRetentionResponse
+	(*RetentionStatus)(nil),          // 16: reckon.v1.RetentionStatus
+	(*GetRetentionRuleRequest)(nil),  // 17: reckon.v1.GetRetentionRuleRequest
+	(*GetRetentionRuleResponse)(nil), // 18: reckon.v1.GetRetentionRuleResponse
 }
 var file_reckon_v1_scavenge_proto_depIdxs = []int32{
 	3,  // 0: reckon.v1.ScavengeResponse.streams:type_name -> reckon.v1.ScavengedStream
@@ -1346,21 +1442,24 @@ var file_reckon_v1_scavenge_proto_depIdxs = []int32{
 	10, // 6: reckon.v1.SetRetentionRequest.retention:type_name -> reckon.v1.Retention
 	10, // 7: reckon.v1.GetRetentionResponse.retention:type_name -> reckon.v1.Retention
 	16, // 8: reckon.v1.GetRetentionResponse.status:type_name -> reckon.v1.RetentionStatus
-	1,  // 9: reckon.v1.Scavenge.Run:input_type -> reckon.v1.ScavengeRequest
-	12, // 10: reckon.v1.Scavenge.SetRetention:input_type -> reckon.v1.SetRetentionRequest
-	14, // 11: reckon.v1.Scavenge.GetRetention:input_type -> reckon.v1.GetRetentionRequest
-	5,  // 12: reckon.v1.Scavenge.ListHolders:input_type -> reckon.v1.ListHoldersRequest
-	7,  // 13: reckon.v1.Scavenge.Release:input_type -> reckon.v1.ReleaseRequest
-	2,  // 14: reckon.v1.Scavenge.Run:output_type -> reckon.v1.ScavengeResponse
-	13, // 15: reckon.v1.Scavenge.SetRetention:output_type -> reckon.v1.SetRetentionResponse
-	15, // 16: reckon.v1.Scavenge.GetRetention:output_type -> reckon.v1.GetRetentionResponse
-	6,  // 17: reckon.v1.Scavenge.ListHolders:output_type -> reckon.v1.ListHoldersResponse
-	8,  // 18: reckon.v1.Scavenge.Release:output_type -> reckon.v1.ReleaseResponse
-	14, // [14:19] is the sub-list for method output_type
-	9,  // [9:14] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	11, // 9: reckon.v1.GetRetentionRuleResponse.rule:type_name -> reckon.v1.RetentionRule
+	1,  // 10: reckon.v1.Scavenge.Run:input_type -> reckon.v1.ScavengeRequest
+	12, // 11: reckon.v1.Scavenge.SetRetention:input_type -> reckon.v1.SetRetentionRequest
+	14, // 12: reckon.v1.Scavenge.GetRetention:input_type -> reckon.v1.GetRetentionRequest
+	17, // 13: reckon.v1.Scavenge.GetRetentionRule:input_type -> reckon.v1.GetRetentionRuleRequest
+	5,  // 14: reckon.v1.Scavenge.ListHolders:input_type -> reckon.v1.ListHoldersRequest
+	7,  // 15: reckon.v1.Scavenge.Release:input_type -> reckon.v1.ReleaseRequest
+	2,  // 16: reckon.v1.Scavenge.Run:output_type -> reckon.v1.ScavengeResponse
+	13, // 17: reckon.v1.Scavenge.SetRetention:output_type -> reckon.v1.SetRetentionResponse
+	15, // 18: reckon.v1.Scavenge.GetRetention:output_type -> reckon.v1.GetRetentionResponse
+	18, // 19: reckon.v1.Scavenge.GetRetentionRule:output_type -> reckon.v1.GetRetentionRuleResponse
+	6,  // 20: reckon.v1.Scavenge.ListHolders:output_type -> reckon.v1.ListHoldersResponse
+	8,  // 21: reckon.v1.Scavenge.Release:output_type -> reckon.v1.ReleaseResponse
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_scavenge_proto_init() }
@@ -1380,7 +1479,7 @@ func file_reckon_v1_scavenge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_scavenge_proto_rawDesc), len(file_reckon_v1_scavenge_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -18,11 +18,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Scavenge_Run_FullMethodName          = "/reckon.v1.Scavenge/Run"
-	Scavenge_SetRetention_FullMethodName = "/reckon.v1.Scavenge/SetRetention"
-	Scavenge_GetRetention_FullMethodName = "/reckon.v1.Scavenge/GetRetention"
-	Scavenge_ListHolders_FullMethodName  = "/reckon.v1.Scavenge/ListHolders"
-	Scavenge_Release_FullMethodName      = "/reckon.v1.Scavenge/Release"
+	Scavenge_Run_FullMethodName              = "/reckon.v1.Scavenge/Run"
+	Scavenge_SetRetention_FullMethodName     = "/reckon.v1.Scavenge/SetRetention"
+	Scavenge_GetRetention_FullMethodName     = "/reckon.v1.Scavenge/GetRetention"
+	Scavenge_GetRetentionRule_FullMethodName = "/reckon.v1.Scavenge/GetRetentionRule"
+	Scavenge_ListHolders_FullMethodName      = "/reckon.v1.Scavenge/ListHolders"
+	Scavenge_Release_FullMethodName          = "/reckon.v1.Scavenge/Release"
 )
 
 // ScavengeClient is the client API for Scavenge service.
@@ -40,6 +41,8 @@ type ScavengeClient interface {
 	SetRetention(ctx context.Context, in *SetRetentionRequest, opts ...grpc.CallOption) (*SetRetentionResponse, error)
 	// Returns the retention rules of the store, and what they have removed.
 	GetRetention(ctx context.Context, in *GetRetentionRequest, opts ...grpc.CallOption) (*GetRetentionResponse, error)
+	// Returns the retention rule that applies to a stream.
+	GetRetentionRule(ctx context.Context, in *GetRetentionRuleRequest, opts ...grpc.CallOption) (*GetRetentionRuleResponse, error)
 	// Lists the subscriptions and links that have still to process removed events of a stream. The store holds these
 	// events for them. Needs feature level 8.
 	ListHolders(ctx context.Context, in *ListHoldersRequest, opts ...grpc.CallOption) (*ListHoldersResponse, error)
@@ -86,6 +89,16 @@ func (c *scavengeClient) GetRetention(ctx context.Context, in *GetRetentionReque
 	return out, nil
 }
 
+func (c *scavengeClient) GetRetentionRule(ctx context.Context, in *GetRetentionRuleRequest, opts ...grpc.CallOption) (*GetRetentionRuleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetRetentionRuleResponse)
+	err := c.cc.Invoke(ctx, Scavenge_GetRetentionRule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *scavengeClient) ListHolders(ctx context.Context, in *ListHoldersRequest, opts ...grpc.CallOption) (*ListHoldersResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListHoldersResponse)
@@ -121,6 +134,8 @@ type ScavengeServer interface {
 	SetRetention(context.Context, *SetRetentionRequest) (*SetRetentionResponse, error)
 	// Returns the retention rules of the store, and what they have removed.
 	GetRetention(context.Context, *GetRetentionRequest) (*GetRetentionResponse, error)
+	// Returns the retention rule that applies to a stream.
+	GetRetentionRule(context.Context, *GetRetentionRuleRequest) (*GetRetentionRuleResponse, error)
 	// Lists the subscriptions and links that have still to process removed events of a stream. The store holds these
 	// events for them. Needs feature level 8.
 	ListHolders(context.Context, *ListHoldersRequest) (*ListHoldersResponse, error)
@@ -145,6 +160,9 @@ func (UnimplementedScavengeServer) SetRetention(context.Context, *SetRetentionRe
 }
 func (UnimplementedScavengeServer) GetRetention(context.Context, *GetRetentionRequest) (*GetRetentionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetRetention not implemented")
+}
+func (UnimplementedScavengeServer) GetRetentionRule(context.Context, *GetRetentionRuleRequest) (*GetRetentionRuleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetRetentionRule not implemented")
 }
 func (UnimplementedScavengeServer) ListHolders(context.Context, *ListHoldersRequest) (*ListHoldersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListHolders not implemented")
@@ -227,6 +245,24 @@ func _Scavenge_GetRetention_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Scavenge_GetRetentionRule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetRetentionRuleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ScavengeServer).GetRetentionRule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Scavenge_GetRetentionRule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ScavengeServer).GetRetentionRule(ctx, req.(*GetRetentionRuleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Scavenge_ListHolders_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListHoldersRequest)
 	if err := dec(in); err != nil {
@@ -281,6 +317,10 @@ var Scavenge_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetRetention",
 			Handler:    _Scavenge_GetRetention_Handler,
+		},
+		{
+			MethodName: "GetRetentionRule",
+			Handler:    _Scavenge_GetRetentionRule_Handler,
 		},
 		{
 			MethodName: "ListHolders",

@@ -92,9 +92,11 @@ type Subscription struct {
 	// created.
 	Dropped uint64 `protobuf:"varint,7,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// The names of the connected consumers, as they gave them, including consumers on standby.
-	Consumers     []string `protobuf:"bytes,8,rep,name=consumers,proto3" json:"consumers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Consumers []string `protobuf:"bytes,8,rep,name=consumers,proto3" json:"consumers,omitempty"`
+	// The same consumers in the same order. Empty from nodes before version 0.2.4.
+	ConsumerStatuses []*ConsumerStatus `protobuf:"bytes,9,rep,name=consumer_statuses,json=consumerStatuses,proto3" json:"consumer_statuses,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -183,6 +185,101 @@ func (x *Subscription) GetConsumers() []string {
 	return nil
 }
 
+func (x *Subscription) GetConsumerStatuses() []*ConsumerStatus {
+	if x != nil {
+		return x.ConsumerStatuses
+	}
+	return nil
+}
+
+type ConsumerStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in OpenConsumer.
+	User       string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	PendingMax uint32 `protobuf:"varint,2,opt,name=pending_max,json=pendingMax,proto3" json:"pending_max,omitempty"`
+	// The number of deliveries since the consumer has connected.
+	Delivered   uint64 `protobuf:"varint,3,opt,name=delivered,proto3" json:"delivered,omitempty"`
+	InFlight    uint64 `protobuf:"varint,4,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	ConnectedMs uint64 `protobuf:"varint,5,opt,name=connected_ms,json=connectedMs,proto3" json:"connected_ms,omitempty"`
+	// Only in a persistent subscription of the KurrentDB protocol: the times from its last 100 deliveries to their
+	// settlements.
+	SettlementMs  []uint64 `protobuf:"varint,6,rep,packed,name=settlement_ms,json=settlementMs,proto3" json:"settlement_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConsumerStatus) Reset() {
+	*x = ConsumerStatus{}
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConsumerStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConsumerStatus) ProtoMessage() {}
+
+func (x *ConsumerStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConsumerStatus.ProtoReflect.Descriptor instead.
+func (*ConsumerStatus) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ConsumerStatus) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ConsumerStatus) GetPendingMax() uint32 {
+	if x != nil {
+		return x.PendingMax
+	}
+	return 0
+}
+
+func (x *ConsumerStatus) GetDelivered() uint64 {
+	if x != nil {
+		return x.Delivered
+	}
+	return 0
+}
+
+func (x *ConsumerStatus) GetInFlight() uint64 {
+	if x != nil {
+		return x.InFlight
+	}
+	return 0
+}
+
+func (x *ConsumerStatus) GetConnectedMs() uint64 {
+	if x != nil {
+		return x.ConnectedMs
+	}
+	return 0
+}
+
+func (x *ConsumerStatus) GetSettlementMs() []uint64 {
+	if x != nil {
+		return x.SettlementMs
+	}
+	return nil
+}
+
 // The progress of a subscription.
 type SubscriptionCheckpoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -199,7 +296,7 @@ type SubscriptionCheckpoint struct {
 
 func (x *SubscriptionCheckpoint) Reset() {
 	*x = SubscriptionCheckpoint{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[1]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -211,7 +308,7 @@ func (x *SubscriptionCheckpoint) String() string {
 func (*SubscriptionCheckpoint) ProtoMessage() {}
 
 func (x *SubscriptionCheckpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[1]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -224,7 +321,7 @@ func (x *SubscriptionCheckpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionCheckpoint.ProtoReflect.Descriptor instead.
 func (*SubscriptionCheckpoint) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{1}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SubscriptionCheckpoint) GetNextPosition() uint64 {
@@ -262,7 +359,7 @@ type SubscriptionRef struct {
 
 func (x *SubscriptionRef) Reset() {
 	*x = SubscriptionRef{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[2]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -274,7 +371,7 @@ func (x *SubscriptionRef) String() string {
 func (*SubscriptionRef) ProtoMessage() {}
 
 func (x *SubscriptionRef) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[2]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -287,7 +384,7 @@ func (x *SubscriptionRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionRef.ProtoReflect.Descriptor instead.
 func (*SubscriptionRef) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{2}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SubscriptionRef) GetKind() isSubscriptionRef_Kind {
@@ -332,15 +429,18 @@ func (*SubscriptionRef_Name) isSubscriptionRef_Kind() {}
 func (*SubscriptionRef_Key) isSubscriptionRef_Kind() {}
 
 type CreateSubscriptionRequest struct {
-	state         protoimpl.MessageState  `protogen:"open.v1"`
-	Definition    *SubscriptionDefinition `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state      protoimpl.MessageState  `protogen:"open.v1"`
+	Definition *SubscriptionDefinition `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"`
+	// True: an existing subscription may differ in the settings that `definition` omits and `Update` can change. It keeps
+	// them. Nodes before version 0.2.4 ignore this field.
+	KeepOmittedSettings bool `protobuf:"varint,2,opt,name=keep_omitted_settings,json=keepOmittedSettings,proto3" json:"keep_omitted_settings,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *CreateSubscriptionRequest) Reset() {
 	*x = CreateSubscriptionRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[3]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -352,7 +452,7 @@ func (x *CreateSubscriptionRequest) String() string {
 func (*CreateSubscriptionRequest) ProtoMessage() {}
 
 func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[3]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -365,7 +465,7 @@ func (x *CreateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{3}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CreateSubscriptionRequest) GetDefinition() *SubscriptionDefinition {
@@ -373,6 +473,13 @@ func (x *CreateSubscriptionRequest) GetDefinition() *SubscriptionDefinition {
 		return x.Definition
 	}
 	return nil
+}
+
+func (x *CreateSubscriptionRequest) GetKeepOmittedSettings() bool {
+	if x != nil {
+		return x.KeepOmittedSettings
+	}
+	return false
 }
 
 type CreateSubscriptionResponse struct {
@@ -390,7 +497,7 @@ type CreateSubscriptionResponse struct {
 
 func (x *CreateSubscriptionResponse) Reset() {
 	*x = CreateSubscriptionResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[4]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +509,7 @@ func (x *CreateSubscriptionResponse) String() string {
 func (*CreateSubscriptionResponse) ProtoMessage() {}
 
 func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[4]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +522,7 @@ func (x *CreateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*CreateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{4}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateSubscriptionResponse) GetSubscription() *Subscription {
@@ -456,7 +563,7 @@ type UpdateSubscriptionRequest struct {
 
 func (x *UpdateSubscriptionRequest) Reset() {
 	*x = UpdateSubscriptionRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[5]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -468,7 +575,7 @@ func (x *UpdateSubscriptionRequest) String() string {
 func (*UpdateSubscriptionRequest) ProtoMessage() {}
 
 func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[5]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -481,7 +588,7 @@ func (x *UpdateSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{5}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UpdateSubscriptionRequest) GetDefinition() *SubscriptionDefinition {
@@ -502,7 +609,7 @@ type UpdateSubscriptionResponse struct {
 
 func (x *UpdateSubscriptionResponse) Reset() {
 	*x = UpdateSubscriptionResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[6]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -514,7 +621,7 @@ func (x *UpdateSubscriptionResponse) String() string {
 func (*UpdateSubscriptionResponse) ProtoMessage() {}
 
 func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[6]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -527,7 +634,7 @@ func (x *UpdateSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{6}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UpdateSubscriptionResponse) GetSubscription() *Subscription {
@@ -553,7 +660,7 @@ type GetSubscriptionRequest struct {
 
 func (x *GetSubscriptionRequest) Reset() {
 	*x = GetSubscriptionRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[7]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +672,7 @@ func (x *GetSubscriptionRequest) String() string {
 func (*GetSubscriptionRequest) ProtoMessage() {}
 
 func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[7]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +685,7 @@ func (x *GetSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{7}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetSubscriptionRequest) GetSubscription() *SubscriptionRef {
@@ -597,7 +704,7 @@ type GetSubscriptionResponse struct {
 
 func (x *GetSubscriptionResponse) Reset() {
 	*x = GetSubscriptionResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[8]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +716,7 @@ func (x *GetSubscriptionResponse) String() string {
 func (*GetSubscriptionResponse) ProtoMessage() {}
 
 func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[8]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +729,7 @@ func (x *GetSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*GetSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{8}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetSubscriptionResponse) GetSubscription() *Subscription {
@@ -648,7 +755,7 @@ type ListSubscriptionsRequest struct {
 
 func (x *ListSubscriptionsRequest) Reset() {
 	*x = ListSubscriptionsRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[9]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +767,7 @@ func (x *ListSubscriptionsRequest) String() string {
 func (*ListSubscriptionsRequest) ProtoMessage() {}
 
 func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[9]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +780,7 @@ func (x *ListSubscriptionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsRequest.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{9}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListSubscriptionsRequest) GetPageSize() uint32 {
@@ -715,7 +822,7 @@ type ListSubscriptionsResponse struct {
 
 func (x *ListSubscriptionsResponse) Reset() {
 	*x = ListSubscriptionsResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[10]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -727,7 +834,7 @@ func (x *ListSubscriptionsResponse) String() string {
 func (*ListSubscriptionsResponse) ProtoMessage() {}
 
 func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[10]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -740,7 +847,7 @@ func (x *ListSubscriptionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSubscriptionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSubscriptionsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListSubscriptionsResponse) GetSubscriptions() []*Subscription {
@@ -768,7 +875,7 @@ type DeleteSubscriptionRequest struct {
 
 func (x *DeleteSubscriptionRequest) Reset() {
 	*x = DeleteSubscriptionRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[11]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -780,7 +887,7 @@ func (x *DeleteSubscriptionRequest) String() string {
 func (*DeleteSubscriptionRequest) ProtoMessage() {}
 
 func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[11]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -793,7 +900,7 @@ func (x *DeleteSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteSubscriptionRequest) GetSubscription() *SubscriptionRef {
@@ -818,7 +925,7 @@ type DeleteSubscriptionResponse struct {
 
 func (x *DeleteSubscriptionResponse) Reset() {
 	*x = DeleteSubscriptionResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[12]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +937,7 @@ func (x *DeleteSubscriptionResponse) String() string {
 func (*DeleteSubscriptionResponse) ProtoMessage() {}
 
 func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[12]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +950,7 @@ func (x *DeleteSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{13}
 }
 
 type ExistsSubscriptionRequest struct {
@@ -855,7 +962,7 @@ type ExistsSubscriptionRequest struct {
 
 func (x *ExistsSubscriptionRequest) Reset() {
 	*x = ExistsSubscriptionRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[13]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -867,7 +974,7 @@ func (x *ExistsSubscriptionRequest) String() string {
 func (*ExistsSubscriptionRequest) ProtoMessage() {}
 
 func (x *ExistsSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[13]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -880,7 +987,7 @@ func (x *ExistsSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExistsSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*ExistsSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ExistsSubscriptionRequest) GetSubscription() *SubscriptionRef {
@@ -899,7 +1006,7 @@ type ExistsSubscriptionResponse struct {
 
 func (x *ExistsSubscriptionResponse) Reset() {
 	*x = ExistsSubscriptionResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[14]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +1018,7 @@ func (x *ExistsSubscriptionResponse) String() string {
 func (*ExistsSubscriptionResponse) ProtoMessage() {}
 
 func (x *ExistsSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[14]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1031,7 @@ func (x *ExistsSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExistsSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*ExistsSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ExistsSubscriptionResponse) GetExists() bool {
@@ -945,7 +1052,7 @@ type ResetSubscriptionRequest struct {
 
 func (x *ResetSubscriptionRequest) Reset() {
 	*x = ResetSubscriptionRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[15]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1064,7 @@ func (x *ResetSubscriptionRequest) String() string {
 func (*ResetSubscriptionRequest) ProtoMessage() {}
 
 func (x *ResetSubscriptionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[15]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1077,7 @@ func (x *ResetSubscriptionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetSubscriptionRequest.ProtoReflect.Descriptor instead.
 func (*ResetSubscriptionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResetSubscriptionRequest) GetSubscription() *SubscriptionRef {
@@ -999,7 +1106,7 @@ type ResetSubscriptionResponse struct {
 
 func (x *ResetSubscriptionResponse) Reset() {
 	*x = ResetSubscriptionResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[16]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1118,7 @@ func (x *ResetSubscriptionResponse) String() string {
 func (*ResetSubscriptionResponse) ProtoMessage() {}
 
 func (x *ResetSubscriptionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[16]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1131,7 @@ func (x *ResetSubscriptionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetSubscriptionResponse.ProtoReflect.Descriptor instead.
 func (*ResetSubscriptionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResetSubscriptionResponse) GetSubscription() *Subscription {
@@ -1064,7 +1171,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[17]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1183,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[17]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1196,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AckRequest) GetSubscription() *SubscriptionRef {
@@ -1150,7 +1257,7 @@ type StreamVersion struct {
 
 func (x *StreamVersion) Reset() {
 	*x = StreamVersion{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[18]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1269,7 @@ func (x *StreamVersion) String() string {
 func (*StreamVersion) ProtoMessage() {}
 
 func (x *StreamVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[18]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1282,7 @@ func (x *StreamVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamVersion.ProtoReflect.Descriptor instead.
 func (*StreamVersion) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StreamVersion) GetStreamId() string {
@@ -1201,7 +1308,7 @@ type AckResponse struct {
 
 func (x *AckResponse) Reset() {
 	*x = AckResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[19]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1320,7 @@ func (x *AckResponse) String() string {
 func (*AckResponse) ProtoMessage() {}
 
 func (x *AckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[19]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1333,7 @@ func (x *AckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResponse.ProtoReflect.Descriptor instead.
 func (*AckResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AckResponse) GetCheckpoint() *SubscriptionCheckpoint {
@@ -1251,7 +1358,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[20]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1370,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[20]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1383,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ConsumeRequest) GetMessage() isConsumeRequest_Message {
@@ -1369,14 +1476,16 @@ type OpenConsumer struct {
 	Upcast bool `protobuf:"varint,5,opt,name=upcast,proto3" json:"upcast,omitempty"`
 	// How many events may be pending at this consumer. Absent: only the subscription's `max_in_flight` limits them. Needs
 	// feature level 7.
-	PendingMax    uint32 `protobuf:"varint,6,opt,name=pending_max,json=pendingMax,proto3" json:"pending_max,omitempty"`
+	PendingMax uint32 `protobuf:"varint,6,opt,name=pending_max,json=pendingMax,proto3" json:"pending_max,omitempty"`
+	// A user name to display. It is not verified.
+	User          string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OpenConsumer) Reset() {
 	*x = OpenConsumer{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[21]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1497,7 @@ func (x *OpenConsumer) String() string {
 func (*OpenConsumer) ProtoMessage() {}
 
 func (x *OpenConsumer) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[21]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1510,7 @@ func (x *OpenConsumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenConsumer.ProtoReflect.Descriptor instead.
 func (*OpenConsumer) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *OpenConsumer) GetSubscription() *SubscriptionRef {
@@ -1446,6 +1555,13 @@ func (x *OpenConsumer) GetPendingMax() uint32 {
 	return 0
 }
 
+func (x *OpenConsumer) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 type Demand struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -1460,7 +1576,7 @@ type Demand struct {
 
 func (x *Demand) Reset() {
 	*x = Demand{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[22]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1472,7 +1588,7 @@ func (x *Demand) String() string {
 func (*Demand) ProtoMessage() {}
 
 func (x *Demand) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[22]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1485,7 +1601,7 @@ func (x *Demand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Demand.ProtoReflect.Descriptor instead.
 func (*Demand) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Demand) GetKind() isDemand_Kind {
@@ -1563,13 +1679,15 @@ type Settle struct {
 	Skip []uint64 `protobuf:"varint,5,rep,packed,name=skip,proto3" json:"skip,omitempty"`
 	// The consumer leaves, and has given no unsettled delivery to a handler. These do not count in `Delivery.attempt`.
 	RestIsUnhandled bool `protobuf:"varint,6,opt,name=rest_is_unhandled,json=restIsUnhandled,proto3" json:"rest_is_unhandled,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The handlers of these deliveries still run. The ack timeouts of their keys begin again, and nothing is settled.
+	Extend        []uint64 `protobuf:"varint,7,rep,packed,name=extend,proto3" json:"extend,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[23]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1581,7 +1699,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[23]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1594,7 +1712,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Settle) GetAck() []uint64 {
@@ -1639,6 +1757,13 @@ func (x *Settle) GetRestIsUnhandled() bool {
 	return false
 }
 
+func (x *Settle) GetExtend() []uint64 {
+	if x != nil {
+		return x.Extend
+	}
+	return nil
+}
+
 type Retry struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1651,7 +1776,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[24]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1788,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[24]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1801,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{24}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Retry) GetId() uint64 {
@@ -1710,7 +1835,7 @@ type Park struct {
 
 func (x *Park) Reset() {
 	*x = Park{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[25]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1847,7 @@ func (x *Park) String() string {
 func (*Park) ProtoMessage() {}
 
 func (x *Park) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[25]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1860,7 @@ func (x *Park) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Park.ProtoReflect.Descriptor instead.
 func (*Park) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{25}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Park) GetId() uint64 {
@@ -1767,7 +1892,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[26]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1904,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[26]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1917,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{26}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConsumeResponse) GetMessage() isConsumeResponse_Message {
@@ -1874,14 +1999,16 @@ type ConsumerOpened struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Subscription *Subscription          `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// True: the consumer is on standby. It receives events when an active consumer leaves.
-	Standby       bool `protobuf:"varint,2,opt,name=standby,proto3" json:"standby,omitempty"`
+	Standby bool `protobuf:"varint,2,opt,name=standby,proto3" json:"standby,omitempty"`
+	// False: a node before version 0.2.4 serves the call, and ignores `Settle.extend`.
+	CanExtend     bool `protobuf:"varint,3,opt,name=can_extend,json=canExtend,proto3" json:"can_extend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumerOpened) Reset() {
 	*x = ConsumerOpened{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[27]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1893,7 +2020,7 @@ func (x *ConsumerOpened) String() string {
 func (*ConsumerOpened) ProtoMessage() {}
 
 func (x *ConsumerOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[27]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1906,7 +2033,7 @@ func (x *ConsumerOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerOpened.ProtoReflect.Descriptor instead.
 func (*ConsumerOpened) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{27}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConsumerOpened) GetSubscription() *Subscription {
@@ -1923,6 +2050,13 @@ func (x *ConsumerOpened) GetStandby() bool {
 	return false
 }
 
+func (x *ConsumerOpened) GetCanExtend() bool {
+	if x != nil {
+		return x.CanExtend
+	}
+	return false
+}
+
 type ConsumerRole struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Standby       bool                   `protobuf:"varint,1,opt,name=standby,proto3" json:"standby,omitempty"`
@@ -1932,7 +2066,7 @@ type ConsumerRole struct {
 
 func (x *ConsumerRole) Reset() {
 	*x = ConsumerRole{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[28]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1944,7 +2078,7 @@ func (x *ConsumerRole) String() string {
 func (*ConsumerRole) ProtoMessage() {}
 
 func (x *ConsumerRole) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[28]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1957,7 +2091,7 @@ func (x *ConsumerRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerRole.ProtoReflect.Descriptor instead.
 func (*ConsumerRole) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{28}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConsumerRole) GetStandby() bool {
@@ -1976,7 +2110,7 @@ type Deliveries struct {
 
 func (x *Deliveries) Reset() {
 	*x = Deliveries{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[29]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2122,7 @@ func (x *Deliveries) String() string {
 func (*Deliveries) ProtoMessage() {}
 
 func (x *Deliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[29]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2135,7 @@ func (x *Deliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deliveries.ProtoReflect.Descriptor instead.
 func (*Deliveries) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{29}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Deliveries) GetDeliveries() []*Delivery {
@@ -2033,7 +2167,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[30]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2179,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[30]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2192,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{30}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Delivery) GetEvent() *Event {
@@ -2125,7 +2259,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[31]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2137,7 +2271,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[31]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2150,7 +2284,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{31}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FollowRequest) GetSelector() *Selector {
@@ -2209,7 +2343,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[32]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2221,7 +2355,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[32]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2234,7 +2368,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{32}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FollowResponse) GetMessage() isFollowResponse_Message {
@@ -2311,7 +2445,7 @@ type FollowHeader struct {
 
 func (x *FollowHeader) Reset() {
 	*x = FollowHeader{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[33]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2457,7 @@ func (x *FollowHeader) String() string {
 func (*FollowHeader) ProtoMessage() {}
 
 func (x *FollowHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[33]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2470,7 @@ func (x *FollowHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowHeader.ProtoReflect.Descriptor instead.
 func (*FollowHeader) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{33}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FollowHeader) GetFromPosition() uint64 {
@@ -2383,7 +2517,7 @@ type LeftOut struct {
 
 func (x *LeftOut) Reset() {
 	*x = LeftOut{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[34]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2529,7 @@ func (x *LeftOut) String() string {
 func (*LeftOut) ProtoMessage() {}
 
 func (x *LeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[34]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2542,7 @@ func (x *LeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftOut.ProtoReflect.Descriptor instead.
 func (*LeftOut) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{34}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LeftOut) GetRemoved() *RemovedEvents {
@@ -2445,7 +2579,7 @@ type ListParkedRequest struct {
 
 func (x *ListParkedRequest) Reset() {
 	*x = ListParkedRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[35]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2591,7 @@ func (x *ListParkedRequest) String() string {
 func (*ListParkedRequest) ProtoMessage() {}
 
 func (x *ListParkedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[35]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2604,7 @@ func (x *ListParkedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParkedRequest.ProtoReflect.Descriptor instead.
 func (*ListParkedRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{35}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListParkedRequest) GetSubscription() *SubscriptionRef {
@@ -2507,7 +2641,7 @@ type ListParkedResponse struct {
 
 func (x *ListParkedResponse) Reset() {
 	*x = ListParkedResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[36]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2653,7 @@ func (x *ListParkedResponse) String() string {
 func (*ListParkedResponse) ProtoMessage() {}
 
 func (x *ListParkedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[36]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2666,7 @@ func (x *ListParkedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParkedResponse.ProtoReflect.Descriptor instead.
 func (*ListParkedResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{36}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListParkedResponse) GetEvents() []*ParkedEvent {
@@ -2575,7 +2709,7 @@ type ParkedEvent struct {
 
 func (x *ParkedEvent) Reset() {
 	*x = ParkedEvent{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[37]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2587,7 +2721,7 @@ func (x *ParkedEvent) String() string {
 func (*ParkedEvent) ProtoMessage() {}
 
 func (x *ParkedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[37]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2600,7 +2734,7 @@ func (x *ParkedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParkedEvent.ProtoReflect.Descriptor instead.
 func (*ParkedEvent) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{37}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ParkedEvent) GetPosition() uint64 {
@@ -2670,7 +2804,7 @@ type ReplayParkedRequest struct {
 
 func (x *ReplayParkedRequest) Reset() {
 	*x = ReplayParkedRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[38]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2816,7 @@ func (x *ReplayParkedRequest) String() string {
 func (*ReplayParkedRequest) ProtoMessage() {}
 
 func (x *ReplayParkedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[38]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2829,7 @@ func (x *ReplayParkedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayParkedRequest.ProtoReflect.Descriptor instead.
 func (*ReplayParkedRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{38}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReplayParkedRequest) GetSubscription() *SubscriptionRef {
@@ -2724,7 +2858,7 @@ type ReplayParkedResponse struct {
 
 func (x *ReplayParkedResponse) Reset() {
 	*x = ReplayParkedResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[39]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2736,7 +2870,7 @@ func (x *ReplayParkedResponse) String() string {
 func (*ReplayParkedResponse) ProtoMessage() {}
 
 func (x *ReplayParkedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[39]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2749,7 +2883,7 @@ func (x *ReplayParkedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayParkedResponse.ProtoReflect.Descriptor instead.
 func (*ReplayParkedResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{39}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReplayParkedResponse) GetReplayed() uint64 {
@@ -2780,7 +2914,7 @@ type DiscardParkedRequest struct {
 
 func (x *DiscardParkedRequest) Reset() {
 	*x = DiscardParkedRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[40]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +2926,7 @@ func (x *DiscardParkedRequest) String() string {
 func (*DiscardParkedRequest) ProtoMessage() {}
 
 func (x *DiscardParkedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[40]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +2939,7 @@ func (x *DiscardParkedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardParkedRequest.ProtoReflect.Descriptor instead.
 func (*DiscardParkedRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{40}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DiscardParkedRequest) GetSubscription() *SubscriptionRef {
@@ -2838,7 +2972,7 @@ type DiscardParkedResponse struct {
 
 func (x *DiscardParkedResponse) Reset() {
 	*x = DiscardParkedResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[41]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +2984,7 @@ func (x *DiscardParkedResponse) String() string {
 func (*DiscardParkedResponse) ProtoMessage() {}
 
 func (x *DiscardParkedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[41]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +2997,7 @@ func (x *DiscardParkedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardParkedResponse.ProtoReflect.Descriptor instead.
 func (*DiscardParkedResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{41}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DiscardParkedResponse) GetDiscarded() uint64 {
@@ -2883,7 +3017,7 @@ type SubscriptionHealthRequest struct {
 
 func (x *SubscriptionHealthRequest) Reset() {
 	*x = SubscriptionHealthRequest{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[42]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +3029,7 @@ func (x *SubscriptionHealthRequest) String() string {
 func (*SubscriptionHealthRequest) ProtoMessage() {}
 
 func (x *SubscriptionHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[42]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +3042,7 @@ func (x *SubscriptionHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionHealthRequest.ProtoReflect.Descriptor instead.
 func (*SubscriptionHealthRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{42}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SubscriptionHealthRequest) GetSubscription() *SubscriptionRef {
@@ -2927,7 +3061,7 @@ type SubscriptionHealthResponse struct {
 
 func (x *SubscriptionHealthResponse) Reset() {
 	*x = SubscriptionHealthResponse{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[43]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3073,7 @@ func (x *SubscriptionHealthResponse) String() string {
 func (*SubscriptionHealthResponse) ProtoMessage() {}
 
 func (x *SubscriptionHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[43]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3086,7 @@ func (x *SubscriptionHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionHealthResponse.ProtoReflect.Descriptor instead.
 func (*SubscriptionHealthResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{43}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SubscriptionHealthResponse) GetSubscriptions() []*SubscriptionHealth {
@@ -3001,8 +3135,8 @@ type SubscriptionHealth struct {
 	Acknowledged uint64 `protobuf:"varint,20,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`
 	Skipped      uint64 `protobuf:"varint,21,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// True if the subscription has unprocessed events and makes no progress: either the oldest of them is older than the
-	// ack timeout and no event was settled within that time, or reading is suspended because of `held_keys` or a missing
-	// master key.
+	// ack timeout and no consumer has acknowledged, skipped or parked an event within that time, or reading is suspended
+	// because of `held_keys` or a missing master key.
 	Stalled bool `protobuf:"varint,22,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	// Why the subscription is stalled or reads no further events, in one sentence. Empty: neither is the case.
 	Reason             string `protobuf:"bytes,23,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -3017,13 +3151,18 @@ type SubscriptionHealth struct {
 	// The events that were not selected because the selector's expression failed, while consumers were connected. Starts
 	// anew when a leader is elected, and when the subscription is changed, reset or idle.
 	FilterFailures *FilterFailures `protobuf:"bytes,28,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The oldest event that has failed and is neither processed nor parked. Absent: there is none, or the subscription has
+	// had no consumer for a while.
+	Failing *FailingEvent `protobuf:"bytes,29,opt,name=failing,proto3" json:"failing,omitempty"`
+	// The number of such events.
+	FailingEvents uint64 `protobuf:"varint,30,opt,name=failing_events,json=failingEvents,proto3" json:"failing_events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscriptionHealth) Reset() {
 	*x = SubscriptionHealth{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[44]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3174,7 @@ func (x *SubscriptionHealth) String() string {
 func (*SubscriptionHealth) ProtoMessage() {}
 
 func (x *SubscriptionHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[44]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3187,7 @@ func (x *SubscriptionHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriptionHealth.ProtoReflect.Descriptor instead.
 func (*SubscriptionHealth) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{44}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SubscriptionHealth) GetName() string {
@@ -3247,11 +3386,111 @@ func (x *SubscriptionHealth) GetFilterFailures() *FilterFailures {
 	return nil
 }
 
+func (x *SubscriptionHealth) GetFailing() *FailingEvent {
+	if x != nil {
+		return x.Failing
+	}
+	return nil
+}
+
+func (x *SubscriptionHealth) GetFailingEvents() uint64 {
+	if x != nil {
+		return x.FailingEvents
+	}
+	return 0
+}
+
+type FailingEvent struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Position  uint64                 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"`
+	StreamId  string                 `protobuf:"bytes,2,opt,name=stream_id,json=streamId,proto3" json:"stream_id,omitempty"`
+	Version   uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	EventType string                 `protobuf:"bytes,4,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// How many times the event was delivered, counted as in `Delivery.attempt`.
+	Attempts uint32 `protobuf:"varint,5,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// The reason of its last failure.
+	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailingEvent) Reset() {
+	*x = FailingEvent{}
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailingEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailingEvent) ProtoMessage() {}
+
+func (x *FailingEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailingEvent.ProtoReflect.Descriptor instead.
+func (*FailingEvent) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *FailingEvent) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *FailingEvent) GetStreamId() string {
+	if x != nil {
+		return x.StreamId
+	}
+	return ""
+}
+
+func (x *FailingEvent) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *FailingEvent) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *FailingEvent) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *FailingEvent) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 var File_reckon_v1_subscriptions_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\n" +
-	"\x1dreckon/v1/subscriptions.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\x1a\x1creckon/v1/subscription.proto\"\xbe\x02\n" +
+	"\x1dreckon/v1/subscriptions.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\x1a\x1creckon/v1/subscription.proto\"\x86\x03\n" +
 	"\fSubscription\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12A\n" +
 	"\n" +
@@ -3264,7 +3503,16 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"checkpoint\x12\x16\n" +
 	"\x06parked\x18\x06 \x01(\x04R\x06parked\x12\x18\n" +
 	"\adropped\x18\a \x01(\x04R\adropped\x12\x1c\n" +
-	"\tconsumers\x18\b \x03(\tR\tconsumers\"l\n" +
+	"\tconsumers\x18\b \x03(\tR\tconsumers\x12F\n" +
+	"\x11consumer_statuses\x18\t \x03(\v2\x19.reckon.v1.ConsumerStatusR\x10consumerStatuses\"\xc8\x01\n" +
+	"\x0eConsumerStatus\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1f\n" +
+	"\vpending_max\x18\x02 \x01(\rR\n" +
+	"pendingMax\x12\x1c\n" +
+	"\tdelivered\x18\x03 \x01(\x04R\tdelivered\x12\x1b\n" +
+	"\tin_flight\x18\x04 \x01(\x04R\binFlight\x12!\n" +
+	"\fconnected_ms\x18\x05 \x01(\x04R\vconnectedMs\x12#\n" +
+	"\rsettlement_ms\x18\x06 \x03(\x04R\fsettlementMs\"l\n" +
 	"\x16SubscriptionCheckpoint\x12#\n" +
 	"\rnext_position\x18\x01 \x01(\x04R\fnextPosition\x12\x18\n" +
 	"\apending\x18\x02 \x03(\x04R\apending\x12\x13\n" +
@@ -3272,11 +3520,12 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x0fSubscriptionRef\x12\x14\n" +
 	"\x04name\x18\x01 \x01(\tH\x00R\x04name\x12\x12\n" +
 	"\x03key\x18\x02 \x01(\tH\x00R\x03keyB\x06\n" +
-	"\x04kind\"^\n" +
+	"\x04kind\"\x92\x01\n" +
 	"\x19CreateSubscriptionRequest\x12A\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2!.reckon.v1.SubscriptionDefinitionR\n" +
-	"definition\"\xb8\x01\n" +
+	"definition\x122\n" +
+	"\x15keep_omitted_settings\x18\x02 \x01(\bR\x13keepOmittedSettings\"\xb8\x01\n" +
 	"\x1aCreateSubscriptionResponse\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x12-\n" +
@@ -3335,7 +3584,7 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x06demand\x18\x02 \x01(\v2\x11.reckon.v1.DemandH\x00R\x06demand\x12+\n" +
 	"\x06settle\x18\x03 \x01(\v2\x11.reckon.v1.SettleH\x00R\x06settle\x12\x14\n" +
 	"\x04lost\x18\x04 \x01(\bH\x00R\x04lostB\t\n" +
-	"\amessage\"\xd6\x01\n" +
+	"\amessage\"\xea\x01\n" +
 	"\fOpenConsumer\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x1d\n" +
@@ -3344,19 +3593,21 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x04pull\x18\x04 \x01(\bR\x04pull\x12\x16\n" +
 	"\x06upcast\x18\x05 \x01(\bR\x06upcast\x12\x1f\n" +
 	"\vpending_max\x18\x06 \x01(\rR\n" +
-	"pendingMax\"X\n" +
+	"pendingMax\x12\x12\n" +
+	"\x04user\x18\a \x01(\tR\x04user\"X\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x03add\x18\x01 \x01(\x04H\x00R\x03add\x12\x12\n" +
 	"\x03set\x18\x02 \x01(\x04H\x00R\x03set\x12\x1e\n" +
 	"\tunlimited\x18\x03 \x01(\bH\x00R\tunlimitedB\x06\n" +
-	"\x04kind\"\xc2\x01\n" +
+	"\x04kind\"\xda\x01\n" +
 	"\x06Settle\x12\x10\n" +
 	"\x03ack\x18\x01 \x03(\x04R\x03ack\x12\x19\n" +
 	"\back_upto\x18\x02 \x01(\x04R\aackUpto\x12&\n" +
 	"\x05retry\x18\x03 \x03(\v2\x10.reckon.v1.RetryR\x05retry\x12#\n" +
 	"\x04park\x18\x04 \x03(\v2\x0f.reckon.v1.ParkR\x04park\x12\x12\n" +
 	"\x04skip\x18\x05 \x03(\x04R\x04skip\x12*\n" +
-	"\x11rest_is_unhandled\x18\x06 \x01(\bR\x0frestIsUnhandled\"\\\n" +
+	"\x11rest_is_unhandled\x18\x06 \x01(\bR\x0frestIsUnhandled\x12\x16\n" +
+	"\x06extend\x18\a \x03(\x04R\x06extend\"\\\n" +
 	"\x05Retry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1e\n" +
@@ -3372,10 +3623,12 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"deliveries\x122\n" +
 	"\tcaught_up\x18\x03 \x01(\v2\x13.reckon.v1.CaughtUpH\x00R\bcaughtUp\x12-\n" +
 	"\x04role\x18\x04 \x01(\v2\x17.reckon.v1.ConsumerRoleH\x00R\x04roleB\t\n" +
-	"\amessage\"g\n" +
+	"\amessage\"\x86\x01\n" +
 	"\x0eConsumerOpened\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12\x18\n" +
-	"\astandby\x18\x02 \x01(\bR\astandby\"(\n" +
+	"\astandby\x18\x02 \x01(\bR\astandby\x12\x1d\n" +
+	"\n" +
+	"can_extend\x18\x03 \x01(\bR\tcanExtend\"(\n" +
 	"\fConsumerRole\x12\x18\n" +
 	"\astandby\x18\x01 \x01(\bR\astandby\"A\n" +
 	"\n" +
@@ -3448,7 +3701,7 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x19SubscriptionHealthRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\"a\n" +
 	"\x1aSubscriptionHealthResponse\x12C\n" +
-	"\rsubscriptions\x18\x01 \x03(\v2\x1d.reckon.v1.SubscriptionHealthR\rsubscriptions\"\x9e\a\n" +
+	"\rsubscriptions\x18\x01 \x03(\v2\x1d.reckon.v1.SubscriptionHealthR\rsubscriptions\"\xf8\a\n" +
 	"\x12SubscriptionHealth\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3479,7 +3732,17 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x10checkpoint_at_us\x18\x19 \x01(\x04R\x0echeckpointAtUs\x12+\n" +
 	"\x12last_settled_at_us\x18\x1a \x01(\x04R\x0flastSettledAtUs\x12\x1b\n" +
 	"\theld_keys\x18\x1b \x01(\x04R\bheldKeys\x12B\n" +
-	"\x0ffilter_failures\x18\x1c \x01(\v2\x19.reckon.v1.FilterFailuresR\x0efilterFailures*\x90\x01\n" +
+	"\x0ffilter_failures\x18\x1c \x01(\v2\x19.reckon.v1.FilterFailuresR\x0efilterFailures\x121\n" +
+	"\afailing\x18\x1d \x01(\v2\x17.reckon.v1.FailingEventR\afailing\x12%\n" +
+	"\x0efailing_events\x18\x1e \x01(\x04R\rfailingEvents\"\xb4\x01\n" +
+	"\fFailingEvent\x12\x1a\n" +
+	"\bposition\x18\x01 \x01(\x04R\bposition\x12\x1b\n" +
+	"\tstream_id\x18\x02 \x01(\tR\bstreamId\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x04 \x01(\tR\teventType\x12\x1a\n" +
+	"\battempts\x18\x05 \x01(\rR\battempts\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason*\x90\x01\n" +
 	"\x10SubscriptionMode\x12!\n" +
 	"\x1dSUBSCRIPTION_MODE_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16SUBSCRIPTION_MODE_IDLE\x10\x01\x12!\n" +
@@ -3516,149 +3779,153 @@ func file_reckon_v1_subscriptions_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_subscriptions_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_subscriptions_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_reckon_v1_subscriptions_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_reckon_v1_subscriptions_proto_goTypes = []any{
 	(SubscriptionMode)(0),              // 0: reckon.v1.SubscriptionMode
 	(*Subscription)(nil),               // 1: reckon.v1.Subscription
-	(*SubscriptionCheckpoint)(nil),     // 2: reckon.v1.SubscriptionCheckpoint
-	(*SubscriptionRef)(nil),            // 3: reckon.v1.SubscriptionRef
-	(*CreateSubscriptionRequest)(nil),  // 4: reckon.v1.CreateSubscriptionRequest
-	(*CreateSubscriptionResponse)(nil), // 5: reckon.v1.CreateSubscriptionResponse
-	(*UpdateSubscriptionRequest)(nil),  // 6: reckon.v1.UpdateSubscriptionRequest
-	(*UpdateSubscriptionResponse)(nil), // 7: reckon.v1.UpdateSubscriptionResponse
-	(*GetSubscriptionRequest)(nil),     // 8: reckon.v1.GetSubscriptionRequest
-	(*GetSubscriptionResponse)(nil),    // 9: reckon.v1.GetSubscriptionResponse
-	(*ListSubscriptionsRequest)(nil),   // 10: reckon.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),  // 11: reckon.v1.ListSubscriptionsResponse
-	(*DeleteSubscriptionRequest)(nil),  // 12: reckon.v1.DeleteSubscriptionRequest
-	(*DeleteSubscriptionResponse)(nil), // 13: reckon.v1.DeleteSubscriptionResponse
-	(*ExistsSubscriptionRequest)(nil),  // 14: reckon.v1.ExistsSubscriptionRequest
-	(*ExistsSubscriptionResponse)(nil), // 15: reckon.v1.ExistsSubscriptionResponse
-	(*ResetSubscriptionRequest)(nil),   // 16: reckon.v1.ResetSubscriptionRequest
-	(*ResetSubscriptionResponse)(nil),  // 17: reckon.v1.ResetSubscriptionResponse
-	(*AckRequest)(nil),                 // 18: reckon.v1.AckRequest
-	(*StreamVersion)(nil),              // 19: reckon.v1.StreamVersion
-	(*AckResponse)(nil),                // 20: reckon.v1.AckResponse
-	(*ConsumeRequest)(nil),             // 21: reckon.v1.ConsumeRequest
-	(*OpenConsumer)(nil),               // 22: reckon.v1.OpenConsumer
-	(*Demand)(nil),                     // 23: reckon.v1.Demand
-	(*Settle)(nil),                     // 24: reckon.v1.Settle
-	(*Retry)(nil),                      // 25: reckon.v1.Retry
-	(*Park)(nil),                       // 26: reckon.v1.Park
-	(*ConsumeResponse)(nil),            // 27: reckon.v1.ConsumeResponse
-	(*ConsumerOpened)(nil),             // 28: reckon.v1.ConsumerOpened
-	(*ConsumerRole)(nil),               // 29: reckon.v1.ConsumerRole
-	(*Deliveries)(nil),                 // 30: reckon.v1.Deliveries
-	(*Delivery)(nil),                   // 31: reckon.v1.Delivery
-	(*FollowRequest)(nil),              // 32: reckon.v1.FollowRequest
-	(*FollowResponse)(nil),             // 33: reckon.v1.FollowResponse
-	(*FollowHeader)(nil),               // 34: reckon.v1.FollowHeader
-	(*LeftOut)(nil),                    // 35: reckon.v1.LeftOut
-	(*ListParkedRequest)(nil),          // 36: reckon.v1.ListParkedRequest
-	(*ListParkedResponse)(nil),         // 37: reckon.v1.ListParkedResponse
-	(*ParkedEvent)(nil),                // 38: reckon.v1.ParkedEvent
-	(*ReplayParkedRequest)(nil),        // 39: reckon.v1.ReplayParkedRequest
-	(*ReplayParkedResponse)(nil),       // 40: reckon.v1.ReplayParkedResponse
-	(*DiscardParkedRequest)(nil),       // 41: reckon.v1.DiscardParkedRequest
-	(*DiscardParkedResponse)(nil),      // 42: reckon.v1.DiscardParkedResponse
-	(*SubscriptionHealthRequest)(nil),  // 43: reckon.v1.SubscriptionHealthRequest
-	(*SubscriptionHealthResponse)(nil), // 44: reckon.v1.SubscriptionHealthResponse
-	(*SubscriptionHealth)(nil),         // 45: reckon.v1.SubscriptionHealth
-	(*SubscriptionDefinition)(nil),     // 46: reckon.v1.SubscriptionDefinition
-	(*StartFrom)(nil),                  // 47: reckon.v1.StartFrom
-	(*CaughtUp)(nil),                   // 48: reckon.v1.CaughtUp
-	(*Event)(nil),                      // 49: reckon.v1.Event
-	(*Selector)(nil),                   // 50: reckon.v1.Selector
-	(*Filter)(nil),                     // 51: reckon.v1.Filter
-	(*ReadFrom)(nil),                   // 52: reckon.v1.ReadFrom
-	(*Consistency)(nil),                // 53: reckon.v1.Consistency
-	(*EventBatch)(nil),                 // 54: reckon.v1.EventBatch
-	(*RemovedEvents)(nil),              // 55: reckon.v1.RemovedEvents
-	(*FilterFailures)(nil),             // 56: reckon.v1.FilterFailures
+	(*ConsumerStatus)(nil),             // 2: reckon.v1.ConsumerStatus
+	(*SubscriptionCheckpoint)(nil),     // 3: reckon.v1.SubscriptionCheckpoint
+	(*SubscriptionRef)(nil),            // 4: reckon.v1.SubscriptionRef
+	(*CreateSubscriptionRequest)(nil),  // 5: reckon.v1.CreateSubscriptionRequest
+	(*CreateSubscriptionResponse)(nil), // 6: reckon.v1.CreateSubscriptionResponse
+	(*UpdateSubscriptionRequest)(nil),  // 7: reckon.v1.UpdateSubscriptionRequest
+	(*UpdateSubscriptionResponse)(nil), // 8: reckon.v1.UpdateSubscriptionResponse
+	(*GetSubscriptionRequest)(nil),     // 9: reckon.v1.GetSubscriptionRequest
+	(*GetSubscriptionResponse)(nil),    // 10: reckon.v1.GetSubscriptionResponse
+	(*ListSubscriptionsRequest)(nil),   // 11: reckon.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),  // 12: reckon.v1.ListSubscriptionsResponse
+	(*DeleteSubscriptionRequest)(nil),  // 13: reckon.v1.DeleteSubscriptionRequest
+	(*DeleteSubscriptionResponse)(nil), // 14: reckon.v1.DeleteSubscriptionResponse
+	(*ExistsSubscriptionRequest)(nil),  // 15: reckon.v1.ExistsSubscriptionRequest
+	(*ExistsSubscriptionResponse)(nil), // 16: reckon.v1.ExistsSubscriptionResponse
+	(*ResetSubscriptionRequest)(nil),   // 17: reckon.v1.ResetSubscriptionRequest
+	(*ResetSubscriptionResponse)(nil),  // 18: reckon.v1.ResetSubscriptionResponse
+	(*AckRequest)(nil),                 // 19: reckon.v1.AckRequest
+	(*StreamVersion)(nil),              // 20: reckon.v1.StreamVersion
+	(*AckResponse)(nil),                // 21: reckon.v1.AckResponse
+	(*ConsumeRequest)(nil),             // 22: reckon.v1.ConsumeRequest
+	(*OpenConsumer)(nil),               // 23: reckon.v1.OpenConsumer
+	(*Demand)(nil),                     // 24: reckon.v1.Demand
+	(*Settle)(nil),                     // 25: reckon.v1.Settle
+	(*Retry)(nil),                      // 26: reckon.v1.Retry
+	(*Park)(nil),                       // 27: reckon.v1.Park
+	(*ConsumeResponse)(nil),            // 28: reckon.v1.ConsumeResponse
+	(*ConsumerOpened)(nil),             // 29: reckon.v1.ConsumerOpened
+	(*ConsumerRole)(nil),               // 30: reckon.v1.ConsumerRole
+	(*Deliveries)(nil),                 // 31: reckon.v1.Deliveries
+	(*Delivery)(nil),                   // 32: reckon.v1.Delivery
+	(*FollowRequest)(nil),              // 33: reckon.v1.FollowRequest
+	(*FollowResponse)(nil),             // 34: reckon.v1.FollowResponse
+	(*FollowHeader)(nil),               // 35: reckon.v1.FollowHeader
+	(*LeftOut)(nil),                    // 36: reckon.v1.LeftOut
+	(*ListParkedRequest)(nil),          // 37: reckon.v1.ListParkedRequest
+	(*ListParkedResponse)(nil),         // 38: reckon.v1.ListParkedResponse
+	(*ParkedEvent)(nil),                // 39: reckon.v1.ParkedEvent
+	(*ReplayParkedRequest)(nil),        // 40: reckon.v1.ReplayParkedRequest
+	(*ReplayParkedResponse)(nil),       // 41: reckon.v1.ReplayParkedResponse
+	(*DiscardParkedRequest)(nil),       // 42: reckon.v1.DiscardParkedRequest
+	(*DiscardParkedResponse)(nil),      // 43: reckon.v1.DiscardParkedResponse
+	(*SubscriptionHealthRequest)(nil),  // 44: reckon.v1.SubscriptionHealthRequest
+	(*SubscriptionHealthResponse)(nil), // 45: reckon.v1.SubscriptionHealthResponse
+	(*SubscriptionHealth)(nil),         // 46: reckon.v1.SubscriptionHealth
+	(*FailingEvent)(nil),               // 47: reckon.v1.FailingEvent
+	(*SubscriptionDefinition)(nil),     // 48: reckon.v1.SubscriptionDefinition
+	(*StartFrom)(nil),                  // 49: reckon.v1.StartFrom
+	(*CaughtUp)(nil),                   // 50: reckon.v1.CaughtUp
+	(*Event)(nil),                      // 51: reckon.v1.Event
+	(*Selector)(nil),                   // 52: reckon.v1.Selector
+	(*Filter)(nil),                     // 53: reckon.v1.Filter
+	(*ReadFrom)(nil),                   // 54: reckon.v1.ReadFrom
+	(*Consistency)(nil),                // 55: reckon.v1.Consistency
+	(*EventBatch)(nil),                 // 56: reckon.v1.EventBatch
+	(*RemovedEvents)(nil),              // 57: reckon.v1.RemovedEvents
+	(*FilterFailures)(nil),             // 58: reckon.v1.FilterFailures
 }
 var file_reckon_v1_subscriptions_proto_depIdxs = []int32{
-	46, // 0: reckon.v1.Subscription.definition:type_name -> reckon.v1.SubscriptionDefinition
-	2,  // 1: reckon.v1.Subscription.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
-	46, // 2: reckon.v1.CreateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
-	1,  // 3: reckon.v1.CreateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
-	35, // 4: reckon.v1.CreateSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
-	46, // 5: reckon.v1.UpdateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
-	1,  // 6: reckon.v1.UpdateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
-	3,  // 7: reckon.v1.GetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	1,  // 8: reckon.v1.GetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
-	1,  // 9: reckon.v1.ListSubscriptionsResponse.subscriptions:type_name -> reckon.v1.Subscription
-	3,  // 10: reckon.v1.DeleteSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	3,  // 11: reckon.v1.ExistsSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	3,  // 12: reckon.v1.ResetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	47, // 13: reckon.v1.ResetSubscriptionRequest.to:type_name -> reckon.v1.StartFrom
-	1,  // 14: reckon.v1.ResetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
-	35, // 15: reckon.v1.ResetSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
-	3,  // 16: reckon.v1.AckRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	19, // 17: reckon.v1.AckRequest.stream_version:type_name -> reckon.v1.StreamVersion
-	2,  // 18: reckon.v1.AckResponse.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
-	22, // 19: reckon.v1.ConsumeRequest.open:type_name -> reckon.v1.OpenConsumer
-	23, // 20: reckon.v1.ConsumeRequest.demand:type_name -> reckon.v1.Demand
-	24, // 21: reckon.v1.ConsumeRequest.settle:type_name -> reckon.v1.Settle
-	3,  // 22: reckon.v1.OpenConsumer.subscription:type_name -> reckon.v1.SubscriptionRef
-	25, // 23: reckon.v1.Settle.retry:type_name -> reckon.v1.Retry
-	26, // 24: reckon.v1.Settle.park:type_name -> reckon.v1.Park
-	28, // 25: reckon.v1.ConsumeResponse.opened:type_name -> reckon.v1.ConsumerOpened
-	30, // 26: reckon.v1.ConsumeResponse.deliveries:type_name -> reckon.v1.Deliveries
-	48, // 27: reckon.v1.ConsumeResponse.caught_up:type_name -> reckon.v1.CaughtUp
-	29, // 28: reckon.v1.ConsumeResponse.role:type_name -> reckon.v1.ConsumerRole
-	1,  // 29: reckon.v1.ConsumerOpened.subscription:type_name -> reckon.v1.Subscription
-	31, // 30: reckon.v1.Deliveries.deliveries:type_name -> reckon.v1.Delivery
-	49, // 31: reckon.v1.Delivery.event:type_name -> reckon.v1.Event
-	50, // 32: reckon.v1.FollowRequest.selector:type_name -> reckon.v1.Selector
-	51, // 33: reckon.v1.FollowRequest.filter:type_name -> reckon.v1.Filter
-	52, // 34: reckon.v1.FollowRequest.start_from:type_name -> reckon.v1.ReadFrom
-	53, // 35: reckon.v1.FollowRequest.consistency:type_name -> reckon.v1.Consistency
-	34, // 36: reckon.v1.FollowResponse.header:type_name -> reckon.v1.FollowHeader
-	54, // 37: reckon.v1.FollowResponse.events:type_name -> reckon.v1.EventBatch
-	48, // 38: reckon.v1.FollowResponse.caught_up:type_name -> reckon.v1.CaughtUp
-	35, // 39: reckon.v1.FollowHeader.left_out:type_name -> reckon.v1.LeftOut
-	55, // 40: reckon.v1.LeftOut.removed:type_name -> reckon.v1.RemovedEvents
-	3,  // 41: reckon.v1.ListParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	38, // 42: reckon.v1.ListParkedResponse.events:type_name -> reckon.v1.ParkedEvent
-	3,  // 43: reckon.v1.ReplayParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	3,  // 44: reckon.v1.DiscardParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	3,  // 45: reckon.v1.SubscriptionHealthRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	45, // 46: reckon.v1.SubscriptionHealthResponse.subscriptions:type_name -> reckon.v1.SubscriptionHealth
-	0,  // 47: reckon.v1.SubscriptionHealth.mode:type_name -> reckon.v1.SubscriptionMode
-	56, // 48: reckon.v1.SubscriptionHealth.filter_failures:type_name -> reckon.v1.FilterFailures
-	4,  // 49: reckon.v1.Subscriptions.Create:input_type -> reckon.v1.CreateSubscriptionRequest
-	6,  // 50: reckon.v1.Subscriptions.Update:input_type -> reckon.v1.UpdateSubscriptionRequest
-	8,  // 51: reckon.v1.Subscriptions.Get:input_type -> reckon.v1.GetSubscriptionRequest
-	10, // 52: reckon.v1.Subscriptions.List:input_type -> reckon.v1.ListSubscriptionsRequest
-	12, // 53: reckon.v1.Subscriptions.Delete:input_type -> reckon.v1.DeleteSubscriptionRequest
-	14, // 54: reckon.v1.Subscriptions.Exists:input_type -> reckon.v1.ExistsSubscriptionRequest
-	16, // 55: reckon.v1.Subscriptions.Reset:input_type -> reckon.v1.ResetSubscriptionRequest
-	18, // 56: reckon.v1.Subscriptions.Ack:input_type -> reckon.v1.AckRequest
-	21, // 57: reckon.v1.Subscriptions.Consume:input_type -> reckon.v1.ConsumeRequest
-	32, // 58: reckon.v1.Subscriptions.Follow:input_type -> reckon.v1.FollowRequest
-	36, // 59: reckon.v1.Subscriptions.ListParked:input_type -> reckon.v1.ListParkedRequest
-	39, // 60: reckon.v1.Subscriptions.ReplayParked:input_type -> reckon.v1.ReplayParkedRequest
-	41, // 61: reckon.v1.Subscriptions.DiscardParked:input_type -> reckon.v1.DiscardParkedRequest
-	43, // 62: reckon.v1.Subscriptions.Health:input_type -> reckon.v1.SubscriptionHealthRequest
-	5,  // 63: reckon.v1.Subscriptions.Create:output_type -> reckon.v1.CreateSubscriptionResponse
-	7,  // 64: reckon.v1.Subscriptions.Update:output_type -> reckon.v1.UpdateSubscriptionResponse
-	9,  // 65: reckon.v1.Subscriptions.Get:output_type -> reckon.v1.GetSubscriptionResponse
-	11, // 66: reckon.v1.Subscriptions.List:output_type -> reckon.v1.ListSubscriptionsResponse
-	13, // 67: reckon.v1.Subscriptions.Delete:output_type -> reckon.v1.DeleteSubscriptionResponse
-	15, // 68: reckon.v1.Subscriptions.Exists:output_type -> reckon.v1.ExistsSubscriptionResponse
-	17, // 69: reckon.v1.Subscriptions.Reset:output_type -> reckon.v1.ResetSubscriptionResponse
-	20, // 70: reckon.v1.Subscriptions.Ack:output_type -> reckon.v1.AckResponse
-	27, // 71: reckon.v1.Subscriptions.Consume:output_type -> reckon.v1.ConsumeResponse
-	33, // 72: reckon.v1.Subscriptions.Follow:output_type -> reckon.v1.FollowResponse
-	37, // 73: reckon.v1.Subscriptions.ListParked:output_type -> reckon.v1.ListParkedResponse
-	40, // 74: reckon.v1.Subscriptions.ReplayParked:output_type -> reckon.v1.ReplayParkedResponse
-	42, // 75: reckon.v1.Subscriptions.DiscardParked:output_type -> reckon.v1.DiscardParkedResponse
-	44, // 76: reckon.v1.Subscriptions.Health:output_type -> reckon.v1.SubscriptionHealthResponse
-	63, // [63:77] is the sub-list for method output_type
-	49, // [49:63] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	48, // 0: reckon.v1.Subscription.definition:type_name -> reckon.v1.SubscriptionDefinition
+	3,  // 1: reckon.v1.Subscription.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
+	2,  // 2: reckon.v1.Subscription.consumer_statuses:type_name -> reckon.v1.ConsumerStatus
+	48, // 3: reckon.v1.CreateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
+	1,  // 4: reckon.v1.CreateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
+	36, // 5: reckon.v1.CreateSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
+	48, // 6: reckon.v1.UpdateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
+	1,  // 7: reckon.v1.UpdateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
+	4,  // 8: reckon.v1.GetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	1,  // 9: reckon.v1.GetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
+	1,  // 10: reckon.v1.ListSubscriptionsResponse.subscriptions:type_name -> reckon.v1.Subscription
+	4,  // 11: reckon.v1.DeleteSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	4,  // 12: reckon.v1.ExistsSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	4,  // 13: reckon.v1.ResetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	49, // 14: reckon.v1.ResetSubscriptionRequest.to:type_name -> reckon.v1.StartFrom
+	1,  // 15: reckon.v1.ResetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
+	36, // 16: reckon.v1.ResetSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
+	4,  // 17: reckon.v1.AckRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	20, // 18: reckon.v1.AckRequest.stream_version:type_name -> reckon.v1.StreamVersion
+	3,  // 19: reckon.v1.AckResponse.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
+	23, // 20: reckon.v1.ConsumeRequest.open:type_name -> reckon.v1.OpenConsumer
+	24, // 21: reckon.v1.ConsumeRequest.demand:type_name -> reckon.v1.Demand
+	25, // 22: reckon.v1.ConsumeRequest.settle:type_name -> reckon.v1.Settle
+	4,  // 23: reckon.v1.OpenConsumer.subscription:type_name -> reckon.v1.SubscriptionRef
+	26, // 24: reckon.v1.Settle.retry:type_name -> reckon.v1.Retry
+	27, // 25: reckon.v1.Settle.park:type_name -> reckon.v1.Park
+	29, // 26: reckon.v1.ConsumeResponse.opened:type_name -> reckon.v1.ConsumerOpened
+	31, // 27: reckon.v1.ConsumeResponse.deliveries:type_name -> reckon.v1.Deliveries
+	50, // 28: reckon.v1.ConsumeResponse.caught_up:type_name -> reckon.v1.CaughtUp
+	30, // 29: reckon.v1.ConsumeResponse.role:type_name -> reckon.v1.ConsumerRole
+	1,  // 30: reckon.v1.ConsumerOpened.subscription:type_name -> reckon.v1.Subscription
+	32, // 31: reckon.v1.Deliveries.deliveries:type_name -> reckon.v1.Delivery
+	51, // 32: reckon.v1.Delivery.event:type_name -> reckon.v1.Event
+	52, // 33: reckon.v1.FollowRequest.selector:type_name -> reckon.v1.Selector
+	53, // 34: reckon.v1.FollowRequest.filter:type_name -> reckon.v1.Filter
+	54, // 35: reckon.v1.FollowRequest.start_from:type_name -> reckon.v1.ReadFrom
+	55, // 36: reckon.v1.FollowRequest.consistency:type_name -> reckon.v1.Consistency
+	35, // 37: reckon.v1.FollowResponse.header:type_name -> reckon.v1.FollowHeader
+	56, // 38: reckon.v1.FollowResponse.events:type_name -> reckon.v1.EventBatch
+	50, // 39: reckon.v1.FollowResponse.caught_up:type_name -> reckon.v1.CaughtUp
+	36, // 40: reckon.v1.FollowHeader.left_out:type_name -> reckon.v1.LeftOut
+	57, // 41: reckon.v1.LeftOut.removed:type_name -> reckon.v1.RemovedEvents
+	4,  // 42: reckon.v1.ListParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	39, // 43: reckon.v1.ListParkedResponse.events:type_name -> reckon.v1.ParkedEvent
+	4,  // 44: reckon.v1.ReplayParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	4,  // 45: reckon.v1.DiscardParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	4,  // 46: reckon.v1.SubscriptionHealthRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	46, // 47: reckon.v1.SubscriptionHealthResponse.subscriptions:type_name -> reckon.v1.SubscriptionHealth
+	0,  // 48: reckon.v1.SubscriptionHealth.mode:type_name -> reckon.v1.SubscriptionMode
+	58, // 49: reckon.v1.SubscriptionHealth.filter_failures:type_name -> reckon.v1.FilterFailures
+	47, // 50: reckon.v1.SubscriptionHealth.failing:type_name -> reckon.v1.FailingEvent
+	5,  // 51: reckon.v1.Subscriptions.Create:input_type -> reckon.v1.CreateSubscriptionRequest
+	7,  // 52: reckon.v1.Subscriptions.Update:input_type -> reckon.v1.UpdateSubscriptionRequest
+	9,  // 53: reckon.v1.Subscriptions.Get:input_type -> reckon.v1.GetSubscriptionRequest
+	11, // 54: reckon.v1.Subscriptions.List:input_type -> reckon.v1.ListSubscriptionsRequest
+	13, // 55: reckon.v1.Subscriptions.Delete:input_type -> reckon.v1.DeleteSubscriptionRequest
+	15, // 56: reckon.v1.Subscriptions.Exists:input_type -> reckon.v1.ExistsSubscriptionRequest
+	17, // 57: reckon.v1.Subscriptions.Reset:input_type -> reckon.v1.ResetSubscriptionRequest
+	19, // 58: reckon.v1.Subscriptions.Ack:input_type -> reckon.v1.AckRequest
+	22, // 59: reckon.v1.Subscriptions.Consume:input_type -> reckon.v1.ConsumeRequest
+	33, // 60: reckon.v1.Subscriptions.Follow:input_type -> reckon.v1.FollowRequest
+	37, // 61: reckon.v1.Subscriptions.ListParked:input_type -> reckon.v1.ListParkedRequest
+	40, // 62: reckon.v1.Subscriptions.ReplayParked:input_type -> reckon.v1.ReplayParkedRequest
+	42, // 63: reckon.v1.Subscriptions.DiscardParked:input_type -> reckon.v1.DiscardParkedRequest
+	44, // 64: reckon.v1.Subscriptions.Health:input_type -> reckon.v1.SubscriptionHealthRequest
+	6,  // 65: reckon.v1.Subscriptions.Create:output_type -> reckon.v1.CreateSubscriptionResponse
+	8,  // 66: reckon.v1.Subscriptions.Update:output_type -> reckon.v1.UpdateSubscriptionResponse
+	10, // 67: reckon.v1.Subscriptions.Get:output_type -> reckon.v1.GetSubscriptionResponse
+	12, // 68: reckon.v1.Subscriptions.List:output_type -> reckon.v1.ListSubscriptionsResponse
+	14, // 69: reckon.v1.Subscriptions.Delete:output_type -> reckon.v1.DeleteSubscriptionResponse
+	16, // 70: reckon.v1.Subscriptions.Exists:output_type -> reckon.v1.ExistsSubscriptionResponse
+	18, // 71: reckon.v1.Subscriptions.Reset:output_type -> reckon.v1.ResetSubscriptionResponse
+	21, // 72: reckon.v1.Subscriptions.Ack:output_type -> reckon.v1.AckResponse
+	28, // 73: reckon.v1.Subscriptions.Consume:output_type -> reckon.v1.ConsumeResponse
+	34, // 74: reckon.v1.Subscriptions.Follow:output_type -> reckon.v1.FollowResponse
+	38, // 75: reckon.v1.Subscriptions.ListParked:output_type -> reckon.v1.ListParkedResponse
+	41, // 76: reckon.v1.Subscriptions.ReplayParked:output_type -> reckon.v1.ReplayParkedResponse
+	43, // 77: reckon.v1.Subscriptions.DiscardParked:output_type -> reckon.v1.DiscardParkedResponse
+	45, // 78: reckon.v1.Subscriptions.Health:output_type -> reckon.v1.SubscriptionHealthResponse
+	65, // [65:79] is the sub-list for method output_type
+	51, // [51:65] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_subscriptions_proto_init() }
@@ -3671,45 +3938,45 @@ func file_reckon_v1_subscriptions_proto_init() {
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_streams_proto_init()
 	file_reckon_v1_subscription_proto_init()
-	file_reckon_v1_subscriptions_proto_msgTypes[2].OneofWrappers = []any{
+	file_reckon_v1_subscriptions_proto_msgTypes[3].OneofWrappers = []any{
 		(*SubscriptionRef_Name)(nil),
 		(*SubscriptionRef_Key)(nil),
 	}
-	file_reckon_v1_subscriptions_proto_msgTypes[17].OneofWrappers = []any{
+	file_reckon_v1_subscriptions_proto_msgTypes[18].OneofWrappers = []any{
 		(*AckRequest_Position)(nil),
 		(*AckRequest_StreamVersion)(nil),
 	}
-	file_reckon_v1_subscriptions_proto_msgTypes[20].OneofWrappers = []any{
+	file_reckon_v1_subscriptions_proto_msgTypes[21].OneofWrappers = []any{
 		(*ConsumeRequest_Open)(nil),
 		(*ConsumeRequest_Demand)(nil),
 		(*ConsumeRequest_Settle)(nil),
 		(*ConsumeRequest_Lost)(nil),
 	}
-	file_reckon_v1_subscriptions_proto_msgTypes[22].OneofWrappers = []any{
+	file_reckon_v1_subscriptions_proto_msgTypes[23].OneofWrappers = []any{
 		(*Demand_Add)(nil),
 		(*Demand_Set)(nil),
 		(*Demand_Unlimited)(nil),
 	}
-	file_reckon_v1_subscriptions_proto_msgTypes[24].OneofWrappers = []any{}
-	file_reckon_v1_subscriptions_proto_msgTypes[26].OneofWrappers = []any{
+	file_reckon_v1_subscriptions_proto_msgTypes[25].OneofWrappers = []any{}
+	file_reckon_v1_subscriptions_proto_msgTypes[27].OneofWrappers = []any{
 		(*ConsumeResponse_Opened)(nil),
 		(*ConsumeResponse_Deliveries)(nil),
 		(*ConsumeResponse_CaughtUp)(nil),
 		(*ConsumeResponse_Role)(nil),
 	}
-	file_reckon_v1_subscriptions_proto_msgTypes[32].OneofWrappers = []any{
+	file_reckon_v1_subscriptions_proto_msgTypes[33].OneofWrappers = []any{
 		(*FollowResponse_Header)(nil),
 		(*FollowResponse_Events)(nil),
 		(*FollowResponse_CaughtUp)(nil),
 	}
-	file_reckon_v1_subscriptions_proto_msgTypes[33].OneofWrappers = []any{}
+	file_reckon_v1_subscriptions_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_subscriptions_proto_rawDesc), len(file_reckon_v1_subscriptions_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   45,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,57 @@
+package reckon
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+
+	"google.golang.org/grpc/codes"
+
+	"reckon.dev/reckon.git/node/clients/go/reckonv1"
+)
+
+// StreamVersion returns the last version of a stream. An unknown or deleted stream is [ErrStreamNotFound].
+func (c *Client) StreamVersion(ctx context.Context, stream string) (uint64, error) {
+	answer, err := Call(ctx, c, c.streams.GetStream, &reckonv1.GetStreamRequest{StreamId: stream})
+	if err != nil {
+		return 0, err
+	} else if !answer.GetStream().GetExists() {
+		message, values := fmt.Sprintf("the stream %q does not exist", stream), map[string]string{"stream": stream}
+		return 0, &Error{Reason: ErrStreamNotFound, Code: codes.NotFound, Message: message, Values: values}
+	}
+	return uint64(answer.Stream.LastVersion), nil
+}
+
+// DeleteStream deletes a stream with its snapshots. A later append continues its versions.
+func (c *Client) DeleteStream(ctx context.Context, stream string, expect Expectation) (*reckonv1.DeleteResponse, error) {
+	if expect.message == nil {
+		return nil, invalidField("expect", "is missing for %q: give AtVersion, StreamExists or AnyVersion", stream)
+	}
+	return Call(ctx, c, c.streams.Delete, &reckonv1.DeleteRequest{StreamId: stream, Expectation: expect.message})
+}
+
+// TruncateStream removes the events below a version.
+func (c *Client) TruncateStream(ctx context.Context, stream string, before uint64) (*reckonv1.TruncateResponse, error) {
+	return Call(ctx, c, c.streams.Truncate, &reckonv1.TruncateRequest{StreamId: stream, BeforeVersion: before})
+}
+
+// EraseStream erases the encryption key of a stream. Data that may stay readable is in the result, and is logged.
+func (c *Client) EraseStream(ctx context.Context, stream string) (*reckonv1.EraseResponse, error) {
+	return c.erase(ctx, &reckonv1.EraseRequest{Target: &reckonv1.EraseRequest_StreamId{StreamId: stream}})
+}
+
+// EraseKey is [Client.EraseStream] for a key that streams can share.
+func (c *Client) EraseKey(ctx context.Context, key string) (*reckonv1.EraseResponse, error) {
+	return c.erase(ctx, &reckonv1.EraseRequest{Target: &reckonv1.EraseRequest_Key{Key: key}})
+}
+
+func (c *Client) erase(ctx context.Context, request *reckonv1.EraseRequest) (*reckonv1.EraseResponse, error) {
+	answer, err := Call(ctx, c, c.streams.Erase, request)
+	places := len(answer.GetUncovered()) + len(answer.GetVersionedLocations())
+	if places > 0 || answer.GetReadableEvents() || answer.GetRestored() {
+		slog.WarnContext(ctx, "reckon: data may stay readable after an erasure; the result says where",
+			"key", cmp.Or(request.GetKey(), request.GetStreamId()))
+	}
+	return answer, err
+}
