@@ -29,6 +29,11 @@ macro_rules! package_tests {
             }
 
             #[tokio::test]
+            async fn package_passes_the_shared_cases() {
+                super::check_cases(stringify!($language)).await;
+            }
+
+            #[tokio::test]
             async fn package_installs_from_a_git_url() {
                 super::check_git_install(stringify!($language)).await;
             }
@@ -92,6 +97,15 @@ async fn check_package(language: &str) {
     project.check_orders(Target::secure(1).await).await;
     project.check_scenario(Target::of(Store::lived(3, &[]).await).await).await;
     project.check_scenario(Target::secure(3).await).await;
+}
+
+/// Runs `service-cases.json`. The package starts the node with its own fixture.
+async fn check_cases(language: &str) {
+    let make = sources(language).join("make");
+    if program::install(language, Command::new(&make).arg("tools")).await {
+        let node = env!("CARGO_BIN_EXE_reckon-node");
+        program::run(Command::new(&make).arg("cases").env("TEST_RECKON_NODE", node)).await;
+    }
 }
 
 async fn check_git_install(language: &str) {
