@@ -134,6 +134,7 @@ fn derive_json(mut builder: Builder, descriptors: &FileDescriptorSet) -> Builder
     for name in ["Subscription", "SubscriptionCheckpoint"] {
         builder = builder.message_attribute(path(name), "#[derive(serde::Serialize)]");
     }
+    builder = builder.field_attribute(path("Subscription.consumer_statuses"), "#[serde(skip)]");
     builder = builder.field_attribute(
         path("Selector.kind.all"),
         "#[serde(deserialize_with = \"crate::json::read_switch\")]",

@@ -25,6 +25,7 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic_health::pb::health_server as grpc_health;
+use tower::util::MapRequestLayer;
 
 /// The settings of the services on the client port.
 #[derive(Debug, Clone)]
@@ -95,7 +96,9 @@ where
         .http2_max_pending_accept_reset_streams(Some(EARLY_CANCELS_MAX))
         .initial_connection_window_size(limits::CLIENT_WINDOW_BYTES)
         .max_concurrent_streams(Some(limits::CONNECTION_STREAMS_MAX))
-        .http2_max_header_list_size(limits::CALL_HEADERS_BYTES_MAX);
+        .http2_max_header_list_size(limits::CALL_HEADERS_BYTES_MAX)
+        .accept_http1(options.kurrentdb.is_some())
+        .layer(MapRequestLayer::new(reckon_kurrentdb::confine_http1));
     let routes = routes(&node, &metrics, options)
         .add_service(health)
         .add_service(reflection().build_v1()?)
@@ -142,6 +145,7 @@ fn routes(node: &Node, metrics: &Metrics, options: Options) -> Routes {
     let pipeline = &Pipeline::new(node, metrics, &options.requests);
     let mut routes = ClientRoutes::new(guard, node.clone(), metrics.clone());
     let data = reckon_grpc_data::add_services(&mut routes, pipeline, options.data);
+    let has_probes = options.kurrentdb.is_some();
     reckon_kurrentdb::add_services(&mut routes, pipeline, &data, options.kurrentdb);
     reckon_grpc_admin::add_services(
         &mut routes,
@@ -151,5 +155,9 @@ fn routes(node: &Node, metrics: &Metrics, options: Options) -> Routes {
         revocations,
         data.archiver,
     );
-    routes.finish()
+    let mut routes = routes.finish();
+    if has_probes {
+        reckon_kurrentdb::add_probes(&mut routes, node);
+    }
+    routes
 }

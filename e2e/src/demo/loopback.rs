@@ -43,7 +43,10 @@ pub async fn demonstrate(
         ..SubscriptionDefinition::default()
     };
     client
-        .create_subscription(CreateSubscriptionRequest { definition: Some(definition) })
+        .create_subscription(CreateSubscriptionRequest {
+            definition: Some(definition),
+            ..Default::default()
+        })
         .await
         .context("cannot create the subscription")?;
     progress.print("step 3 of 3: killing the leader while clients append and consume events");

@@ -64,7 +64,10 @@ async fn cut_off_one(
         let definition =
             v1::SubscriptionDefinition { name: name.clone(), selector, ..Default::default() };
         client
-            .create_subscription(v1::CreateSubscriptionRequest { definition: Some(definition) })
+            .create_subscription(v1::CreateSubscriptionRequest {
+                definition: Some(definition),
+                ..Default::default()
+            })
             .await?;
         consumers.push(RunningConsumer::start(client, &name));
         writers.push(start_writers(client, ledger, &name, 1));

@@ -232,6 +232,32 @@ impl v1::SubscriptionDefinition {
         }
     }
 
+    /// Takes the fields that can change, and are not set, from another definition.
+    pub fn inherit_omitted(&mut self, mut other: Self) {
+        if self.strategy == 0 {
+            self.strategy = other.strategy;
+        }
+        if self.sink.is_none() {
+            self.sink.clone_from(&other.sink);
+        }
+        for (own, other) in self.settings().into_iter().zip(other.settings()) {
+            match (own.field, other.field) {
+                (Field::Number { value, .. }, Field::Number { value: other, .. }) => {
+                    if let Some(number) = value.get().or(other.get()) {
+                        value.set(number);
+                    }
+                }
+                (Field::Text { value, .. }, Field::Text { value: other, .. })
+                    if value.is_empty() =>
+                {
+                    value.clone_from(other);
+                }
+                (Field::Flag(value), Field::Flag(other)) => *value |= *other,
+                _ => {}
+            }
+        }
+    }
+
     /// The lowest feature level at which a store accepts this definition.
     pub fn needed_feature_level(&self) -> u32 {
         let mut definition = self.clone();

@@ -3,7 +3,9 @@
 //! The server renders all pages, so no number passes through JavaScript, and `maud` escapes all text. Names are query
 //! parameters, because browsers rewrite path segments such as `..`.
 
+mod asking;
 mod failure;
+mod findings;
 mod guard;
 mod html;
 mod limits;
@@ -19,7 +21,9 @@ use axum::{Router, middleware};
 use reckon_api::Client;
 
 use failure::Failure;
-use pages::{event, links, members, overview, parked, schemas, search, streams, subscriptions};
+use pages::{
+    event, links, members, overview, parked, schemas, search, stream, streams, subscriptions, types,
+};
 use query::Query;
 
 /// What the console permits.
@@ -34,9 +38,10 @@ pub fn router(client: Client, options: Options) -> Router {
     let asset =
         |kind: &'static str, text: &'static str| get(([(header::CONTENT_TYPE, kind)], text));
     Router::new()
-        .route("/", page(overview::show, &[]))
-        .route("/streams", page(streams::list, &["prefix", "system", "page"]))
-        .route("/stream", page(streams::show, &["name", "version", "time", "unfold"]))
+        .route("/", page(overview::show, &["wait_ms"]))
+        .route("/streams", page(streams::list, &["prefix", "pattern", "recent", "system", "page"]))
+        .route("/stream", page(stream::show, &["name", "version", "time", "unfold"]))
+        .route("/types", page(types::list, &["page", "wait_ms"]))
         .route("/event", page(event::show, &["stream", "version", "id"]))
         .route("/download", page(event::download, &["stream", "version", "part"]))
         .route("/related", page(event::list_related, &["correlation", "cause", "page"]))

@@ -35,3 +35,24 @@ pub const LAG_WAIT_MS: u64 = 100;
 pub const FURTHER_LAG_WAIT_MS: u64 = 10_000;
 /// The lags that the leader counts at once for all pages.
 pub const LAGS_IN_FLIGHT: usize = 2;
+/// How long the overview waits for the health of all subscriptions at first.
+pub const OVERVIEW_LAG_WAIT_MS: u64 = 500;
+/// How long it waits for a part that needs a quorum.
+pub const OVERVIEW_PART_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long it waits for the status of all members. A node that is cut off answers after 3 s.
+pub const OVERVIEW_TIMEOUT: Duration = Duration::from_secs(5);
+/// The subscriptions, and the links, that it names. It counts the others.
+pub const FINDINGS_MAX: usize = 10;
+/// A disk needs attention from this usage on, a backup or standby from this lag, and a certificate from this rest.
+pub const DISK_PERCENT_MAX: u64 = 80;
+pub const BACKUP_LAG_MS_MAX: u64 = 60_000;
+pub const CERTIFICATE_REST_US_MIN: u64 = 3_600_000_000;
+/// An idle source writes to its location once a minute.
+pub const SOURCE_SILENCE_MS_MAX: u64 = 180_000;
+
+pub const SNAPSHOT_ROWS: u32 = 10;
+/// The list by last change lets the store skip this many streams, each with at least that many events on a page.
+pub const BUSY_STREAMS_MAX: usize = 14;
+pub const BUSY_STREAM_EVENTS: usize = 10;
+/// The streams that it looks up at once.
+pub const LOOK_UPS_IN_FLIGHT: usize = 16;

@@ -1,13 +1,11 @@
 //! Reads one page of events with bounded work.
 
 use futures::{Stream, TryStreamExt as _};
-use reckon_api::client::{Error, NodeChannel};
-use reckon_api::v1::cluster_client::ClusterClient;
+use reckon_api::client::Error;
 use reckon_api::{Client, v1};
-use tokio::time::{Duration, Instant, timeout, timeout_at};
-use tonic::{Response, Status};
+use tokio::time::{Duration, Instant, timeout_at};
 
-use crate::{Failure, limits};
+use crate::limits;
 
 /// Events, the newest first, and what they lack.
 #[derive(Debug, Default)]
@@ -133,32 +131,4 @@ pub async fn scan(
         (end, step) = (start, (step * 2).min(limits::SCAN_STEP_MAX));
     }
     Ok(found)
-}
-
-/// The status of the first node that answers. Needs no quorum.
-pub async fn fetch_status(client: &Client) -> Result<v1::StatusResponse, Failure> {
-    let send = |node, request| async move { ClusterClient::new(node).status(request).await };
-    ask_any(client, v1::StatusRequest {}, send).await
-}
-
-/// Sends a call to each endpoint until one answers. For single pages: the lists of the client hide their page tokens.
-pub async fn ask_any<M: Clone, T, A: Future<Output = Result<Response<T>, Status>>>(
-    client: &Client,
-    request: M,
-    send: impl Fn(NodeChannel, M) -> A,
-) -> Result<T, Failure> {
-    let mut failure = Failure::invalid("The client has no endpoint.");
-    for endpoint in std::iter::repeat_n(&client.options().endpoints, limits::CALL_ROUNDS).flatten()
-    {
-        let answer = send(client.channel(endpoint)?, request.clone());
-        failure = match timeout(client.options().deadline, answer).await {
-            Ok(Ok(answer)) => return Ok(answer.into_inner()),
-            Ok(Err(status)) => status.into(),
-            Err(elapsed) => elapsed.into(),
-        };
-        if failure.status.is_client_error() {
-            break;
-        }
-    }
-    Err(failure)
 }

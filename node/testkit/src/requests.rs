@@ -50,7 +50,8 @@ pub async fn create_subscriptions_beyond_one_message(node: &NodeProcess) -> u64 
             selector: Some(v1::Selector { kind: kind.clone() }),
             ..v1::SubscriptionDefinition::default()
         };
-        let request = v1::CreateSubscriptionRequest { definition: Some(definition) };
+        let request =
+            v1::CreateSubscriptionRequest { definition: Some(definition), ..Default::default() };
         let mut subscriptions = node.subscriptions();
         async move { subscriptions.create(request).await }
     });

@@ -68,7 +68,9 @@ pub async fn create(
     definition: v1::SubscriptionDefinition,
 ) -> Result<v1::CreateSubscriptionResponse, Error> {
     let definition = Some(definition);
-    client.create_subscription(v1::CreateSubscriptionRequest { definition }).await
+    client
+        .create_subscription(v1::CreateSubscriptionRequest { definition, ..Default::default() })
+        .await
 }
 
 pub async fn update(

@@ -323,7 +323,8 @@ async fn subscribe(node: &NodeProcess, name: &str) {
         selector: Some(v1::Selector { kind: Some(v1::selector::Kind::All(true)) }),
         ..v1::SubscriptionDefinition::default()
     };
-    let request = v1::CreateSubscriptionRequest { definition: Some(definition) };
+    let request =
+        v1::CreateSubscriptionRequest { definition: Some(definition), ..Default::default() };
     node.subscriptions().create(request).await.expect("a subscription");
 }
 

@@ -62,7 +62,8 @@ impl<'a> Service<'a> {
         definition: v1::SubscriptionDefinition,
     ) -> Result<Option<v1::Subscription>, Status> {
         let mut client = self.client();
-        let request = v1::CreateSubscriptionRequest { definition: Some(definition) };
+        let request =
+            v1::CreateSubscriptionRequest { definition: Some(definition), ..Default::default() };
         with_timeout(CHANGE_TIMEOUT, |it| client.create(it), request)
             .await
             .map(|answer| answer.subscription)

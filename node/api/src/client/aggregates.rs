@@ -23,6 +23,14 @@ impl Client {
         answer.await.map_err(explain_missing_service)
     }
 
+    /// Returns a page of the event types of the store.
+    pub async fn list_types(
+        &self,
+        request: v1::ListTypesRequest,
+    ) -> Result<v1::ListTypesResponse, Error> {
+        self.call(request, rpc!(aggregates.list_types)).await
+    }
+
     /// Counts events by type, and by the names of the fields in their data.
     pub async fn statistics(
         &self,

@@ -21,6 +21,8 @@ calls! { health;
     call_long check_now = check_now(CheckNowRequest) -> CheckNowResponse;
     /// Returns a node's last consistency report.
     call_long consistency = consistency(ConsistencyRequest) -> ConsistencyResponse;
+    /// Returns the status of all members, and the recent activity.
+    call_long overview = overview(OverviewRequest) -> OverviewResponse;
 }
 
 impl Client {

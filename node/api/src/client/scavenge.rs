@@ -16,6 +16,8 @@ use crate::{Reason, v1};
 calls! { scavenge;
     /// Returns the retention rules of the store, and what they have removed.
     call retention = get_retention(GetRetentionRequest) -> GetRetentionResponse;
+    /// Returns the retention rule that applies to a stream.
+    call retention_rule = get_retention_rule(GetRetentionRuleRequest) -> GetRetentionRuleResponse;
     /// Lists the subscriptions and links that have still to process removed events of a stream.
     call list_holders = list_holders(ListHoldersRequest) -> ListHoldersResponse;
     /// Makes these subscriptions and links skip the removed events of a stream.

@@ -118,7 +118,7 @@ impl Subscriptions for Broker {
         self.tell();
         let (answers, outgoing) = mpsc::unbounded_channel();
         let subscription = Some(self.subscription());
-        let opened = v1::ConsumerOpened { subscription, standby: false };
+        let opened = v1::ConsumerOpened { subscription, standby: false, can_extend: true };
         let message = Some(consume_response::Message::Opened(opened));
         let _ = answers.send(Ok(v1::ConsumeResponse { message }));
         tokio::spawn(self.clone().serve(call, requests, answers));

@@ -96,6 +96,13 @@ fn once<T: Send + 'static>(message: T) -> Response<Answer<T>> {
 
 #[tonic::async_trait]
 impl Health for Checkup {
+    async fn overview(
+        &self,
+        _: Request<v1::OverviewRequest>,
+    ) -> Result<Response<v1::OverviewResponse>, Status> {
+        Ok(Response::new(v1::OverviewResponse::default()))
+    }
+
     async fn health(
         &self,
         _: Request<v1::HealthRequest>,

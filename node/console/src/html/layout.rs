@@ -14,6 +14,7 @@ pub type Page = (StatusCode, Html<String>);
 pub enum Section {
     Overview,
     Streams,
+    Types,
     Search,
     Tail,
     Subscriptions,
@@ -23,9 +24,10 @@ pub enum Section {
 }
 
 /// Each section with its address, its name, and the SVG path of its icon.
-const NAVIGATION: [(Section, &str, &str, &str); 8] = [
+const NAVIGATION: [(Section, &str, &str, &str); 9] = [
     (Section::Overview, "/", "Overview", "M2 2h12v12H2zM2 6h12M7 6v8"),
     (Section::Streams, "/streams", "Streams", "M2 4h12M2 8h8M2 12h10"),
+    (Section::Types, "/types", "Event types", "M2 2h6l6 6-6 6-6-6zM5 5h.01"),
     (Section::Search, "/search", "Search", "M2 7a5 5 0 1 0 10 0A5 5 0 1 0 2 7m9 4 3 3"),
     (Section::Tail, "/tail", "Live tail", "M1 8h3l2-5 4 10 2-5h3"),
     (Section::Subscriptions, "/subscriptions", "Subscriptions", "M2 10v4h12v-4M8 2v8M5 7l3 3 3-3"),

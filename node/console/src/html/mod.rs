@@ -4,6 +4,7 @@ pub mod data;
 pub mod events;
 pub mod graph;
 mod layout;
+pub mod plot;
 
 pub use layout::{Page, Section};
 use maud::{Markup, Render, html};
@@ -11,7 +12,7 @@ use maud::{Markup, Render, html};
 use crate::query::{Query, address};
 
 /// The colour of a badge. Its text always says the same.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tone {
     Plain,
     Good,
@@ -107,6 +108,15 @@ pub fn count(number: u64) -> String {
 
 pub fn counted(number: u64, noun: &str) -> String {
     format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })
+}
+
+pub fn size(bytes: u64) -> String {
+    match bytes.checked_ilog2().unwrap_or(0) {
+        0..14 => counted(bytes, "byte"),
+        14..24 => format!("{} KiB", count(bytes >> 10)),
+        24..34 => format!("{} MiB", count(bytes >> 20)),
+        _ => format!("{} GiB", count(bytes >> 30)),
+    }
 }
 
 pub fn duration(ms: u64) -> String {

@@ -7,11 +7,12 @@ use maud::{Markup, html};
 use reckon_api::Client;
 use reckon_api::v1::{self, causation_client::CausationClient};
 
+use crate::asking::ask_any;
 use crate::html::{
     Page, Section, count, counted, data, empty, events, fact, graph, link, notice, pager, time,
 };
 use crate::query::{address, event_address};
-use crate::reading::{ask_any, start_at};
+use crate::reading::start_at;
 use crate::{Console, Failure, Query, limits};
 
 pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {

@@ -35,7 +35,7 @@ pub fn part(query: &Query, path: &str, is_complete: bool, content: &Markup) -> M
     html! {
         div #lag {
             (content)
-            @if !is_complete { p.muted { "A lag is not counted yet. " a #count href=(patient) { "Wait for it" } } }
+            @if !is_complete { p.muted { "A number is not counted yet. " a #count href=(patient) { "Wait for it" } } }
         }
     }
 }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use reckon_api::v1::{self, CheckKind, ConsistencyResult, HealthState};
 
 use crate::html::{Page, Section, Tone, badge, count, table, time};
-use crate::{Console, Failure, Query, reading};
+use crate::{Console, Failure, Query, asking};
 
 /// Each part fails on its own: the checks also work without a leader, and then explain its absence.
 pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
@@ -12,7 +12,7 @@ pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
     // First, so that the other answers are current after a wait for a leader.
     let members = client.members().await;
     let (status, health, consistency) = tokio::join!(
-        async { if members.is_err() { reading::fetch_status(client).await.ok() } else { None } },
+        async { if members.is_err() { asking::fetch_status(client).await.ok() } else { None } },
         client.health(v1::HealthRequest {}),
         client.consistency(v1::ConsistencyRequest {}),
     );

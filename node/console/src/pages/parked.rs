@@ -8,7 +8,7 @@ use reckon_api::v1::{self, subscriptions_client::SubscriptionsClient};
 
 use crate::html::{Page, Section, count, counted, empty, events, link, notice, pager, table, time};
 use crate::query::address;
-use crate::{Console, Failure, Query, limits, reading};
+use crate::{Console, Failure, Query, asking, limits};
 
 pub const PARAMETERS: &[&str] = &["name", "action", "position"];
 
@@ -23,7 +23,7 @@ pub async fn list(console: &Console, name: &str, page_token: String) -> Result<M
     };
     let send =
         |node, request| async move { SubscriptionsClient::new(node).list_parked(request).await };
-    let page = reading::ask_any(&console.client, request, send).await?;
+    let page = asking::ask_any(&console.client, request, send).await?;
     if page.parked == 0 {
         return Ok(empty(
             "No parked events",

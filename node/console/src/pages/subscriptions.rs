@@ -88,6 +88,7 @@ pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
         @if let Some(health) = &health {
             @if !health.reason.is_empty() { (notice(&health.reason)) }
             (events::filter_failures(health.filter_failures))
+            @if let Some(failing) = &health.failing { (describe_failure(failing, health.failing_events)) }
         }
     };
     let checkpoint = subscription.checkpoint.unwrap_or_default();
@@ -124,6 +125,19 @@ async fn fetch_health(client: &Client, name: &str) -> Result<v1::SubscriptionHea
     health.ok_or_else(|| tonic::Status::not_found("The subscription was deleted.").into())
 }
 
+fn describe_failure(failing: &v1::FailingEvent, events: u64) -> Markup {
+    html! {
+        h2 { "Failing event" @if events > 1 { small { "the oldest of " (count(events)) } } }
+        dl.card.facts {
+            (fact("Event", events::event_link(&failing.stream_id, failing.version, &failing.event_type)))
+            (fact("Stream", link("/stream", "name", &failing.stream_id)))
+            (fact("Position", failing.position))
+            (fact("Attempts", failing.attempts))
+            (fact("Last error", html! { code.error { (failing.reason) } }))
+        }
+    }
+}
+
 fn name_of(subscription: &v1::Subscription) -> &str {
     subscription.definition.as_ref().map_or("", |definition| &definition.name)
 }
@@ -131,6 +145,7 @@ fn name_of(subscription: &v1::Subscription) -> &str {
 fn state(health: &v1::SubscriptionHealth) -> Markup {
     match health.mode() {
         _ if health.stalled => badge(Tone::Bad, "stalled"),
+        _ if health.failing.is_some() => badge(Tone::Warning, "retrying"),
         v1::SubscriptionMode::Live => badge(Tone::Good, "live"),
         v1::SubscriptionMode::CatchingUp => badge(Tone::Warning, "catching up"),
         v1::SubscriptionMode::Idle => badge(Tone::Plain, "idle"),

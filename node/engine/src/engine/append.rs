@@ -3,7 +3,7 @@
 
 use uuid::Uuid;
 
-use super::command::StreamAppend;
+use super::command::{StreamAppend, StreamCheck};
 use super::error::ReadError;
 use super::head::{Head, StreamStatus};
 use super::outcome::Appended;
@@ -32,9 +32,15 @@ pub(super) fn decide(
     engine: &Engine,
     appends: &[StreamAppend],
     condition: Option<&AppendCondition>,
+    checks: &[StreamCheck],
     schema_revision: u64,
     ids_in_files: &[[u8; 16]],
 ) -> Result<Decision, ReadError> {
+    if checks.is_empty()
+        && let Some(stream_id) = find_repeated_stream(appends)
+    {
+        return Ok(Refusal::StreamNamedTwice { stream_id }.into());
+    }
     if let Some(refusal) = refuse_malformed(appends) {
         return Ok(refusal.into());
     }
@@ -69,6 +75,12 @@ pub(super) fn decide(
         let refusal = Refusal::unexpected(append.record.stream_id(), expected, head.as_ref());
         return Ok(refusal.into());
     }
+    for StreamCheck { expectation, stream_id } in checks {
+        let head = engine.head(stream_id)?;
+        if !expectation.is_met(head.as_ref()) {
+            return Ok(Refusal::unexpected(stream_id, *expectation, head.as_ref()).into());
+        }
+    }
     if let Some(condition) = condition
         && let Some(position) = condition::first_match(engine, condition)?
     {
@@ -96,9 +108,6 @@ fn is_outdated(
 
 /// Refuses an append that is invalid in every state of the store.
 pub(super) fn refuse_malformed(appends: &[StreamAppend]) -> Option<Refusal> {
-    if let Some(stream_id) = find_repeated_stream(appends) {
-        return Some(Refusal::StreamNamedTwice { stream_id });
-    }
     if let Some(event_id) = find_repeated_id(appends) {
         return Some(reused_id(&event_id));
     }

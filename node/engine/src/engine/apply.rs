@@ -82,9 +82,16 @@ impl Engine {
             return Ok(Outcome::Refused(Refusal::Replaced));
         }
         Ok(match command {
-            Command::Append { appends, condition } => {
+            Command::Append { appends, condition, checks } => {
                 let condition = condition.as_ref();
-                match append::decide(self, &appends, condition, schema_revision, ids_in_files)? {
+                match append::decide(
+                    self,
+                    &appends,
+                    condition,
+                    &checks,
+                    schema_revision,
+                    ids_in_files,
+                )? {
                     Decision::Assign(heads) => Outcome::Appended(self.assign(appends, heads)),
                     Decision::Repeated(appended) => Outcome::Appended(appended),
                     Decision::Refused(refusal) => Outcome::Refused(refusal),
@@ -147,7 +154,11 @@ impl Engine {
     fn assign(&mut self, appends: Vec<StreamAppend>, heads: Vec<Option<Head>>) -> Appended {
         let first_position = self.state.next_position;
         let mut last_versions = Vec::with_capacity(appends.len());
-        for (StreamAppend { record, .. }, head) in appends.into_iter().zip(heads) {
+        for (StreamAppend { record, .. }, mut head) in appends.into_iter().zip(heads) {
+            if !last_versions.is_empty() {
+                // An earlier record may belong to the same stream.
+                head = self.active.head_here(record.stream_id()).copied().or(head);
+            }
             last_versions.push(self.push(record, head));
         }
         let last_position = self.state.next_position - 1;

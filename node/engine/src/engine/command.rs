@@ -3,6 +3,8 @@
 //! ```text
 //! format version (1) | kind (1) | append:           stream count, then per stream: expectation, record
 //!                               | append if:        condition, then as append
+//!                               | checked append:   check count, then per check: expectation, stream id; then the
+//!                                                   kind and the rest of either append
 //!                               | activate:         nothing
 //!                               | allocate node id: volume id
 //!                               | delete:           expectation, stream id
@@ -72,15 +74,21 @@ const KIND_IMPORT: u8 = 18;
 const KIND_KEY: u8 = 19;
 /// Needs [`FeatureLevel::SEALED_KEYS`].
 const KIND_INCARNATION: u8 = 20;
-/// This kind and the next one need [`FeatureLevel::HOLDS`].
+/// This kind and the following ones need [`FeatureLevel::HOLDS`].
 const KIND_RELEASE: u8 = 21;
 const KIND_CLOSE: u8 = 22;
+const KIND_CHECKED_APPEND: u8 = 23;
 
 /// A change to the store, as proposed to the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Appends to one or several streams, all or nothing.
-    Append { appends: Vec<StreamAppend>, condition: Option<AppendCondition> },
+    /// Appends to one or several streams, all or nothing. With `checks`, a stream may have several records. All
+    /// expectations refer to the state before the first record.
+    Append {
+        appends: Vec<StreamAppend>,
+        condition: Option<AppendCondition>,
+        checks: Vec<StreamCheck>,
+    },
     /// Removes a stream's events from all reads. An append opens the stream again.
     Delete { stream_id: String, expectation: Expectation },
     /// Removes a stream's events from all reads. The name can never be used again.
@@ -129,6 +137,13 @@ pub enum Command {
 pub struct StreamAppend {
     pub expectation: Expectation,
     pub record: RecordView,
+}
+
+/// The expectation of an append for a stream to which it need not add events.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StreamCheck {
+    pub expectation: Expectation,
+    pub stream_id: String,
 }
 
 /// Why bytes cannot be decoded as a command.
@@ -216,7 +231,8 @@ impl Command {
         let mut buf = BytesMut::with_capacity(self.capacity());
         buf.put_u8(COMMAND_FORMAT_VERSION);
         match self {
-            Self::Append { appends, condition } => {
+            Self::Append { appends, condition, checks } => {
+                put_checks(&mut buf, checks);
                 match condition {
                     None => buf.put_u8(KIND_APPEND),
                     Some(condition) => {
@@ -270,7 +286,8 @@ impl Command {
             Self::Close { generation } => put_varint(with_kind(&mut buf, KIND_CLOSE), *generation),
         }
         debug_assert!(
-            !matches!(self, Self::Append { .. }) || buf.len() == self.capacity(),
+            !matches!(self, Self::Append { checks, .. } if checks.is_empty())
+                || buf.len() == self.capacity(),
             "an append is made in one allocation"
         );
         buf.freeze()
@@ -294,13 +311,8 @@ impl Command {
             unknown => return Err(CorruptCommand::UnknownVersion(unknown)),
         }
         let command = match reader.u8()? {
-            KIND_APPEND => Self::Append {
-                appends: read_appends(bytes, &mut reader, read_record)?,
-                condition: None,
-            },
-            KIND_APPEND_IF => {
-                let condition = Some(AppendCondition::read(&mut reader)?);
-                Self::Append { appends: read_appends(bytes, &mut reader, read_record)?, condition }
+            kind @ (KIND_APPEND | KIND_APPEND_IF | KIND_CHECKED_APPEND) => {
+                read_append(kind, bytes, &mut reader, read_record)?
             }
             KIND_DELETE => {
                 let (expectation, stream_id) = read_stream(&mut reader)?;
@@ -360,7 +372,7 @@ impl Command {
     /// Bytes to reserve for the encoded command. The buffer grows for commands whose size is not computed.
     fn capacity(&self) -> usize {
         2 + match self {
-            Self::Append { appends, condition } => {
+            Self::Append { appends, condition, .. } => {
                 let append_len = |append: &StreamAppend| {
                     append.expectation.encoded_len() + prefixed_len(append.record.bytes().len())
                 };
@@ -407,6 +419,38 @@ fn with_kind(buf: &mut BytesMut, kind: u8) -> &mut BytesMut {
 }
 
 type ReadRecord = fn(Bytes) -> Result<RecordView, CorruptRecord>;
+
+fn put_checks(buf: &mut BytesMut, checks: &[StreamCheck]) {
+    if !checks.is_empty() {
+        put_varint(with_kind(buf, KIND_CHECKED_APPEND), checks.len() as u64);
+    }
+    for StreamCheck { expectation, stream_id } in checks {
+        expectation.put(buf);
+        put_prefixed(buf, stream_id.as_bytes());
+    }
+}
+
+/// Reads an append of any kind, after that kind.
+fn read_append(
+    mut kind: u8,
+    bytes: &Bytes,
+    reader: &mut Reader<'_>,
+    read_record: ReadRecord,
+) -> Result<Command, CorruptCommand> {
+    let mut checks = Vec::new();
+    if kind == KIND_CHECKED_APPEND {
+        for _ in 0..reader.varint()? {
+            let (expectation, stream_id) = read_stream(reader)?;
+            checks.push(StreamCheck { expectation, stream_id });
+        }
+        kind = reader.u8()?;
+        if checks.is_empty() || !matches!(kind, KIND_APPEND | KIND_APPEND_IF) {
+            return Err(CorruptCommand::Invalid("a checked append lacks its checks or its append"));
+        }
+    }
+    let condition = (kind == KIND_APPEND_IF).then(|| AppendCondition::read(reader)).transpose()?;
+    Ok(Command::Append { appends: read_appends(bytes, reader, read_record)?, condition, checks })
+}
 
 fn read_appends(
     bytes: &Bytes,

@@ -112,6 +112,9 @@ pub trait Layer: Debug + Send + Sync {
     /// The last entry at or before the position.
     fn posting_to(&self, posting: Posting<'_>, position: u64) -> Result<Option<u64>, ReadError>;
 
+    /// The first event types above a name, in byte order.
+    fn types_after(&self, name: &str, types_max: usize) -> Result<Vec<String>, ReadError>;
+
     /// Whether all records are indexed by the category of their stream.
     fn has_categories(&self) -> Result<bool, ReadError> {
         Ok(false)

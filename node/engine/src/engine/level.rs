@@ -57,6 +57,8 @@ impl FeatureLevel {
     pub const HOLDS: Self = Self(8);
     /// The same level adds the increments of backups, and the command that closes a store.
     pub const INCREMENTS: Self = Self::HOLDS;
+    /// The same level adds appends with checks, and system events in the persistent subscriptions of KurrentDB.
+    pub const CHECKS: Self = Self::HOLDS;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::HOLDS;
 

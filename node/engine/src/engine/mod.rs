@@ -63,7 +63,8 @@ use parking_lot::RwLock;
 
 pub use crate::storage::LogPosition;
 pub use command::{
-    Command, CorruptCommand, StreamAppend, condition_of, level_needed, with_condition_from,
+    Command, CorruptCommand, StreamAppend, StreamCheck, condition_of, level_needed,
+    with_condition_from,
 };
 pub use definition_notice::{Defined, DefinitionChange, DefinitionNotice};
 pub use error::{ApplyError, ReadError};
@@ -76,7 +77,7 @@ pub use keys::{split_keys, with_keys};
 pub use layer::{EventLocation, Layer, Posting};
 use layers::Layers;
 pub use level::FeatureLevel;
-pub use notice::{NOTICES_STREAM, Notice, StreamChange, StreamNotice};
+pub use notice::{NOTICES_STREAM, Notice, StreamChange, StreamNotice, tombstoned_stream};
 pub use outcome::{Appended, Outcome, Removed, SnapshotSaved};
 pub use overlay::{IndexEntry, Overlay};
 pub use page::{Direction, Page, RecordedEvent, StreamPage, StreamSummary};

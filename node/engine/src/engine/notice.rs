@@ -12,7 +12,7 @@ use super::page::{RecordedEvent, StreamSummary};
 use super::scavenging::ScavengeNotice;
 use super::snapshots::SnapshotNotice;
 use super::subscriptions::SubscriptionNotice;
-use crate::event::{EventDraft, RecordView, StoredRecord, encode_record};
+use crate::event::{EventDraft, EventView, RecordView, StoredRecord, encode_record};
 
 /// The stream with the life-cycle events of all streams.
 pub const NOTICES_STREAM: &str = "$streams";
@@ -93,6 +93,12 @@ pub(super) fn notice_record(
     let data = Bytes::from(data.expect("texts and numbers are always JSON"));
     let draft = EventDraft::new(notice_id(position), event_type, &data);
     encode_record(NOTICES_STREAM, &[draft]).expect("a stream name and one event make a record")
+}
+
+/// The stream whose tombstone an event of [`NOTICES_STREAM`] reports; `None` if it reports another change.
+pub fn tombstoned_stream(notice: &EventView<'_>) -> Option<String> {
+    let data = (notice.event_type == TYPE_TOMBSTONED).then_some(notice.data)?;
+    serde_json::from_slice::<NoticeData>(data).ok().map(|data| data.stream_id)
 }
 
 /// The id of the life-cycle event at a position.

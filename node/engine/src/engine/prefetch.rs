@@ -36,7 +36,8 @@ pub fn prefetch(group: &Bytes, reader: &StateReader) {
 
 fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
     match command {
-        Command::Append { appends, condition } => {
+        Command::Append { appends, condition, checks } => {
+            checks.iter().try_for_each(|check| layers.head(&check.stream_id).map(drop))?;
             appends.iter().try_for_each(|append| read_for_stream(&append.record, layers))?;
             condition.iter().try_for_each(|condition| read_for_condition(condition, layers))
         }

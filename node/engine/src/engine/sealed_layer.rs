@@ -124,6 +124,19 @@ impl Layer for SealedLayer {
         Ok(found.and_then(|(found, _)| keys::trailing_number(&found)))
     }
 
+    fn types_after(&self, name: &str, types_max: usize) -> Result<Vec<String>, ReadError> {
+        let mut types = Vec::<String>::new();
+        while types.len() < types_max {
+            let last = types.last().map_or(name, String::as_str);
+            let found = self.run.seek(&posting_key(Posting::Type(last), u64::MAX))?;
+            let Some(next) = found.as_ref().and_then(|(key, _)| keys::posted_type(key)) else {
+                break;
+            };
+            types.push(next.to_owned());
+        }
+        Ok(types)
+    }
+
     fn has_categories(&self) -> Result<bool, ReadError> {
         let positions = |range: &Range<u64>| range.end.saturating_sub(range.start);
         let tallied: u64 = self.run.tallied_seals()?.iter().map(positions).sum();

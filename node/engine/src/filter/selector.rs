@@ -18,8 +18,11 @@ use reckon_api::v1::selector::Kind;
 pub use error::SelectorError;
 pub use kind::SelectorKind;
 
-use crate::engine::{HasKey, QueryItem, RecordedEvent, Select, SelectError, all_of};
-use crate::event::is_system_stream;
+use crate::engine::{
+    HasKey, NOTICES_STREAM, QueryItem, RecordedEvent, SUBSCRIPTIONS_STREAM, Select, SelectError,
+    all_of, tombstoned_stream,
+};
+use crate::event::{described_stream, is_system_stream};
 use crate::filter::{Filter, FilterError, Limit, Term, check_constants, check_name};
 use crate::limits;
 
@@ -33,8 +36,19 @@ const CONDITIONS: Limit =
 pub struct Selector {
     kind: SelectorKind,
     stream: Option<String>,
-    includes_system: bool,
+    system: SystemEvents,
     filter: Filter,
+}
+
+/// The events of the server's own streams that a selector includes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SystemEvents {
+    None,
+    All,
+    /// The metadata of streams, tombstones, and the notice at this position.
+    OfGroup {
+        created_at: u64,
+    },
 }
 
 /// The new records about which a task is notified.
@@ -50,6 +64,8 @@ pub enum Interest {
     Types(Vec<String>),
     /// Records with an event that carries any of these tags.
     Tags(Vec<String>),
+    /// The notice about the tombstone of this stream.
+    Tombstone(String),
 }
 
 impl Selector {
@@ -72,7 +88,7 @@ impl Selector {
         if let Some(filter) = filter {
             terms.extend(Filter::terms(filter).map_err(SelectorError::Filter)?);
         }
-        Ok(Self { kind, stream, includes_system: false, filter: Filter::of(terms) })
+        Ok(Self { kind, stream, system: SystemEvents::None, filter: Filter::of(terms) })
     }
 
     /// Refuses a new selector whose expression has a constant that cannot be evaluated. Takes as long as compiling.
@@ -97,7 +113,17 @@ impl Selector {
     /// This selector with or without the events of the server's own streams.
     #[must_use]
     pub fn including_system(self, includes_system: bool) -> Self {
-        Self { includes_system, ..self }
+        Self {
+            system: if includes_system { SystemEvents::All } else { SystemEvents::None },
+            ..self
+        }
+    }
+
+    /// This selector with the system events that a persistent subscription of KurrentDB on `$all` receives: the
+    /// metadata of streams, tombstones, and the notice of its own creation.
+    #[must_use]
+    pub fn including_events_of_group(self, created_at: u64) -> Self {
+        Self { system: SystemEvents::OfGroup { created_at }, ..self }
     }
 
     /// The type of the selector.
@@ -117,7 +143,7 @@ impl Selector {
 
     /// Whether events of the server's own streams are included.
     pub const fn includes_system(&self) -> bool {
-        self.includes_system
+        !matches!(self.system, SystemEvents::None)
     }
 
     /// Whether the check of an event takes time in proportion to the size of the event, or more. Such a selector must
@@ -128,16 +154,26 @@ impl Selector {
 
     /// Whether the selector accepts every event of its streams.
     pub fn selects_every_event(&self) -> bool {
-        self.filter.is_empty()
+        self.filter.is_empty() && !matches!(self.system, SystemEvents::OfGroup { .. })
     }
 
     /// Whether the selector selects every event of a stream, or none. `None`: it depends on the event.
     pub fn selects_stream(&self, stream_id: &str) -> Option<bool> {
-        let is_included = match &self.stream {
-            Some(stream) => stream == stream_id,
-            None => self.includes_system || !is_system_stream(stream_id),
-        };
-        if is_included { self.filter.selects_stream(stream_id) } else { Some(false) }
+        match self.includes_stream(stream_id) {
+            Some(true) => self.filter.selects_stream(stream_id),
+            other => other,
+        }
+    }
+
+    /// Like [`Self::selects_stream`], without the filter.
+    fn includes_stream(&self, stream_id: &str) -> Option<bool> {
+        match (&self.stream, self.system) {
+            (Some(stream), _) => Some(stream == stream_id),
+            _ if !is_system_stream(stream_id) => Some(true),
+            (None, SystemEvents::None | SystemEvents::All) => Some(self.includes_system()),
+            _ if [NOTICES_STREAM, SUBSCRIPTIONS_STREAM].contains(&stream_id) => None,
+            _ => Some(described_stream(stream_id).is_some()),
+        }
     }
 
     /// The interest that covers all new records with selected events.
@@ -146,14 +182,14 @@ impl Selector {
             return Interest::Stream(stream.clone());
         }
         let by_name = match self.stream_prefix() {
-            prefix if !prefix.is_empty() && !self.includes_system => {
+            prefix if !prefix.is_empty() && !self.includes_system() => {
                 Interest::Prefix(prefix.to_owned())
             }
-            _ => Interest::Everything { system: self.includes_system },
+            _ => Interest::Everything { system: self.includes_system() },
         };
         // The indexes include the server's own records, but notifications about them go only to interests in
         // everything.
-        let Some(items) = self.filter.candidates().filter(|_| !self.includes_system) else {
+        let Some(items) = self.filter.candidates().filter(|_| !self.includes_system()) else {
             return by_name;
         };
         // An event has all tags of an item, so an interest in one tag is enough. The longest tag is likely to be the
@@ -198,7 +234,11 @@ impl Select for Selector {
     fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
         let is_stream_included = match &self.stream {
             Some(stream) => event.stream_id() == stream,
-            None => self.includes_system || !event.is_system(),
+            None if !event.is_system() => true,
+            None => self.includes_stream(event.stream_id()).unwrap_or_else(|| {
+                self.system == SystemEvents::OfGroup { created_at: event.position }
+                    || tombstoned_stream(&event.event()).is_some_and(|it| !is_system_stream(&it))
+            }),
         };
         Ok(is_stream_included && self.filter.selects(event)?)
     }

@@ -166,6 +166,11 @@ pub fn posting(kind: Posting, value: &str, position: u64) -> Vec<u8> {
     with_number(text_key(kind as u8, value), position)
 }
 
+/// The event type in the key of a posting; `None` for other keys.
+pub fn posted_type(key: &[u8]) -> Option<&str> {
+    str::from_utf8(filter_key(key).strip_prefix(&[TYPE])?.strip_suffix(&[END])?).ok()
+}
+
 /// The postings that an event gives to its record.
 pub(super) fn postings_of<'a>(
     event: &'a EventView<'_>,

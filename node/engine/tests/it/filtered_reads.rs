@@ -45,7 +45,8 @@ fn reader(appends: u64) -> StateReader {
             .collect();
         let record = encode_record("s", &drafts).unwrap();
         let append = StreamAppend { expectation: Expectation::Any, record };
-        let command = Command::Append { appends: vec![append], condition: None };
+        let command =
+            Command::Append { appends: vec![append], condition: None, checks: Vec::new() };
         let group = encode_group(1, &[command.encode()]);
         engine.apply_group(&group, LogPosition::default()).unwrap();
     }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use reckon_api::v1;
-use reckon_engine::engine::{RecordedEvent, SubscriptionState};
+use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, SubscriptionState};
 use reckon_engine::filter::key::KeyExpression;
-use reckon_engine::filter::selector::{Selector, SelectorError};
+use reckon_engine::filter::selector::{Selector, SelectorError, SelectorKind};
 use reckon_engine::filter::{FilterError, check_constants};
 
-use crate::dispatch::Key;
-use crate::source::Start;
+use crate::dispatch::Offered;
+use crate::group::GroupSettings;
+use crate::source::{Source, Start};
 
 /// The definition of a subscription with its compiled expressions.
 #[derive(Debug)]
@@ -18,6 +19,7 @@ pub struct Definition {
     /// The definition, with every default filled in.
     pub message: v1::SubscriptionDefinition,
     pub selector: Arc<Selector>,
+    pub group: Option<GroupSettings>,
     key: Option<KeyExpression>,
 }
 
@@ -37,13 +39,26 @@ impl Definition {
     /// Compiles a definition in which every default is filled in. Parsing expressions takes long: do not call this on a
     /// thread that drives requests.
     pub fn compile(message: v1::SubscriptionDefinition) -> Result<Self, DefinitionError> {
-        let selector =
+        Self::compile_with_id(message, None)
+    }
+
+    fn compile_with_id(
+        message: v1::SubscriptionDefinition,
+        id: Option<u64>,
+    ) -> Result<Self, DefinitionError> {
+        let mut selector =
             Selector::compile(&message.r#type, message.selector.as_ref(), message.partition, None)?;
+        let group = GroupSettings::of(&message);
+        if let Some(id) = id.filter(|_| group.is_some_and(|group| group.system_events))
+            && selector.kind() == SelectorKind::All
+        {
+            selector = selector.including_events_of_group(id);
+        }
         let key = match message.key_expression.as_str() {
             "" => None,
             text => Some(KeyExpression::compile(text).map_err(DefinitionError::Key)?),
         };
-        Ok(Self { message, selector: Arc::new(selector), key })
+        Ok(Self { message, selector: Arc::new(selector), group, key })
     }
 
     /// Refuses a constant that cannot be evaluated. Subscriptions that earlier releases have stored may have one.
@@ -55,7 +70,10 @@ impl Definition {
 
     /// Decodes and compiles the definition of a subscription in the replicated state.
     pub fn of(state: &SubscriptionState) -> Result<Self, DefinitionError> {
-        Self::compile(v1::SubscriptionDefinition::decode(state.definition.clone())?)
+        Self::compile_with_id(
+            v1::SubscriptionDefinition::decode(state.definition.clone())?,
+            Some(state.id),
+        )
     }
 
     /// Where to start reading if the subscription has no checkpoint.
@@ -71,11 +89,38 @@ impl Definition {
         }
     }
 
-    /// The key of an event. Events with the same key are delivered in order.
-    pub fn key(&self, event: &RecordedEvent) -> Key {
-        match &self.key {
-            None => event.stream_id().into(),
-            Some(expression) => expression.key(event).into(),
-        }
+    /// Whether [`Self::to_offer`] may read files.
+    pub fn reads_for_keys(&self) -> bool {
+        self.group.is_some_and(GroupSettings::reads_targets)
+    }
+
+    /// A new event with its key. Events with the same key are delivered in order.
+    pub fn to_offer(
+        &self,
+        event: RecordedEvent,
+        reader: &StateReader,
+    ) -> Result<Offered<RecordedEvent>, ReadError> {
+        let key = match (self.group, &self.key) {
+            (Some(group), _) if group.strategy.is_pinned() => group.key(&event, reader)?,
+            (_, None) => event.stream_id().into(),
+            (_, Some(expression)) => expression.key(&event).into(),
+        };
+        Ok(Offered {
+            position: event.position,
+            key,
+            weight: event.bytes(),
+            event,
+            failures: 0,
+            replayed: false,
+        })
+    }
+
+    /// Like [`Self::to_offer`], for the event at a position; `None` if it is gone. May read files.
+    pub fn offer_at(
+        &self,
+        position: u64,
+        reader: &StateReader,
+    ) -> Result<Option<Offered<RecordedEvent>>, ReadError> {
+        Source::event_at(reader, position)?.map(|event| self.to_offer(event, reader)).transpose()
     }
 }

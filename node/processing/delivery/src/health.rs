@@ -148,15 +148,12 @@ pub fn health(
     let running = running.unwrap_or_default();
     let consumers = running.served + running.standby;
     let lag_ms = lag.oldest_us.map_or(0, |oldest| now_us.saturating_sub(oldest) / 1_000);
-    let unsettled_ms = match running.settled_ms_ago {
-        Some(ago) => ago,
-        None if has_emitter => running.running_ms,
-        None => u64::MAX,
-    };
+    let unprocessed_ms = if has_emitter { running.processed_ms_ago } else { u64::MAX };
     let held_keys = state.held.len() as u64;
     // Reading continues once parked events are replayed or discarded.
     let reading_is_paused = held_keys >= limits::SUBSCRIPTION_HELD_KEYS_MAX as u64;
-    let is_overdue = lag_ms.min(unsettled_ms) > definition.ack_timeout_ms;
+    // The lag has no age for a replayed event.
+    let is_overdue = lag_ms.max(running.failing_ms).min(unprocessed_ms) > definition.ack_timeout_ms;
     let stalled =
         lag.missing_key.is_some() || (lag.events > 0 && (is_overdue || reading_is_paused));
     let capacity = u64::from(definition.buffer_size);
@@ -169,7 +166,13 @@ pub fn health(
              them"
         ),
         (true, 0) => "no consumer is connected".to_owned(),
-        (true, _) => format!("no event was settled for {} s", unsettled_ms / 1_000),
+        (true, _) if let Some(failing) = &running.failing => {
+            format!(
+                "the event at position {} keeps failing, and no other is processed",
+                failing.position
+            )
+        }
+        (true, _) => format!("no event was settled for {} s", unprocessed_ms / 1_000),
         (false, _) => String::new(),
     };
     let mode = match (consumers, running.caught_up) {
@@ -201,6 +204,8 @@ pub fn health(
         acknowledged: counters.acknowledged,
         skipped: counters.skipped,
         filter_failures: running.filter_failures,
+        failing: running.failing,
+        failing_events: running.failing_events,
         stalled,
         reason,
         checkpoint_position: state.progress.as_ref().map_or(0, |it| it.next_position),
@@ -260,6 +265,28 @@ mod tests {
     fn too_costly_event_makes_lag_a_lower_bound() {
         let lag = lag(&store(&[1, 200, 1]), &subscription(COSTLY), None).unwrap();
         assert!(lag.is_at_least && lag.events == 1, "{lag:?}");
+    }
+
+    #[test]
+    fn subscription_that_only_retries_is_stalled() {
+        let definition = v1::SubscriptionDefinition { ack_timeout_ms: 100, ..Default::default() };
+        for (oldest_us, failing_ms, processed_ms_ago, is_stalled) in [
+            (Some(0), 0, 101, true),
+            (None, 101, 101, true),
+            (None, 100, 101, false),
+            (Some(0), 101, 100, false),
+        ] {
+            let running = Running {
+                served: 1,
+                settled_ms_ago: Some(0),
+                processed_ms_ago,
+                failing_ms,
+                ..Running::default()
+            };
+            let lag = Lag { events: 1, oldest_us, ..Lag::default() };
+            let health = health(&definition, &subscription("true"), Some(running), lag, 101_000);
+            assert_eq!(health.stalled, is_stalled, "{oldest_us:?} {failing_ms} {processed_ms_ago}");
+        }
     }
 
     #[test]

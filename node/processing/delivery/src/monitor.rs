@@ -23,6 +23,8 @@ pub async fn run(
         tokio::time::sleep(interval).await;
         let reports =
             if emitters.leads() { check_all(&emitters, &clock).await } else { Vec::new() };
+        metrics
+            .set_total_lag(emitters.leads().then(|| reports.iter().map(|it| it.lag_events).sum()));
         let mut views: HashMap<&str, SubscriptionsView> = HashMap::new();
         for health in &reports {
             add(views.entry(health.r#type.as_str()).or_default(), health);

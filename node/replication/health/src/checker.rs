@@ -92,6 +92,49 @@ impl Checker {
         report
     }
 
+    /// Requests the status of all members with their sizes, also of read replicas.
+    pub async fn survey(&self, member: &Member) -> v1::OverviewResponse {
+        let node_id = member.identity().node_id;
+        let others = member.membership().members.into_iter().filter(|it| it.node_id != node_id);
+        let requests = others.map(
+            |v1::Member { node_id, name, peer_address, client_address, .. }| async move {
+                let (status, bytes) = tokio::join!(
+                    self.request_status(&peer_address),
+                    self.request_bytes(&client_address)
+                );
+                let error = match status {
+                    Ok(status) if status.node_id == node_id => {
+                        return Ok(v1::StatusResponse {
+                            bytes: bytes.unwrap_or_default(),
+                            ..status
+                        });
+                    }
+                    Ok(_) => {
+                        "another node, or one with an empty volume, has its address".to_owned()
+                    }
+                    Err(error) => error,
+                };
+                Err(v1::FailedMember { node_id, name, error })
+            },
+        );
+        let own = timeout(limits::CONSISTENCY_ANSWER_TIMEOUT, self.shared.node.status());
+        let (own, answers) = tokio::join!(own, futures::future::join_all(requests));
+        let mut overview = v1::OverviewResponse {
+            node_id,
+            members: vec![own.unwrap_or_else(|_disk_hangs| self.shared.node.brief_status())],
+            report: self.shared.last.borrow().as_deref().cloned(),
+            ..v1::OverviewResponse::default()
+        };
+        for answer in answers {
+            match answer {
+                Ok(status) => overview.members.push(status),
+                Err(failed) => overview.unreachable.push(failed),
+            }
+        }
+        overview.members.sort_by_key(|status| status.node_id);
+        overview
+    }
+
     /// Makes the report the last one, and logs it if the result or a message changed.
     fn publish(&self, report: &Report) {
         let before = self.shared.last.send_replace(Some(Arc::clone(report)));

@@ -3,6 +3,7 @@
 //!
 //! The probes and checks only observe: other components decide what to do about the results. The memory monitor acts.
 
+pub mod activity;
 pub mod checker;
 pub mod http;
 pub mod judgement;
@@ -16,6 +17,7 @@ pub mod standing;
 
 use std::sync::Arc;
 
+use activity::Activity;
 use checker::Checker;
 use memory::MemoryMonitor;
 use prober::Prober;
@@ -35,11 +37,12 @@ pub struct Health {
     pub prober: Prober,
     pub checker: Checker,
     pub memory: MemoryMonitor,
+    pub activity: Activity,
     settings: Arc<watch::Sender<Settings>>,
 }
 
 impl Health {
-    /// Starts the three on the upkeep runtime, where client load cannot delay them and make other members look failed.
+    /// Starts their tasks on the upkeep runtime, where client load cannot delay them and make other members look failed.
     /// The prober and the checker begin once this node is a member.
     pub fn start(node: &Node, metrics: &Metrics, settings: Settings) -> Self {
         let (sender, settings) = watch::channel(settings);
@@ -63,7 +66,9 @@ impl Health {
         let monitor = memory.clone();
         let monitoring = supervise("memory", metrics.clone(), move || monitor.clone().run());
         node.upkeep_runtime().spawn(monitoring);
-        Self { prober, checker, memory, settings: Arc::new(sender) }
+        let activity = Activity::default();
+        node.upkeep_runtime().spawn(activity.clone().run(node.clone(), metrics.clone()));
+        Self { prober, checker, memory, activity, settings: Arc::new(sender) }
     }
 
     /// The settings that are in force.

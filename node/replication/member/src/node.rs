@@ -105,6 +105,7 @@ pub(crate) struct Shared {
     pub(crate) standby: LocalStandby,
     keys: LocalKeys,
     continuous_backup: watch::Sender<Option<v1::ContinuousBackupStatus>>,
+    backups: watch::Sender<Option<v1::BackupAttempts>>,
 }
 
 /// Why a node could not start.
@@ -158,6 +159,7 @@ impl Node {
                 standby: LocalStandby::default(),
                 keys: LocalKeys::default(),
                 continuous_backup: watch::Sender::default(),
+                backups: watch::Sender::default(),
             }),
         };
         let Some(identity) = known else {
@@ -204,6 +206,17 @@ impl Node {
     /// The state of the continuous backup, while this node leads.
     pub fn continuous_backup(&self) -> &watch::Sender<Option<v1::ContinuousBackupStatus>> {
         &self.shared.continuous_backup
+    }
+
+    /// Records the result of a backup for the status. `begun_us`: its start, in microseconds since 1970 UTC.
+    pub fn record_backup(&self, begun_us: u64, error: Option<&str>) {
+        self.shared.backups.send_modify(|attempts| {
+            let attempts = attempts.get_or_insert_default();
+            match error {
+                Some(error) => (attempts.failed_us, attempts.error) = (begun_us, error.to_owned()),
+                None => attempts.succeeded_us = begun_us,
+            }
+        });
     }
 
     /// Opens a location of backups. Does not connect yet, but may read files.

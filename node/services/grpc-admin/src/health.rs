@@ -11,7 +11,8 @@ use reckon_health::{Health, judgement};
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use reckon_requests::answer::{Answer, Pages, Unread};
-use reckon_requests::forward::{MEMBERSHIP_TIMEOUT, deadline_exceeded};
+use reckon_requests::decide::Arrival;
+use reckon_requests::forward::{Forwarder, MEMBERSHIP_TIMEOUT, Route, deadline_exceeded};
 use reckon_requests::in_flight::InFlight;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::{admission, deadline, serve};
@@ -19,6 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
 use tonic::{Request, Status};
 use v1::CheckKind;
+use v1::health_client::HealthClient;
 use v1::watch_health_response::Message;
 
 /// The health service of one node.
@@ -26,6 +28,7 @@ use v1::watch_health_response::Message;
 pub struct HealthService {
     health: Health,
     node: Node,
+    forwarder: Forwarder,
     requests: InFlight,
     watches: InFlight,
     clients: InFlight,
@@ -34,11 +37,11 @@ pub struct HealthService {
 serve!(Health for HealthService, control);
 
 impl HealthService {
-    pub fn new(health: Health, node: Node) -> Self {
+    pub fn new(health: Health, node: Node, forwarder: Forwarder) -> Self {
         let requests = InFlight::new("health_requests_max", limits::HEALTH_REQUESTS_MAX);
         let watches = InFlight::new("health_watches_max", limits::HEALTH_WATCHES_MAX);
         let clients = InFlight::new("health_clients_max", limits::HEALTH_CLIENTS_MAX);
-        Self { health, node, requests, watches, clients }
+        Self { health, node, forwarder, requests, watches, clients }
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
@@ -66,6 +69,24 @@ impl HealthService {
     ) -> Result<v1::HealthResponse, Status> {
         let member = self.member()?;
         Ok(self.health.prober.view(&member))
+    }
+
+    async fn overview(
+        &self,
+        request: Request<v1::OverviewRequest>,
+    ) -> Result<v1::OverviewResponse, Status> {
+        let (member, _slot) = (self.member()?, self.requests.enter()?);
+        let deadline = Instant::now() + limits::OVERVIEW_FORWARD_TIMEOUT;
+        let arrival = Arrival { deadline, ..Arrival::of(request.metadata(), MEMBERSHIP_TIMEOUT) };
+        let route = Route::without_retries(&self.forwarder, &member, arrival);
+        let call = |leader, request: Request<_>| async move {
+            HealthClient::new(leader).overview(request).await
+        };
+        if let Ok(Some(answer)) = route.forward(request.get_ref(), Reason::NotReady, &call).await {
+            return Ok(answer.into_inner());
+        }
+        let activity = self.health.activity.samples();
+        Ok(v1::OverviewResponse { activity, ..self.health.checker.survey(&member).await })
     }
 
     async fn probe_now(

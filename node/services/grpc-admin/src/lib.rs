@@ -42,7 +42,7 @@ pub fn add_services(
         archiver.clone(),
     )
     .add_to(routes);
-    health::HealthService::new(monitors, node.clone()).add_to(routes);
+    health::HealthService::new(monitors, node.clone(), forwarder.clone()).add_to(routes);
     security::SecurityService::new(pipeline, callers, revocations).add_to(routes);
     keys::KeysService::new(pipeline, archiver).add_to(routes);
 }

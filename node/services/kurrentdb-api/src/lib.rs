@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 pub use generated::event_store::client::{
-    gossip, persistent_subscriptions as groups, server_features as features, streams,
+    gossip, persistent_subscriptions as groups, projections, server_features as features, streams,
 };
 pub use generated::kurrentdb::protocol::v2::streams as sessions;
 pub use generated::messages::*;

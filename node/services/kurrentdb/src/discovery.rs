@@ -10,6 +10,7 @@ use reckon_kurrentdb_api::features::server_features_server::{
 use reckon_kurrentdb_api::gossip::gossip_server::{Gossip, GossipServer};
 use reckon_kurrentdb_api::gossip::{Address, Member, Members, Role};
 use reckon_kurrentdb_api::{self as api, features};
+use reckon_member::node::Node;
 use reckon_net::discovery::PeerAddress;
 use reckon_requests::routes::ClientRoutes;
 use reckon_requests::stall::check_worth_waiting;
@@ -23,7 +24,7 @@ use crate::refusal::missing;
 use crate::{Options, Store};
 
 /// The version of KurrentDB whose behaviour clients can expect.
-const VERSION: &str = "24.6.0";
+pub const VERSION: &str = "24.6.0";
 
 /// The services with their methods and features. For a missing method, some clients would fall back to HTTP/1.
 const METHODS: [(&str, &str, &str); 5] = [
@@ -33,7 +34,7 @@ const METHODS: [(&str, &str, &str); 5] = [
         "create update delete read getinfo replayparked list restartsubsystem",
         "stream all",
     ),
-    (api::sessions::streams_service_server::SERVICE_NAME, "appendsession", ""),
+    (api::sessions::streams_service_server::SERVICE_NAME, "appendsession appendrecords", ""),
     (api::gossip::gossip_server::SERVICE_NAME, "read", ""),
     (features::server_features_server::SERVICE_NAME, "getsupportedmethods", ""),
 ];
@@ -47,6 +48,11 @@ struct Discovery {
 /// A gRPC server whose requests have their `:authority` in their extensions.
 #[derive(Debug, Clone)]
 struct WithAuthority<S>(S);
+
+/// Whether clients should use this node.
+pub fn serves(node: &Node) -> bool {
+    node.takes_calls().is_ok() && check_worth_waiting(node).is_ok()
+}
 
 pub fn add_services(routes: &mut ClientRoutes, store: Store, options: Options) {
     let discovery = Discovery { store, address: options.address };
@@ -79,9 +85,7 @@ impl Gossip for Discovery {
     /// Names the address that has worked for the client in every role, because each node serves every call.
     async fn read(&self, request: Request<api::Empty>) -> Result<Response<Members>, Status> {
         let node = self.store.admission.node();
-        let member = node
-            .member()
-            .filter(|_| node.takes_calls().is_ok() && check_worth_waiting(node).is_ok());
+        let member = node.member().filter(|_| serves(node));
         let member = member.ok_or_else(|| Status::unavailable("the node is not ready"))?;
         let used = request.extensions().get::<Authority>().map(|it| {
             PeerAddress::new(

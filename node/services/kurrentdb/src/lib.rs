@@ -10,9 +10,12 @@ mod filter;
 mod groups;
 mod metadata;
 mod needs;
+mod probes;
+mod projections;
 mod read;
 mod refusal;
 mod source;
+mod state;
 mod streams;
 mod unoffered;
 
@@ -31,7 +34,9 @@ use reckon_requests::routes::ClientRoutes;
 use tokio::time::Instant;
 use tonic::Status;
 
+pub use self::probes::{add_probes, confine_http1};
 use self::refusal::Translated;
+use self::state::State;
 
 /// The settings of the protocol.
 #[derive(Debug, Clone, Default)]
@@ -79,7 +84,8 @@ pub fn add_services(
     add!(
         api::streams::streams_server::StreamsServer<Store>,
         api::groups::persistent_subscriptions_server::PersistentSubscriptionsServer<Store>,
-        api::sessions::streams_service_server::StreamsServiceServer<Store>
+        api::sessions::streams_service_server::StreamsServiceServer<Store>,
+        api::projections::projections_server::ProjectionsServer<Store>
     );
     discovery::add_services(routes, store, options);
 }
@@ -123,9 +129,15 @@ impl Store {
         let _slot = self.admission.admit_read(None, self.step_deadline()).await?;
         self.look_up(look).await
     }
+
+    /// The state of a stream after all acknowledged writes.
+    async fn state_of(&self, stream_id: &str) -> Result<State, Status> {
+        let name = stream_id.to_owned();
+        self.look_up_latest(move |reader| State::read(reader, &name)).await
+    }
 }
 
-/// The position of an event on the wire.
+/// The position of an event on the wire. The highest one stands for the system event at 0.
 const fn wire_position(position: u64) -> u64 {
-    position + 1
+    position.wrapping_add(1)
 }

@@ -5,17 +5,21 @@
 
 use bytes::Bytes;
 use reckon_api::v1;
-use reckon_engine::engine::StreamState;
+use reckon_engine::engine::{FeatureLevel, StreamState};
 use reckon_kurrentdb_api as api;
+use reckon_requests::decide::Arrival;
+use reckon_requests::wire;
 use reckon_retention::stream_metadata::{
     self, DELETED, StreamLimits, TRUNCATE_BEFORE, metadata_stream,
 };
 use serde_json::{Map, Value};
 use tonic::Status;
+use uuid::Uuid;
 
 use crate::Store;
 use crate::append::{Expected, Failure, Proposal};
 use crate::refusal::invalid;
+use crate::state::State;
 
 /// What an event of a metadata stream does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,49 +72,110 @@ fn with_truncation(mut fields: Map<String, Value>, first_version: u64) -> Bytes 
     Value::Object(fields).to_string().into()
 }
 
-/// The data of a metadata event of a stream that exists. A report of an earlier deletion becomes its first version.
-pub fn of_open_stream(data: Bytes, first_version: u64) -> Bytes {
-    let outdated = stream_metadata::parse(&data).ok().filter(reports_deletion);
-    outdated.map_or(data, |fields| with_truncation(fields, first_version))
+/// The event that follows the report of a deletion when its stream has new events. `None`: this is no such report.
+/// Reads show it at once, and the next change of the metadata stores it, so that no append needs to look for a report.
+pub fn after_recreation(report: &v1::Event, first_version: u64) -> Option<v1::Event> {
+    let fields = stream_metadata::parse(&report.data).ok().filter(reports_deletion)?;
+    Some(v1::Event {
+        event_id: Uuid::new_v5(&Uuid::NAMESPACE_OID, report.event_id.as_bytes()).to_string(),
+        version: report.version + 1,
+        data: with_truncation(fields, first_version),
+        ..report.clone()
+    })
 }
 
 impl Store {
-    /// Refuses the report of a deletion for a stream that exists.
-    pub(crate) async fn check_deleted(&self, stream_id: &str) -> Result<(), Status> {
-        let name = stream_id.to_owned();
-        if let StreamState::Live(_) =
-            self.look_up_latest(move |reader| reader.stream(&name)).await?
-        {
-            let what = "would delete a stream that exists; use the call Delete, or read the metadata again";
-            return Err(invalid(TRUNCATE_BEFORE, &DELETED.to_string(), what));
+    /// Checks new metadata against the state of its stream, and returns that state.
+    pub(crate) async fn check_metadata(&self, proposal: &Proposal) -> Result<State, Failure> {
+        let state = self.state_of(proposal.own_stream()).await?;
+        match state {
+            State::Tombstoned => return Err(Failure::Deleted(proposal.stream_id.clone())),
+            State::Live(_) if proposal.reports_deletion => {
+                let what = "would delete a stream that exists; use the call Delete, or read the metadata again";
+                return Err(invalid(TRUNCATE_BEFORE, &DELETED.to_string(), what).into());
+            }
+            _ => {}
         }
-        Ok(())
+        Ok(state)
     }
 
-    /// Adds the report of a deletion to the metadata of a stream, unless that has it.
+    /// Stores the event of [`after_recreation`], if the stream has one.
+    pub(crate) async fn report_recreation(&self, stream_id: &str, arrival: Arrival) {
+        let reported = self.rewrite_metadata(stream_id, arrival, |current, state| {
+            let StreamState::Live(summary) = state else { return None };
+            after_recreation(current?, summary.first_version)
+                .map(|next| (Some(next.event_id), next.data))
+        });
+        warn_of(reported.await);
+    }
+
+    /// Adds `$tb` to the new metadata of a deleted stream, which then exists again.
+    pub(crate) async fn report_reopening(
+        &self,
+        stream_id: &str,
+        first_version: u64,
+        arrival: Arrival,
+    ) {
+        let reported = self.rewrite_metadata(stream_id, arrival, |current, _| {
+            let fields =
+                stream_metadata::parse(&current?.data).ok().filter(|it| !reports_deletion(it))?;
+            Some((None, with_truncation(fields, first_version)))
+        });
+        warn_of(reported.await);
+    }
+
+    /// Replaces metadata below the position `deleted_at` by the report of a deletion, so that old limits hide no new
+    /// events. Returns the position of the report on the wire.
     pub(crate) async fn report_deletion(
         &self,
         stream_id: &str,
-        arrival: reckon_requests::decide::Arrival,
-    ) -> Result<(), Failure> {
+        deleted_at: u64,
+        arrival: Arrival,
+    ) -> Result<Option<u64>, Failure> {
+        let reported = self.rewrite_metadata(stream_id, arrival, |current, _| {
+            let is_outdated = current.is_none_or(|it| it.position < deleted_at);
+            is_outdated.then(|| (None, with_truncation(Map::new(), DELETED)))
+        });
+        reported.await
+    }
+
+    /// Appends the id and data that `next` returns for the current metadata, unless that changes meanwhile.
+    async fn rewrite_metadata(
+        &self,
+        stream_id: &str,
+        arrival: Arrival,
+        next: impl FnOnce(Option<&v1::Event>, StreamState) -> Option<(Option<String>, Bytes)>,
+    ) -> Result<Option<u64>, Failure> {
         let name = stream_id.to_owned();
-        let current =
-            self.look_up_latest(move |reader| stream_metadata::current(reader, &name)).await?;
-        let fields = current.as_ref().and_then(|it| stream_metadata::parse(it.event().data).ok());
-        if fields.as_ref().is_some_and(reports_deletion) {
-            return Ok(());
-        }
-        let event = v1::NewEvent {
-            event_id: Some((self.admission.node().environment().new_id)().to_string()),
-            event_type: api::METADATA_TYPE.to_owned(),
-            data: with_truncation(fields.unwrap_or_default(), DELETED),
-            ..v1::NewEvent::default()
-        };
+        let read = self.look_up_latest(move |reader| {
+            Ok((
+                stream_metadata::current(reader, &name)?.as_ref().map(wire::event),
+                reader.stream(&name)?,
+            ))
+        });
+        let (current, state) = read.await?;
+        let Some((id, data)) = next(current.as_ref(), state) else { return Ok(None) };
+        let arrival = Arrival { forwarded: false, deadline: self.step_deadline(), ..arrival };
+        self.require_level(FeatureLevel::SEALED_KEYS, arrival).await?;
+        let event_id =
+            id.or_else(|| Some((self.admission.node().environment().new_id)().to_string()));
         let expected = current.map_or(Expected::NoStream, |it| Expected::Revision(it.version));
         let mut proposal = Proposal::new(metadata_stream(stream_id), expected)?;
-        proposal.add(event)?;
-        self.append_atomically(&[proposal], arrival).await.map(drop)
+        let event_type = api::METADATA_TYPE.to_owned();
+        proposal.add(v1::NewEvent { event_id, event_type, data, ..v1::NewEvent::default() })?;
+        Ok(Some(self.append_checked(&[proposal], arrival).await?.position))
     }
+}
+
+/// A report only repeats the state of a stream, so its failure fails no call. A conflict means newer metadata.
+pub fn warn_of(reported: Result<Option<u64>, Failure>) -> Option<u64> {
+    if let Err(Failure::Refused(error)) = &reported {
+        tracing::warn!(
+            error = error.message(),
+            "the metadata of a stream does not report its state"
+        );
+    }
+    reported.ok().flatten()
 }
 
 #[cfg(test)]

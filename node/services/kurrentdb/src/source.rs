@@ -16,7 +16,7 @@ pub const ALL: &str = "$all";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
-    /// A stream of an application, or its metadata stream.
+    /// A stream of an application, or a metadata stream. That of a system stream is always empty.
     Stream(String),
     /// A stream of links to the events of an index. The revision of a link is the position of its event.
     View {
@@ -28,12 +28,14 @@ pub enum Source {
     All(Option<Filter>),
 }
 
-/// Events that the store finds without a scan.
+/// The events of a view.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Index {
     Prefix(String),
     Type(String),
     Correlation(String),
+    /// The first readable event of each stream with this prefix. A read examines all events of these streams.
+    Streams(String),
 }
 
 /// Checks the name of a stream in a request.
@@ -59,7 +61,7 @@ pub fn own_stream(name: &str) -> Option<&str> {
 
 impl Source {
     pub fn named(name: String) -> Result<Self, Status> {
-        if own_stream(&name).is_some() {
+        if own_stream(&name).is_some() || name.starts_with("$$$") {
             return Ok(Self::Stream(name));
         }
         let index =
@@ -71,6 +73,7 @@ impl Source {
         let prefixes = filter.as_ref().map_or(&[][..], Filter::stream_prefixes);
         if let [prefix] = prefixes
             && let Some(index) = prefix.strip_prefix("$idx-").and_then(Index::named)
+            && !matches!(index, Index::Streams(_))
         {
             return Ok(Self::Indexed(index));
         }
@@ -116,8 +119,14 @@ impl Source {
     pub fn scopes(&self) -> Vec<Scope> {
         let own = |name: &str| own_stream(name).unwrap_or_default().to_owned();
         match self {
-            Self::Stream(name) => vec![Scope::Stream(own(name))],
-            Self::View { index: Index::Prefix(prefix), .. }
+            Self::Stream(name) if own_stream(name).is_some() => vec![Scope::Stream(own(name))],
+            Self::Stream(name)
+                if let Ok(view @ Self::View { .. }) =
+                    Self::named(name[METADATA_PREFIX.len()..].to_owned()) =>
+            {
+                view.scopes()
+            }
+            Self::View { index: Index::Prefix(prefix) | Index::Streams(prefix), .. }
             | Self::Indexed(Index::Prefix(prefix)) => {
                 vec![Scope::StreamPrefix(prefix.clone())]
             }
@@ -143,6 +152,10 @@ impl Source {
             (Some(Index::Correlation(id)), _) => {
                 matching(format!("event.correlation_id == {}", json!(id)))
             }
+            (Some(Index::Streams(prefix)), _) => matching(format!(
+                "event.version == 0 && event.stream_id.startsWith({})",
+                json!(prefix)
+            )),
             (None, Self::Stream(name)) => Kind::Stream(name.clone()),
             (None, Self::All(Some(filter))) => matching(filter.expression()),
             (None, _) => Kind::All(true),
@@ -154,9 +167,15 @@ impl Source {
 impl Index {
     /// Parses a name such as `ce-order`.
     fn named(name: &str) -> Option<Self> {
+        if name == "streams" {
+            return Some(Self::Streams(String::new()));
+        }
         match name.split_once('-').filter(|(_, value)| !value.is_empty())? {
             ("ce", category) if !category.starts_with('$') => {
                 Some(Self::Prefix(format!("{category}-")))
+            }
+            ("category", category) if !category.starts_with('$') => {
+                Some(Self::Streams(format!("{category}-")))
             }
             ("et", name) => Some(Self::Type(name.to_owned())),
             ("bc", id) => Some(Self::Correlation(id.to_owned())),
@@ -167,7 +186,8 @@ impl Index {
 
 fn unoffered(name: &str) -> Status {
     Status::unimplemented(format!(
-        "the system stream {:?} is not offered; only $$STREAM, $ce-CATEGORY, $et-TYPE and $bc-CORRELATION are",
+        "the system stream {:?} is not offered; only $$STREAM, $streams, $category-CATEGORY, $ce-CATEGORY, $et-TYPE \
+         and $bc-CORRELATION are",
         shortened(name)
     ))
 }
@@ -189,8 +209,11 @@ mod tests {
             ("$ce-order", "stream/order-*"),
             ("$et-Placed", "stream/*"),
             ("$bc-7", "stream/*"),
-            ("$streams", "refused"),
-            ("$$$streams", "refused"),
+            ("$streams", "stream/*"),
+            ("$category-order", "stream/order-*"),
+            ("$$$ce-order", "stream/order-*"),
+            ("$$$all", "stream/*"),
+            ("$subscriptions", "refused"),
             ("$ce-$link:a", "refused"),
             ("$$", "refused"),
             ("$ce-", "refused"),

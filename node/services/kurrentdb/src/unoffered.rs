@@ -22,10 +22,7 @@ const SERVICES: [(&str, &str); 9] = [
     (api::sessions::streams_service_server::SERVICE_NAME, DISABLED),
     (api::gossip::gossip_server::SERVICE_NAME, DISABLED),
     (api::features::server_features_server::SERVICE_NAME, DISABLED),
-    (
-        "event_store.client.projections.Projections",
-        "Reckon has no user projections; read $ce-CATEGORY, $et-TYPE or $bc-CORRELATION, or use `reckon link`",
-    ),
+    (api::projections::projections_server::SERVICE_NAME, DISABLED),
     (
         "event_store.client.users.Users",
         "Reckon has no user management; a grant to a user creates its password",
@@ -69,11 +66,11 @@ pub fn add_disabled(routes: &mut ClientRoutes) {
     routes.add_unchecked(Unoffered::<2>);
     routes.add_unchecked(Unoffered::<3>);
     routes.add_unchecked(Unoffered::<4>);
+    routes.add_unchecked(Unoffered::<5>);
 }
 
 /// Adds the services that no node offers.
 pub fn add_missing(routes: &mut ClientRoutes) {
-    routes.add_unchecked(Unoffered::<5>);
     routes.add_unchecked(Unoffered::<6>);
     routes.add_unchecked(Unoffered::<7>);
     routes.add_unchecked(Unoffered::<8>);

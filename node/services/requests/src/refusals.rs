@@ -62,7 +62,7 @@ impl IntoStatus for NoEmitter {
 impl IntoStatus for Interrupted {
     fn into_status(self) -> Status {
         match self {
-            Self::LeaderChanged => Reason::NotLeader.plain(self.to_string()),
+            Self::LeaderChanged | Self::GroupUpdated => Reason::NotLeader.plain(self.to_string()),
             Self::Deleted(name) => subscription_not_found(&name),
             Self::BufferFull => Reason::SubscriptionBufferFull.plain(self.to_string()),
             Self::Failed(error) => emitter_failed(&error),

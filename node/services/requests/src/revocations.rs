@@ -101,7 +101,7 @@ pub fn command(change: &Change, event_id: Uuid) -> Bytes {
     let record = encode_record(STREAM, &[EventDraft::new(event_id, event_type, &data)])
         .expect("a stream name and one event make a record");
     let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-    Command::Append { appends, condition: None }.encode()
+    Command::Append { appends, condition: None, checks: Vec::new() }.encode()
 }
 
 impl Known {

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use reckon_api::trace::{InvalidTraceParent, TraceParent};
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
-use reckon_engine::engine::{AppendCondition, Command, Expectation, Query, StreamAppend};
+use reckon_engine::engine::{
+    AppendCondition, Command, Expectation, Query, StreamAppend, StreamCheck,
+};
 use reckon_engine::event::{
     DEFAULT_SCHEMA_VERSION, EventDraft, RecordView, SYSTEM_PREFIX, described_stream, encode_record,
 };
@@ -45,6 +47,7 @@ const SEND_SEVERAL: &str = "; send several appends";
 pub enum Dialect {
     Reckon,
     /// Permits metadata streams and event types that start with `$`. Ignores invalid ids in the metadata of events.
+    /// Entries without events at the end are checks. With them, a stream may have several entries.
     KurrentDb,
 }
 
@@ -58,12 +61,27 @@ pub fn append_command(
     mut new_id: impl FnMut() -> Uuid,
     has_canonical_ids: impl Fn() -> bool,
 ) -> Result<Bytes, Status> {
-    let streams = request.appends.len();
+    let last_written = request.appends.iter().rposition(|append| !append.events.is_empty());
+    let last_written = last_written.filter(|_| dialect == Dialect::KurrentDb);
+    let streams = last_written.map_or(request.appends.len(), |last| last + 1);
+    let checks = request.appends.iter().enumerate().skip(streams).map(stream_check);
+    let checks = checks.collect::<Result<Vec<_>, _>>()?;
     if streams == 0 {
         return Err(empty_field("appends", "it must contain at least one stream with its events"));
     }
-    if streams > STREAMS.maximum {
-        return Err(limit_exceeded("appends", STREAMS, streams, "streams", SEND_SEVERAL));
+    let distinct = if checks.is_empty() {
+        streams
+    } else {
+        request
+            .appends
+            .iter()
+            .map(|it| &it.stream_id)
+            .collect::<HashSet<_>>()
+            .len()
+            .max(checks.len())
+    };
+    if distinct > STREAMS.maximum {
+        return Err(limit_exceeded("appends", STREAMS, distinct, "streams", SEND_SEVERAL));
     }
     let events: usize = request.appends.iter().map(|append| append.events.len()).sum();
     if events > EVENTS.maximum {
@@ -73,9 +91,9 @@ pub fn append_command(
     let mut names = HashSet::new();
     let mut appends = Vec::with_capacity(streams);
     let mut append_bytes = 0;
-    for (index, append) in request.appends.iter().enumerate() {
+    for (index, append) in request.appends[..streams].iter().enumerate() {
         check_appendable(index, append, dialect)?;
-        if streams > 1 && !names.insert(append.stream_id.as_str()) {
+        if streams > 1 && checks.is_empty() && !names.insert(append.stream_id.as_str()) {
             let what = "occurs twice; put all events of a stream into one entry";
             let field = format!("appends[{index}].stream_id");
             return Err(invalid_field(&field, &append.stream_id, what));
@@ -96,7 +114,14 @@ pub fn append_command(
         }
     }
     let condition = request.condition.as_ref().map(condition).transpose()?;
-    Ok(Command::Append { appends, condition }.encode())
+    Ok(Command::Append { appends, condition, checks }.encode())
+}
+
+fn stream_check((index, given): (usize, &v1::StreamAppend)) -> Result<StreamCheck, Status> {
+    check_name(|| format!("appends[{index}].stream_id"), &given.stream_id, STREAM_ID)?;
+    let field = || format!("appends[{index}].expectation");
+    let expectation = expectation(field, given.expectation.as_ref())?;
+    Ok(StreamCheck { expectation, stream_id: given.stream_id.clone() })
 }
 
 /// Checks the single event of a request as an append would, and encodes it. An empty stream id means `example`.

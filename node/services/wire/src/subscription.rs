@@ -33,7 +33,8 @@ pub fn subscription_type(name: &str) -> Result<Option<&'static str>, Status> {
 
 /// Checks the `open` message of a consumer.
 pub fn check_consumer(open: &v1::OpenConsumer) -> Result<(), Status> {
-    check_text(|| "consumer".to_owned(), &open.consumer, NAME)
+    check_text(|| "consumer".to_owned(), &open.consumer, NAME)?;
+    check_text(|| "user".to_owned(), &open.user, NAME)
 }
 
 /// Converts the error of a definition to a status.
@@ -231,6 +232,7 @@ pub fn subscription(
         parked: state.parked.len(),
         dropped: state.dropped,
         consumers,
+        consumer_statuses: Vec::new(),
         definition: Some(definition),
     })
 }

@@ -68,7 +68,7 @@ fn command_of(parts: &[Part], condition: Option<&Condition>) -> Bytes {
         query: query_of(items),
         after_position: *after_position,
     });
-    Command::Append { appends, condition }.encode()
+    Command::Append { appends, condition, checks: Vec::new() }.encode()
 }
 
 /// Event ids that differ in all bytes. Every third one is a UUIDv7 with increasing time.

@@ -85,8 +85,12 @@ test("pages of an empty store say so", async () => {
 test("each page shows the shop", async () => {
   addOrders();
   await audit("overview", "/", "OrderShipped");
+  await shows("It has 3 parked events", page);
+  await audit("types", "/types", "OrderPlaced3");
   await audit("streams", "/streams", "orders-1042");
   await audit("stream", "/stream?name=orders-1042&unfold=on", '"total": 129.5');
+  await shows("Rule fororders-*Maximum events1,000", page);
+  assert.equal(await page.getByRole("region", { name: "Snapshots" }).locator("td").first().textContent(), "1");
   await audit("event", `/event?id=${id(10421)}`, "checkout-1042");
   await audit("related", "/related?correlation=checkout-1042", "ReceiptSent");
   await audit("search", "/search?where=event.data.total>100.0", "counts as false for 9 events");
@@ -182,6 +186,11 @@ test("pages say what they lack", async () => {
 test("lists continue without gap or repeat", async () => {
   const jobs = range(105).map((n) => `jobs-${100 + n}`);
   assert.deepEqual(await readPages("/streams?prefix=jobs-", 1), jobs);
+  assert.deepEqual(await readPages("/streams?pattern=*s-20?", 1), jobs.slice(100));
+  assert.deepEqual(await readPages("/streams?pattern=jobs-*&recent=on", 1), jobs.toReversed());
+  const recent = await readPages("/streams?recent=on", 1);
+  assert.deepEqual(recent.slice(recent.indexOf("ticks")).slice(0, 3), ["ticks", "orders-1043", "mails-1043"]);
+  assert.equal(new Set(recent).size, recent.length);
   assert.deepEqual(await readPages("/related?correlation=jobs", 3), jobs);
   assert.deepEqual(await readPages("/search?type=Queued", 3), jobs.toReversed());
   assert.deepEqual((await readPages("/subscription?name=jobs", 3)).sort(), jobs);

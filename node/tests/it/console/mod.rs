@@ -1,5 +1,7 @@
 //! The web console: who serves it, what it refuses, and its pages in browsers.
 
+mod incident;
+
 use std::path::Path;
 
 use reckon_api::client::{Client, Options};
@@ -108,12 +110,13 @@ async fn forms_and_members_remain_without_a_quorum() {
     store.nodes.truncate(1);
     let ports = Ports::reserve();
     let port = ports.numbers[0];
-    let mut command = Command::new(command_line());
-    command.args(["console", "--timeout", "2s", "-e", &store.nodes[0].endpoint()]);
-    let _console = command.arg("--port").arg(port.to_string()).kill_on_drop(true).spawn().unwrap();
-    for (page, text) in
-        [("/streams", "<form"), ("/subscriptions", "<form"), ("/members", "last known members")]
-    {
+    let _console = start_console(&store.nodes[0].endpoint(), port, "2s");
+    for (page, text) in [
+        ("/", "no quorum"),
+        ("/streams", "<form"),
+        ("/subscriptions", "<form"),
+        ("/members", "last known members"),
+    ] {
         eventually(page, || async {
             let answer = fetch(port, &format!("GET {page}"), LOCAL).await;
             (answer.contains(r#"role="alert""#) && answer.contains(text)).then_some(())
@@ -202,8 +205,14 @@ impl DevNode {
     }
 }
 
+fn start_console(endpoint: &str, port: u16, timeout: &str) -> Child {
+    let mut command = Command::new(command_line());
+    command.args(["console", "--timeout", timeout, "-e", endpoint, "--port", &port.to_string()]);
+    command.kill_on_drop(true).spawn().unwrap()
+}
+
 /// The whole response to one request.
-async fn fetch(port: u16, request: &str, headers: &str) -> String {
+pub async fn fetch(port: u16, request: &str, headers: &str) -> String {
     let connect = || async move { TcpStream::connect(("127.0.0.1", port)).await.ok() };
     let mut connection = eventually("the port is open", connect).await;
     let request = format!("{request} HTTP/1.1\r\n{headers}\r\nconnection: close\r\n\r\n");

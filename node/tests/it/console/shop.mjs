@@ -41,6 +41,8 @@ export function addOrders() {
   reckon("subscription create billing --event-type OrderPlaced --description", "Bills each order.");
   reckon("subscription create shipping --stream-pattern orders-*");
   parkAll("billing");
+  reckon("snapshot create orders-1042 --version 1 --data {}");
+  run(["retention", "set", "--file", "-"], "rules: [{pattern: orders-*, max_events: 1000}]");
   const schema = JSON.stringify({ type: "object", required: ["total"], properties: { total: { type: "number" } } });
   reckon("schema register OrderPlaced --version 1 --json-schema", schema);
   const changes = ["--rule", "event.data.total > 0.0", "--upcast", '1={"data": event.data}'];

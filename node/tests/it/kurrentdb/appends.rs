@@ -38,7 +38,7 @@ async fn retry_is_recognised_by_its_ids() {
             "{stream} at {expected:?}"
         );
     }
-    assert_eq!(caller.read(from("$all", 0)).await, "0@a 1@a 2@a");
+    assert_eq!(caller.read(from("$all", 1)).await, "0@a 1@a 2@a");
     assert_eq!(caller.delete("a").await, "ok");
     assert_eq!(caller.append("a", EXISTS, events(1)).await, "stream-deleted");
     assert_eq!(caller.append("a", NO_STREAM, events(1)).await, "ok:3");

@@ -122,6 +122,7 @@ pub fn describe(answer: &api::ReadResponse) -> String {
         Content::Confirmation(_) => "confirmed".to_owned(),
         Content::Checkpoint(it) => format!("checkpoint:{}", it.commit_position),
         Content::StreamNotFound(_) => "not-found".to_owned(),
+        Content::FirstRevision(first) => format!("first:{first}"),
         Content::LastRevision(last) => format!("last:{last}"),
         Content::CaughtUp(_) => "caught-up".to_owned(),
     }

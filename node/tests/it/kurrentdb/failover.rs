@@ -47,7 +47,7 @@ async fn failovers_lose_and_repeat_nothing() {
     let written = writing.await.unwrap();
     caller.append("order-end", ANY, events(1)).await;
 
-    let stored: Vec<_> = caller.recorded("$all").await.iter().map(id_of).collect();
+    let stored: Vec<_> = caller.recorded("$all").await.iter().skip(1).map(id_of).collect();
     assert_eq!(stored.len(), written.len() + 1);
     assert!(written.is_subset(&stored.iter().copied().collect()));
     assert_eq!(subscription.await.unwrap(), stored);

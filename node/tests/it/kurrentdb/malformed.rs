@@ -79,7 +79,7 @@ async fn oversized_messages_are_refused() {
         caller.append("a", ANY, (0..9).map(|_| large()).collect()).await,
         "maximum-append-size-exceeded"
     );
-    assert_eq!(end_of(&caller).await, "");
+    assert_eq!(end_of(&caller).await, "0@$store");
 }
 
 async fn end_of(caller: &Caller) -> String {

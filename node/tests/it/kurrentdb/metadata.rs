@@ -7,7 +7,7 @@ use reckon_testkit::{eventually, reckon};
 use super::caller::{ANY, backward, event, events, from, next, resolved};
 use super::one_node;
 
-const DELETED: &str = r#"{"$tb":9223372036854775807,"own":1}"#;
+const DELETED: &str = r#"{"$tb":9223372036854775807}"#;
 
 #[tokio::test]
 async fn limits_hide_events_at_once() {
@@ -43,12 +43,39 @@ async fn limits_hide_events_at_once() {
 async fn report_of_a_deletion_hides_nothing() {
     let (_store, caller) = one_node(&[]).await;
     caller.append("a", ANY, events(2)).await;
-    caller.set_metadata("a", r#"{"own":1}"#).await;
+    caller.set_metadata("a", r#"{"$maxCount":1}"#).await;
     caller.delete("a").await;
     assert_eq!(caller.recorded("$$a").await[0].data, DELETED);
     caller.append("a", ANY, events(1)).await;
     assert_eq!(caller.read(from("a", 0)).await, "2@a");
-    assert_eq!(caller.recorded("$$a").await[0].data, r#"{"$tb":2,"own":1}"#);
+    assert_eq!(caller.recorded("$$a").await[0].data, r#"{"$tb":2}"#);
+    assert_eq!(caller.read(from("$$a", 0)).await, "2@$$a");
+    let metadata = vec![event(api::METADATA_TYPE, "{}")];
+    assert_eq!(caller.append("$$a", api::target::Expected::Revision(2), metadata).await, "ok:3");
+}
+
+#[tokio::test]
+async fn metadata_makes_a_stream_exist() {
+    let (_store, caller) = one_node(&[]).await;
+    let append = async |stream| {
+        caller.append(stream, api::target::Expected::Exists(api::Empty {}), events(1)).await
+    };
+    assert_eq!(append("a").await, "conflict:-1");
+    for stream in ["a", "b"] {
+        caller.set_metadata(stream, "{}").await;
+    }
+    assert_eq!(append("a").await, "ok:0");
+    for stream in ["a", "b"] {
+        assert_eq!(caller.delete(stream).await, "ok");
+        assert_eq!(append(stream).await, "stream-deleted");
+        caller.set_metadata(stream, r#"{"own":1}"#).await;
+    }
+    assert_eq!(caller.recorded("$$a").await[0].data, r#"{"$tb":1,"own":1}"#);
+    assert_eq!(
+        [caller.read(from("a", 0)).await, caller.read(from("b", 0)).await],
+        ["", "not-found"]
+    );
+    assert_eq!([append("a").await, append("b").await], ["ok:1", "ok:0"]);
 }
 
 #[tokio::test]

@@ -4,10 +4,13 @@ mod appends;
 mod caller;
 mod clients;
 mod failover;
+mod groups;
 mod import;
 mod malformed;
 mod metadata;
+mod probes;
 mod reads;
+mod records;
 mod rights;
 
 use reckon_api::v1;

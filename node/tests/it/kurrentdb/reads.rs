@@ -28,8 +28,11 @@ async fn reads_have_the_bounds_of_kurrentdb() {
         (backward(from("order-1", END), 0), ""),
         (backward(from("none", END), 0), "not-found"),
         (from("$all", 7), "2@picks 3@picks"),
-        (backward(from("$all", 3), 9), "1@order-1 0@order-1"),
-        (backward(from("$all", 1), 9), ""),
+        (backward(from("$all", 3), 9), "1@order-1 0@order-1 0@$store"),
+        (backward(from("$all", 3), 2), "1@order-1 0@order-1"),
+        (backward(from("$all", 1), 9), "0@$store"),
+        (backward(from("$all", 0), 9), ""),
+        (with_end(from("order-1", 3)), "first:2 last:1"),
         (with_prefixes(backward(from("$all", END), 2), "order- cart-"), "0@order-2 0@cart-1"),
         (with_prefixes(from("$all", 2), "$idx-ce-order"), "1@order-1 0@order-2"),
         (from("$ce-order", 1), "1@$ce-order 3@$ce-order"),
@@ -42,10 +45,42 @@ async fn reads_have_the_bounds_of_kurrentdb() {
         (backward(from("$all", 10), 1), "3@picks"),
         (from("$ce-order", 8), ""),
         (from("$ce-order", 9), ""),
-        (from("$streams", 0), "Unimplemented"),
+        (from("$streams", 1), "2@$streams 3@$streams 4@$streams"),
+        (resolved(from("$category-order", 0)), "0@$category-order 3@$category-order"),
+        (from("$$$ce-order", 0), "not-found"),
+        (from("$subscriptions", 0), "Unimplemented"),
     ] {
         assert_eq!(caller.read(options.clone()).await, expected, "{options:?}");
     }
+}
+
+#[tokio::test]
+async fn views_work_from_the_start_and_after_removals() {
+    let (store, caller) = one_node(&[]).await;
+    assert_eq!(caller.read(backward(from("$all", END), 1)).await, "0@$store");
+    let mut live = caller.subscribe(resolved(from("$streams", 0))).await;
+    assert_eq!(next(&mut live, 2).await, "confirmed caught-up");
+    for stream in ["a", "b"] {
+        caller.append(stream, ANY, events(40)).await;
+    }
+    assert_eq!(next(&mut live, 1).await, "40@$streams>0@b");
+    reckon_testkit::reckon(
+        &store.nodes[0],
+        &["stream", "truncate", "a", "--before", "39", "--yes"],
+    );
+    assert_eq!(
+        caller.read(resolved(from("$streams", 0))).await,
+        "39@$streams>39@a 40@$streams>0@b"
+    );
+    let control = Some(api::Control { compatibility: 1 });
+    assert_eq!(
+        caller.read(api::ReadOptions { control, ..from("a", 0) }).await,
+        "first:39 39@a last:39"
+    );
+
+    let metadata = r#"{"correlation_id": "request", "$correlationId": "flow"}"#.into();
+    caller.append("c", ANY, vec![api::ProposedEvent { metadata, ..event("T", "{}") }]).await;
+    assert_eq!(caller.read(resolved(from("$bc-flow", 0))).await, "81@$bc-flow>0@c");
 }
 
 #[tokio::test]
@@ -54,7 +89,7 @@ async fn filter_finds_events_behind_many_others() {
     caller.append("a", ANY, events(2)).await;
     caller.append("other", ANY, events(5_000)).await;
     assert_eq!(caller.read(with_prefixes(backward(from("$all", END), 1), "a b")).await, "1@a");
-    assert_eq!(caller.recorded("$all").await.len(), 5_002);
+    assert_eq!(caller.recorded("$all").await.len(), 5_003);
     assert_eq!(caller.recorded("$et-Placed").await.len(), 5_002);
 }
 
@@ -116,16 +151,20 @@ async fn subscription_beyond_the_end_is_refused() {
 }
 
 #[tokio::test]
-async fn tombstone_is_an_event_of_all() {
+async fn tombstone_is_the_last_event() {
     let (_store, caller) = one_node(&[]).await;
     let mut live = caller.subscribe(from("$all", END)).await;
     assert_eq!(next(&mut live, 2).await, "confirmed caught-up");
     caller.append("a", ANY, events(1)).await;
     assert_eq!(next(&mut live, 1).await, "0@a");
+    let mut of_stream = caller.subscribe(from("a", END)).await;
+    assert_eq!(next(&mut of_stream, 2).await, "confirmed caught-up");
     caller.tombstone("a").await;
     let tombstone = format!("{}@a", i64::MAX);
+    assert_eq!(next(&mut of_stream, 2).await, format!("{tombstone} stream-deleted"));
+    assert_eq!(caller.set_metadata("a", "{}").await, "stream-deleted");
     assert_eq!(next(&mut live, 1).await, tombstone);
-    assert_eq!(caller.read(from("$all", 0)).await, tombstone);
+    assert_eq!(caller.read(from("$all", 1)).await, tombstone);
     assert_eq!(caller.read(with_prefixes(from("$all", 0), "$$b")).await, "");
 }
 

@@ -10,6 +10,7 @@ use reckon_testkit::eventually;
 use super::caller::{
     ANY, Caller, event, events, from, group, next, refusal, resolved, with_prefixes,
 };
+use super::records::{append_records, records};
 use super::{policy, secure_store};
 
 #[tokio::test]
@@ -32,10 +33,16 @@ async fn narrow_grant_shows_no_other_events() {
         (with_prefixes(from("$all", 0), "order- salary-"), "access-denied"),
         (from("$all", 0), "access-denied"),
         (from("$et-Placed", 0), "access-denied"),
+        (from("$streams", 0), "access-denied"),
+        (from("$category-salary", 0), "access-denied"),
+        (from("$$$ce-order", 0), "not-found"),
         (from("$$salary-1", 0), "access-denied"),
         (from("salary-none", 0), "access-denied"),
     ] {
         assert_eq!(user.read(options.clone()).await, expected, "{options:?}");
+    }
+    for request in [records("order-3 salary-1", &[]), records("order-3", &[("salary-1", 0)])] {
+        assert_eq!(append_records(&user, request).await, "PermissionDenied");
     }
     let resolving = groups::Settings { resolve_links: true, ..Default::default() };
     user.groups().create(user.request(group("order-2", resolving.clone()))).await.unwrap();

@@ -49,7 +49,7 @@ async fn create_subscription(store: &SecureStore) {
         ack_timeout_ms: 120_000,
         ..Default::default()
     });
-    let request = v1::CreateSubscriptionRequest { definition };
+    let request = v1::CreateSubscriptionRequest { definition, ..Default::default() };
     SubscriptionsClient::new(store.admin(0)).create(request).await.unwrap();
 }
 

@@ -118,7 +118,7 @@ impl Consumer {
             key_window: Some(self.own.key_window).filter(|&window| window > 1).unwrap_or_default(),
             pull: self.own.pull,
             upcast: false,
-            pending_max: 0,
+            ..v1::OpenConsumer::default()
         };
         self.ledger.note(Note::Opening {
             call: number,

@@ -66,8 +66,10 @@ struct Keeper {
 impl Keeper {
     async fn create_subscription(&mut self) {
         loop {
-            let request =
-                v1::CreateSubscriptionRequest { definition: Some(self.planned.definition()) };
+            let request = v1::CreateSubscriptionRequest {
+                definition: Some(self.planned.definition()),
+                ..Default::default()
+            };
             let created = self.call_any_node(|mut node| {
                 let request = with_timeout(request.clone());
                 async move { node.create(request).await }

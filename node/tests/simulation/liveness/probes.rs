@@ -209,7 +209,9 @@ impl Probes {
     async fn consume(&self, probe: &Probe, subscription: &str) -> anyhow::Result<()> {
         use v1::consume_request::Message;
         let (requests, outgoing) = mpsc::unbounded_channel();
-        let request = |message| requests.send(v1::ConsumeRequest { message: Some(message) });
+        let request = |message| {
+            requests.send(v1::ConsumeRequest { message: Some(message) }).map_err(Box::new)
+        };
         request(Message::Open(v1::OpenConsumer {
             subscription: Some(v1::SubscriptionRef::named(subscription)),
             ..v1::OpenConsumer::default()
@@ -256,7 +258,7 @@ async fn create_source(probe: &Probe, subscription: &str) -> anyhow::Result<()> 
             selector: Some(Choice::Stream(STREAM.to_owned()).selector()),
             ..v1::SubscriptionDefinition::default()
         });
-        let request = v1::CreateSubscriptionRequest { definition };
+        let request = v1::CreateSubscriptionRequest { definition, ..Default::default() };
         timeout(ATTEMPT, SubscriptionsClient::new(probe.connect()).create(request)).await??;
     } else if probe.role == Role::Link {
         let definition = Some(v1::LinkDefinition {

@@ -29,6 +29,13 @@ impl FakeRetention {
 
 #[tonic::async_trait]
 impl Scavenge for FakeRetention {
+    async fn get_retention_rule(
+        &self,
+        _: Request<reckon_api::v1::GetRetentionRuleRequest>,
+    ) -> Result<Response<reckon_api::v1::GetRetentionRuleResponse>, Status> {
+        Err(Status::unimplemented("the operator does not call it"))
+    }
+
     async fn set_retention(
         &self,
         request: Request<SetRetentionRequest>,

@@ -169,7 +169,7 @@ where
             key_window: self.options.key_window,
             pull: true,
             upcast: self.upcast,
-            pending_max: 0,
+            ..v1::OpenConsumer::default()
         };
         let mut opening = pin!(async move {
             tokio::time::sleep(wait).await;

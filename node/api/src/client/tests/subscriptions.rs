@@ -4,7 +4,7 @@ use super::*;
 
 fn creation(name: &str) -> v1::CreateSubscriptionRequest {
     let definition = v1::SubscriptionDefinition { name: name.to_owned(), ..Default::default() };
-    v1::CreateSubscriptionRequest { definition: Some(definition) }
+    v1::CreateSubscriptionRequest { definition: Some(definition), ..Default::default() }
 }
 
 #[tokio::test]

@@ -85,7 +85,7 @@ impl Consumes {
                     key_window: self.args.key_window.get(),
                     pull: true,
                     upcast: false,
-                    pending_max: 0,
+                    ..v1::OpenConsumer::default()
                 };
                 let consumption = pick(&self.clients, client).consume(open).await?;
                 consumption.demand(v1::demand::Kind::Add(self.args.window.get().into()));

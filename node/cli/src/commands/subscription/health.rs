@@ -50,6 +50,8 @@ struct Printed<'a> {
     checkpoint_position: u64,
     checkpoint_at_us: u64,
     last_settled_at_us: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failing: Option<serde_json::Value>,
     #[serde(flatten)]
     failures: Failures,
 }
@@ -66,6 +68,9 @@ fn print(subscriptions: &[v1::SubscriptionHealth], output: &mut Output) -> Resul
     for health in subscriptions {
         let failures = Failures::of_filter(health.filter_failures);
         output.notices(failures.notices().map(|notice| format!("{}: {notice}", health.name)))?;
+        output.notices(health.failing.iter().map(|v1::FailingEvent { position, attempts, reason, .. }| {
+            format!("{}: the event at position {position} is at attempt {attempts}; its last failure: {reason:?}", health.name)
+        }))?;
     }
     if output.is_json() {
         return subscriptions.iter().try_for_each(|health| output.json(&Printed::from(health)));
@@ -150,6 +155,12 @@ impl<'a> From<&'a v1::SubscriptionHealth> for Printed<'a> {
             checkpoint_position: health.checkpoint_position,
             checkpoint_at_us: health.checkpoint_at_us,
             last_settled_at_us: health.last_settled_at_us,
+            failing: health.failing.as_ref().map(|it| {
+                serde_json::json!({
+                    "events": health.failing_events, "position": it.position, "stream_id": it.stream_id,
+                    "version": it.version, "event_type": it.event_type, "attempts": it.attempts, "reason": it.reason,
+                })
+            }),
             failures: Failures::of_filter(health.filter_failures),
         }
     }

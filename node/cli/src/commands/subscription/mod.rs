@@ -223,6 +223,8 @@ impl Subscription {
 
 impl Create {
     async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        // A file has the whole definition.
+        let keep_omitted_settings = self.file.is_none();
         let definition = if let Some(file) = self.file {
             let definition = read(&file)?;
             file::check_start(&definition)
@@ -242,7 +244,8 @@ impl Create {
             definition
         };
         output.notices(doubts(&definition))?;
-        let request = v1::CreateSubscriptionRequest { definition: Some(definition) };
+        let request =
+            v1::CreateSubscriptionRequest { definition: Some(definition), keep_omitted_settings };
         let answer = client.create_subscription(request).await?;
         let done = if answer.created { "created" } else { "unchanged" };
         show::print_start(

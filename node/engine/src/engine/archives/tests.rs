@@ -26,7 +26,7 @@ impl Tested {
             (0..20).map(|id| EventDraft::new(Uuid::from_u128(id), "happened", b"")).collect();
         let record = encode_record("a", &drafts).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-        tested.apply(&Command::Append { appends, condition: None });
+        tested.apply(&Command::Append { appends, condition: None, checks: Vec::new() });
         tested
     }
 

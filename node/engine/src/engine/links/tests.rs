@@ -54,7 +54,7 @@ impl Store {
     fn append(&mut self, id: u128) {
         let append =
             StreamAppend { expectation: Expectation::Any, record: record("source", &[id]) };
-        self.apply(&Command::Append { appends: vec![append], condition: None });
+        self.apply(&Command::Append { appends: vec![append], condition: None, checks: Vec::new() });
     }
 
     /// The command that moves the link to the end of the store and appends events with these ids.

@@ -88,6 +88,13 @@ impl Layer for Overlay {
         Ok(numbers[..end].last().map(|&number| self.record(number).first_position))
     }
 
+    fn types_after(&self, name: &str, types_max: usize) -> Result<Vec<String>, ReadError> {
+        let mut types: Vec<&str> =
+            self.types.keys().map(AsRef::as_ref).filter(|it| *it > name).collect();
+        types.sort_unstable();
+        Ok(types.into_iter().take(types_max).map(str::to_owned).collect())
+    }
+
     fn snapshots(&self, stream_id: &str) -> Result<Option<Arc<SnapshotList>>, ReadError> {
         Ok(self.snapshots_here(stream_id).cloned())
     }

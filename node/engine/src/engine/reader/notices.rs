@@ -6,6 +6,7 @@ use crate::engine::definition_notice::{
     DefinitionNotice, LINK_NOTICE_TYPES, LINKS_STREAM, SCHEMA_NOTICE_TYPES, SCHEMAS_STREAM,
 };
 use crate::engine::error::ReadError;
+use crate::engine::head::StreamStatus;
 use crate::engine::layer::{Layer, Posting, record_at};
 use crate::engine::notice::{NOTICE_TYPES, NOTICES_STREAM, Notice, StreamNotice};
 use crate::engine::page::{RecordedEvent, StreamSummary};
@@ -40,6 +41,12 @@ pub struct NoticeScope {
 }
 
 impl StateReader {
+    /// The status of a deleted or tombstoned stream, and the position of the notice about it.
+    pub fn deletion(&self, stream_id: &str) -> Result<Option<(StreamStatus, u64)>, ReadError> {
+        let head = self.head(stream_id)?.filter(|head| head.status != StreamStatus::Live);
+        Ok(head.and_then(|head| Some((head.status, head.noticed_at?))))
+    }
+
     /// Notices from a position on. The creation of a stream is reported only while the record that created it exists,
     /// and a saved snapshot only until it is replaced or deleted and its space is reclaimed. A call examines a bounded
     /// number of notices. A page may have one notice more than `notices_max`.

@@ -1,11 +1,12 @@
-//! Counts events by type from the tallies that each seal has written. A tally is valid while none of its seal's events
-//! with that type is removed.
+//! Lists event types, and counts their events from the tallies that each seal has written. A tally is valid while none
+//! of its seal's events with that type is removed.
 
 use std::ops::Range;
 
 use super::StateReader;
 use super::losses::Ranges;
 use crate::engine::error::ReadError;
+use crate::engine::layer::Layer as _;
 use crate::storage::{SealedLayer, keys};
 
 /// The part of a count that the index has answered.
@@ -17,6 +18,22 @@ pub struct Tallied {
 }
 
 impl StateReader {
+    /// The first event types above a name, in byte order. Includes those of system streams, and of removed events that
+    /// are not reclaimed yet.
+    pub fn types_after(&self, name: &str, types_max: usize) -> Result<Vec<String>, ReadError> {
+        let engine = self.engine.read();
+        let (mut types, layers) =
+            (engine.active.types_after(name, types_max)?, engine.layers.clone());
+        drop(engine);
+        for layer in layers.ascending() {
+            types.extend(layer.types_after(name, types_max)?);
+        }
+        types.sort_unstable();
+        types.dedup();
+        types.truncate(types_max);
+        Ok(types)
+    }
+
     /// Counts the events of distinct types at some positions, without those of system streams. Reads no record.
     pub fn count_by_tallies(
         &self,

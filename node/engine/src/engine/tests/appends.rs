@@ -144,6 +144,7 @@ fn commands_of_a_group_apply_in_order() {
     let command = |expectation, id| Command::Append {
         appends: vec![part(expectation, "s", &[(id, "")])],
         condition: None,
+        checks: Vec::new(),
     };
     let outcomes = tested.group(
         7,
@@ -194,7 +195,7 @@ fn repeated_activation_changes_nothing() {
 #[test]
 fn undecodable_group_changes_nothing() {
     let appends = vec![part(Expectation::Any, "s", &[(1, "")])];
-    let append = Command::Append { appends, condition: None }.encode();
+    let append = Command::Append { appends, condition: None, checks: Vec::new() }.encode();
     let group = encode_group(1, std::slice::from_ref(&append));
     let mut engine = Engine::default();
     let mut apply = |group: &Bytes| engine.apply_group(group, LogPosition::default());
@@ -226,9 +227,35 @@ fn undecodable_group_changes_nothing() {
 #[test]
 fn overlay_shares_the_bytes_of_the_group() {
     let appends = vec![part(Expectation::Any, "s", &[(1, "data")])];
-    let group = encode_group(1, &[Command::Append { appends, condition: None }.encode()]);
+    let group = encode_group(
+        1,
+        &[Command::Append { appends, condition: None, checks: Vec::new() }.encode()],
+    );
     let tested = Tested::default();
     tested.shared.write().apply_group(&group, LogPosition::default()).unwrap();
     let event = tested.reader.event(Uuid::from_u128(1)).unwrap().unwrap();
     assert!(group.as_ptr_range().contains(&event.event().data.as_ptr()));
+}
+
+#[test]
+fn checked_append_alternates_between_streams() {
+    let mut tested = Tested::default();
+    let append = |expectation| Command::Append {
+        appends: [("a", 1), ("b", 2), ("a", 3)]
+            .map(|(name, id)| part(Expectation::Any, name, &[(id, "")]))
+            .into(),
+        condition: None,
+        checks: vec![StreamCheck { expectation, stream_id: "other".to_owned() }],
+    };
+    let accepted = append(Expectation::NoStream);
+    assert_eq!(Command::decode(&accepted.encode()).unwrap(), accepted);
+    assert_eq!(level_needed(&accepted.encode()), FeatureLevel::CHECKS);
+    let refusal = Refusal::unexpected("other", Expectation::StreamExists, None);
+    assert_eq!(tested.command(append(Expectation::StreamExists)), Outcome::Refused(refusal));
+
+    let first = tested.command(accepted.clone());
+    assert!(matches!(&first, Outcome::Appended(it) if it.last_versions == [0, 0, 1]), "{first:?}");
+    assert_eq!((tested.stream_ids("a"), tested.reader.streams()), (vec![1, 3], 2));
+    tested.append_one("other", 4);
+    assert_eq!(tested.command(accepted), first, "a retry is not checked");
 }

@@ -12,6 +12,7 @@ fn closed() -> Tested {
     let append = |id| Command::Append {
         appends: vec![part(Expectation::Any, "a", &[(id, "")])],
         condition: None,
+        checks: Vec::new(),
     };
     let outcomes = tested.group(1, &[append(1), Command::Close { generation: 3 }, append(2)]);
     assert!(matches!(

@@ -31,7 +31,7 @@ fn tagged() -> Tested {
 fn append_if(tested: &mut Tested, query: Query, after_position: Option<u64>) -> Option<u64> {
     let appends = vec![part(Expectation::Any, "new", &[(99, "")])];
     let condition = Some(AppendCondition { query, after_position });
-    match tested.command(Command::Append { appends, condition }) {
+    match tested.command(Command::Append { appends, condition, checks: Vec::new() }) {
         Outcome::Refused(Refusal::AppendConditionFailed { position }) => Some(position),
         Outcome::Appended(_) => None,
         other => panic!("{other:?}"),
@@ -76,6 +76,7 @@ fn retries_and_expectations_precede_the_condition() {
     let append = |expectation| Command::Append {
         appends: vec![part(expectation, "new", &[(9, "9")])],
         condition: condition(),
+        checks: Vec::new(),
     };
     assert_eq!(
         tested.command(append(Expectation::StreamExists)),
@@ -136,6 +137,7 @@ fn scan_in_steps_agrees_with_apply() {
         let append = Command::Append {
             appends: vec![part(Expectation::Any, "new", &[(99, "")])],
             condition: Some(AppendCondition { query: query(items), after_position: None }),
+            checks: Vec::new(),
         };
         let asked = append.encode();
         let carrying = with_condition_from(&asked, from).unwrap();
@@ -156,11 +158,13 @@ fn condition_from_position_zero_covers_all_events() {
     let append = Command::Append {
         appends: vec![part(Expectation::Any, "new", &[(99, "")])],
         condition: Some(AppendCondition { query: query("t/"), after_position: Some(300) }),
+        checks: Vec::new(),
     };
     let carrying = with_condition_from(&append.encode(), 0).unwrap();
     assert_eq!(condition_of(&carrying).unwrap().after_position, None);
     let Command::Append { appends, .. } = append else { panic!() };
-    let plain = Command::Append { appends: appends.clone(), condition: None }.encode();
+    let plain =
+        Command::Append { appends: appends.clone(), condition: None, checks: Vec::new() }.encode();
     assert_eq!(condition_of(&plain), None);
     let Ok(Command::Append { appends: same, .. }) = Command::decode(&carrying) else { panic!() };
     assert_eq!(same, appends);

@@ -207,8 +207,10 @@ fn stale_stamp_refuses_only_new_user_events() {
         [("b", 5, OUTDATED), ("b", 4, appended(&[0], 3, 3)), ("$own", 5, appended(&[0], 4, 4))]
     {
         let appends = vec![part(Expectation::Any, stream, &[(id, "4")])];
-        let stamped =
-            with_schema_revision(&Command::Append { appends, condition: None }.encode(), 7);
+        let stamped = with_schema_revision(
+            &Command::Append { appends, condition: None, checks: Vec::new() }.encode(),
+            7,
+        );
         let group = encode_group(1_000, &[stamped]);
         let outcomes = tested.shared.write().apply_group(&group, LogPosition::default()).unwrap();
         assert_eq!(outcomes, [expected]);
@@ -220,8 +222,12 @@ fn condition_is_changed_under_the_stamp() {
     let item = QueryItem { types: vec!["happened".to_owned()], tags: Vec::new() };
     let condition =
         Some(AppendCondition { query: Query { items: vec![item] }, after_position: None });
-    let bare =
-        Command::Append { appends: secret("s", 1, 1), condition: condition.clone() }.encode();
+    let bare = Command::Append {
+        appends: secret("s", 1, 1),
+        condition: condition.clone(),
+        checks: Vec::new(),
+    }
+    .encode();
     let stamped = with_schema_revision(&bare, 300);
     assert_eq!(condition_of(&stamped), condition);
     assert_eq!(with_schema_revision(&stamped, 0), bare);

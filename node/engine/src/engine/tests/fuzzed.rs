@@ -46,7 +46,9 @@ fn valid_commands() -> Vec<Bytes> {
         KeyCommand::Renew { name: "user-2".to_owned() },
         KeyCommand::AddLocation("file:///backups".to_owned()),
     ];
-    let append = Command::Append { appends: secret("user-1", 2, 1), condition: None }.encode();
+    let append =
+        Command::Append { appends: secret("user-1", 2, 1), condition: None, checks: Vec::new() }
+            .encode();
     let mut commands = vec![with_schema_revision(&append, 300), append];
     commands.extend(of_keys.map(|command| Command::Key(command).encode()));
     commands

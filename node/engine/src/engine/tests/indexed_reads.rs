@@ -55,6 +55,8 @@ fn read(tested: &Tested, mut read: AllRead<'_>) -> Vec<RecordedEvent> {
 /// Compares with a scan. Returns how many events the tallies have counted.
 fn check(tested: &Tested) -> u64 {
     let (all, end) = (read(tested, AllRead::default()), tested.next_position());
+    assert_eq!(tested.reader.types_after("P", 2).unwrap(), ["Paid", "Placed"]);
+    assert_eq!(tested.reader.types_after("Paid", 2).unwrap(), ["Placed", "Sent"]);
     for (prefix, event_type) in PREFIXES.iter().flat_map(|it| [(it, None), (it, Some("Paid"))]) {
         let filter = filter(prefix, event_type);
         let (first, last) = (end / 7, end - 5);

@@ -76,7 +76,11 @@ fn state_of_unknown_level_is_refused() {
 fn commands_need_the_expected_level() {
     let stream = || "s".to_owned();
     let first = [
-        Command::Append { appends: vec![part(Expectation::Any, "s", &[(1, "")])], condition: None },
+        Command::Append {
+            appends: vec![part(Expectation::Any, "s", &[(1, "")])],
+            condition: None,
+            checks: Vec::new(),
+        },
         Command::Delete { stream_id: stream(), expectation: Expectation::Any },
         Command::Tombstone { stream_id: stream(), expectation: Expectation::Any },
         Command::Truncate { stream_id: stream(), before_version: 1, expectation: Expectation::Any },

@@ -88,7 +88,8 @@ impl Tested {
     }
 
     fn append_at(&mut self, epoch_us: u64, appends: Vec<StreamAppend>) -> Outcome {
-        self.group(epoch_us, &[Command::Append { appends, condition: None }]).remove(0)
+        self.group(epoch_us, &[Command::Append { appends, condition: None, checks: Vec::new() }])
+            .remove(0)
     }
 
     fn append(&mut self, appends: Vec<StreamAppend>) -> Outcome {

@@ -9,6 +9,7 @@ fn seal_takes_effect_at_end_of_group() {
     let append = |id| Command::Append {
         appends: vec![part(Expectation::Any, "c", &[(id, "")])],
         condition: None,
+        checks: Vec::new(),
     };
     let outcomes = tested.group(5, &[append(8), Command::Seal, append(9), Command::Seal]);
     let sealed = Outcome::Sealed { seal: 1, position: 6 };

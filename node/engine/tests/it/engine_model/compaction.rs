@@ -58,7 +58,7 @@ fn append(stream: &str, first_id: u64) -> Command {
         .collect();
     let record = encode_record(stream, &drafts).unwrap();
     let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-    Command::Append { appends, condition: None }
+    Command::Append { appends, condition: None, checks: Vec::new() }
 }
 
 fn delete(stream: &str) -> Command {

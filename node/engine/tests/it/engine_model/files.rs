@@ -21,7 +21,7 @@ fn append(position: u64) -> Command {
     draft.set_tags(["tag"]);
     let record = encode_record(&stream(position), &[draft]).unwrap();
     let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-    Command::Append { appends, condition: None }
+    Command::Append { appends, condition: None, checks: Vec::new() }
 }
 
 fn stream(position: u64) -> String {

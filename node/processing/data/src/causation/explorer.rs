@@ -188,7 +188,10 @@ mod tests {
         let drafts: Vec<_> = [event(0)].into_iter().chain((1..=effects).map(effect)).collect();
         let record = encode_record("s", &drafts).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-        let group = encode_group(1, &[Command::Append { appends, condition: None }.encode()]);
+        let group = encode_group(
+            1,
+            &[Command::Append { appends, condition: None, checks: Vec::new() }.encode()],
+        );
         let engine = SharedEngine::default();
         engine.write().apply_group(&group, LogPosition::default()).unwrap();
         StateReader::new(engine)

@@ -1,6 +1,6 @@
 //! The state of a consumer in the dispatch.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Identifies a consumer. Ids ascend in the order in which consumers connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -48,7 +48,9 @@ pub(super) struct Consumer {
     pub ready: BTreeSet<u64>,
     /// It has declared that none of its pending events reaches a handler.
     pub handles_no_more: bool,
-    last_id: u64,
+    pub last_id: u64,
+    /// Only in a group: how long its last settlements took, the newest first.
+    pub settlement_ms: VecDeque<u64>,
 }
 
 impl Consumer {
@@ -62,6 +64,7 @@ impl Consumer {
             ready: BTreeSet::new(),
             handles_no_more: false,
             last_id: 0,
+            settlement_ms: VecDeque::new(),
         }
     }
 

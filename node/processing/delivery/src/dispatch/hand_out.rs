@@ -1,11 +1,11 @@
 //! Chooses the next event to deliver, and the consumer that receives it.
 
 use std::cmp::Reverse;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use super::consumer::Consumer;
 use super::{ConsumerId, Dispatch, Key};
+use crate::group::GroupStrategy;
 
 /// The delivery of an event to a consumer.
 #[derive(Debug, Clone)]
@@ -39,8 +39,9 @@ impl<E: Clone> Dispatch<E> {
     /// Chooses the next consumer in turn that has demand and an event to receive. Returns it with the position of the
     /// event.
     fn choose_next(&self, unbound: Option<u64>) -> Option<(ConsumerId, u64)> {
-        let behind = self.consumers.range((Bound::Excluded(self.last_receiver), Bound::Unbounded));
-        let around = behind.chain(self.consumers.range(..=self.last_receiver));
+        let rotates = self.settings.group != Some(GroupStrategy::DispatchToSingle);
+        let first = ConsumerId(self.last_receiver.0 + u64::from(rotates));
+        let around = self.consumers.range(first..).chain(self.consumers.range(..first));
         around.filter(|(_, consumer)| consumer.wants()).find_map(|(&id, consumer)| {
             let own = consumer.ready.first().copied();
             let position = own.into_iter().chain(unbound).min()?;
@@ -51,8 +52,11 @@ impl<E: Clone> Dispatch<E> {
     /// Whether a consumer may receive the event. An event whose consumer was lost is only delivered to a consumer
     /// without other pending events, which then receives no others.
     fn may_receive(&self, consumer: &Consumer, position: u64) -> bool {
-        let is_suspect =
-            |position: &u64| self.entries.get(position).is_some_and(|entry| entry.losses > 0);
+        // A consumer of a group may acknowledge only full batches, so only the last attempt is alone.
+        let losses_min = if self.settings.group.is_some() { self.settings.losses_max } else { 1 };
+        let is_suspect = |position: &u64| {
+            self.entries.get(position).is_some_and(|entry| entry.losses >= losses_min)
+        };
         let Some(held) = consumer.in_flight.values().next().filter(|_| self.suspects > 0) else {
             return true;
         };
@@ -64,6 +68,7 @@ impl<E: Clone> Dispatch<E> {
         let consumer = self.consumers.get_mut(&to).expect("the chosen consumer is connected");
         let id = consumer.record_delivery(position);
         entry.flight = Some((to, id));
+        entry.leased_ms = now_ms;
         entry.deliveries += 1;
         entry.attempts += 1;
         self.in_flight += 1;

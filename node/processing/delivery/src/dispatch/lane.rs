@@ -77,6 +77,25 @@ impl Lane {
         self.queue.iter().position(|&at| at == position)
     }
 
+    /// Makes an event in flight the last of those, so that it can be taken back alone.
+    pub fn move_behind_sent(&mut self, position: u64) {
+        if let Some(index) = self.index_of(position).filter(|index| *index < self.sent) {
+            self.queue.remove(index);
+            self.queue.insert(self.sent - 1, position);
+        }
+    }
+
+    /// Moves the next event behind earlier ones that wait for their retries.
+    pub fn sort_retries(&mut self) {
+        let mut index = self.sent;
+        while let Some((one, next)) = self.queue.get(index).zip(self.queue.get(index + 1))
+            && next < one
+        {
+            self.queue.swap(index, index + 1);
+            index += 1;
+        }
+    }
+
     /// Removes a position. Returns whether it was the first in the queue.
     pub fn remove(&mut self, position: u64) -> bool {
         let Some(index) = self.index_of(position) else { return false };

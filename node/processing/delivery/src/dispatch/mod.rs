@@ -10,7 +10,7 @@
 //!
 //! If an event fails or times out, all pending events of its key behind it are taken back: the epoch of the key rises,
 //! and the events are redelivered, possibly to another consumer. The settlement of a delivery that was taken back has
-//! no effect.
+//! no effect. Only a [group](Settings::group) takes back the failed event alone.
 //!
 //! A parked event is excluded from delivery, for example after too many failures, until it is replayed or
 //! discarded.
@@ -18,11 +18,15 @@
 #![deny(clippy::disallowed_methods)]
 
 mod consumer;
+#[cfg(test)]
+mod group_tests;
 mod hand_out;
 mod lane;
+mod pins;
 mod progress;
 mod settings;
 mod settle;
+mod status;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -36,11 +40,15 @@ pub use consumer::{ConsumerId, Demand};
 use foldhash::quality::RandomState;
 pub use hand_out::Delivery;
 use lane::Lane;
+use pins::Pins;
 pub use progress::{ParkedEvent, Reported};
 use reckon_base::metrics::Counters;
 use reckon_engine::engine::Dropped;
 pub use settings::{Overflow, Settings};
 pub use settle::Settlement;
+pub use status::EventFailure;
+
+use crate::group::GroupStrategy;
 
 /// The key of an event: the stream id, or the result of the subscription's key expression.
 pub type Key = Arc<str>;
@@ -78,6 +86,9 @@ struct Entry<E> {
     replayed: bool,
     /// The consumer at which the event is pending, and the id of the delivery.
     flight: Option<(ConsumerId, u64)>,
+    /// The time of its last delivery or extension.
+    leased_ms: u64,
+    failure: Option<Box<EventFailure>>,
 }
 
 /// The unfinished events of a subscription, and its consumers.
@@ -88,6 +99,7 @@ pub struct Dispatch<E> {
     /// The consumer that received the last delivery. The next delivery goes to a consumer after it in the order of ids,
     /// if one has demand.
     last_receiver: ConsumerId,
+    pins: Pins,
     entries: BTreeMap<u64, Entry<E>>,
     lanes: HashMap<Key, Lane, RandomState>,
     /// The next events of the keys that are not bound to a consumer.
@@ -120,6 +132,8 @@ pub struct Dispatch<E> {
     dropping: bool,
     replayed: BTreeSet<u64>,
     counters: Counters,
+    /// No consumer has processed an event since the last retry or timeout.
+    has_failed_last: bool,
     /// The number of events that were finished since the last report.
     finished: u64,
 }
@@ -132,6 +146,7 @@ impl<E: Clone> Dispatch<E> {
             settings,
             consumers: BTreeMap::new(),
             last_receiver: ConsumerId(0),
+            pins: Pins::default(),
             entries: BTreeMap::new(),
             lanes: HashMap::default(),
             ready: BTreeSet::new(),
@@ -151,6 +166,7 @@ impl<E: Clone> Dispatch<E> {
             dropping: false,
             replayed: BTreeSet::new(),
             counters: Counters::default(),
+            has_failed_last: false,
             finished: 0,
         }
     }
@@ -200,7 +216,8 @@ impl<E: Clone> Dispatch<E> {
             entry.flight = None;
             self.in_flight -= 1;
             // Ids ascend in the order of a key, so only its first pending event has reached a handler.
-            if !keys.insert(Arc::clone(&entry.key)) || consumer.handles_no_more {
+            let has_waited = !keys.insert(Arc::clone(&entry.key)) && self.settings.group.is_none();
+            if has_waited || consumer.handles_no_more {
                 entry.attempts -= 1;
             }
         }
@@ -227,8 +244,11 @@ impl<E: Clone> Dispatch<E> {
             self.suspects += usize::from(entry.losses == 0);
             entry.losses += 1;
             let losses = entry.losses;
+            let reason = format!("{losses} consumers were lost while this event was pending");
+            if losses > 1 {
+                entry.record_failure(&reason, now_ms);
+            }
             if losses > self.settings.losses_max {
-                let reason = format!("{losses} consumers were lost while this event was pending");
                 self.park(position, reason, now_ms);
             }
         }
@@ -351,6 +371,8 @@ impl<E: Clone> Dispatch<E> {
             attempts: failures,
             replayed,
             flight: None,
+            leased_ms: 0,
+            failure: None,
         };
         self.weight += weight;
         self.entries.insert(position, entry);
@@ -439,7 +461,11 @@ impl<E: Clone> Dispatch<E> {
         }
         let ready = match (lane.next(), lane.bound) {
             _ if waits_until.is_some() => None,
-            (Some(next), None) => Some((next, None)),
+            (Some(next), None) => Some((next, self.pins.consumer_of(key))),
+            // The key moves to its new consumer when its pending events are settled.
+            (Some(_), Some(bound)) if self.pins.consumer_of(key).is_some_and(|it| it != bound) => {
+                None
+            }
             (Some(next), Some(bound)) => {
                 let window = self.consumers.get(&bound).map_or(0, |consumer| consumer.key_window);
                 (lane.sent < window && lane.takes_more()).then_some((next, Some(bound)))
@@ -476,6 +502,13 @@ impl<E: Clone> Dispatch<E> {
     fn choose_served(&mut self) {
         for (index, consumer) in self.consumers.values_mut().enumerate() {
             consumer.served = index < self.settings.pool_size;
+        }
+        let is_pinned = self.settings.group.is_some_and(GroupStrategy::is_pinned);
+        let served = self.consumers.iter().filter(|(_, consumer)| is_pinned && consumer.served);
+        if self.pins.share_among(served.map(|(id, _)| *id)) {
+            for key in self.entries.values().map(|it| Arc::clone(&it.key)).collect::<Vec<_>>() {
+                self.update_ready(&key);
+            }
         }
     }
 }

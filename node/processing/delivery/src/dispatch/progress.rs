@@ -7,7 +7,7 @@ use std::sync::Arc;
 use reckon_base::limits::SUBSCRIPTION_PENDING_MAX;
 use reckon_engine::engine::{Dropped, Pending, Progress};
 
-use super::{Dispatch, Key};
+use super::{Dispatch, Key, Offered};
 
 /// An event that is not delivered again until it is replayed.
 #[derive(Debug, Clone)]
@@ -119,9 +119,14 @@ impl<E: Clone> Dispatch<E> {
         if self.entries.is_empty() { self.read_to.saturating_sub(written.next_position) } else { 0 }
     }
 
-    /// Finishes the replay of an event that was removed in the meantime.
-    pub fn finish_missing_replay(&mut self, position: u64) {
-        self.replayed.insert(position);
+    /// Adds a parked event again. `None`: it was removed in the meantime, which finishes its replay.
+    pub fn replay(&mut self, position: u64, offered: Option<Offered<E>>) {
+        if let Some(offered) = offered {
+            // This cannot fail: such events do not count against the buffer.
+            let _ = self.offer(Offered { replayed: true, ..offered });
+        } else {
+            self.replayed.insert(position);
+        }
     }
 
     /// Whether the dispatch has the event as a replay, or has finished the replay and not reported it yet.

@@ -3,6 +3,8 @@
 use reckon_api::v1;
 use reckon_base::limits;
 
+use crate::group::{GroupSettings, GroupStrategy};
+
 /// Settings for the delivery of events to consumers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
@@ -24,6 +26,8 @@ pub struct Settings {
     pub strategy: Overflow,
     /// Whether later events of a key are parked too while one of its events is parked.
     pub hold_key: bool,
+    /// Set for a group of KurrentDB. Each of its events fails and times out alone.
+    pub group: Option<GroupStrategy>,
 }
 
 /// What happens to live events while the buffer is full.
@@ -56,6 +60,7 @@ impl From<&v1::SubscriptionDefinition> for Settings {
                 v1::BufferStrategy::Error => Overflow::Error,
             },
             hold_key: definition.hold_key,
+            group: GroupSettings::of(definition).map(|group| group.strategy),
         }
     }
 }

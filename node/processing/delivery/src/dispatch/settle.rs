@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use reckon_base::limits::KURRENTDB_MEASUREMENTS_MAX;
+
 use super::{ConsumerId, Dispatch, Entry, Key};
 
 /// The outcome of a delivery, as the consumer reports it.
@@ -34,6 +36,17 @@ impl<E: Clone> Dispatch<E> {
             self.counters.late += 1;
             return false;
         };
+        if self.settings.group.is_some()
+            && let Some((consumer, entry)) =
+                self.consumers.get_mut(&consumer).zip(self.entries.get(&position))
+        {
+            consumer.settlement_ms.push_front(now_ms.saturating_sub(entry.leased_ms));
+            consumer.settlement_ms.truncate(KURRENTDB_MEASUREMENTS_MAX);
+        }
+        if !matches!(settlement, Settlement::Retry { .. }) {
+            self.has_failed_last = false;
+            self.counters.processed_at_ms = Some(now_ms);
+        }
         match settlement {
             Settlement::Ack => {
                 self.counters.acknowledged += 1;
@@ -50,6 +63,20 @@ impl<E: Clone> Dispatch<E> {
         }
         self.counters.settled_at_ms = Some(now_ms);
         true
+    }
+
+    /// Restarts the ack timeout of a delivery, unless it is settled or was taken back.
+    pub fn extend(&mut self, consumer: ConsumerId, id: u64, now_ms: u64) {
+        if let Some(position) = self.consumers.get(&consumer).and_then(|it| it.in_flight.get(&id))
+            && let Some(entry) = self.entries.get_mut(position)
+            && let Some(lane) = self.lanes.get_mut(&entry.key)
+        {
+            (entry.leased_ms, lane.since) = (now_ms, now_ms);
+            // A slow handler is no stall, unless it keeps failing.
+            if !self.has_failed_last {
+                self.counters.processed_at_ms = Some(now_ms);
+            }
+        }
     }
 
     /// Acknowledges all deliveries of the consumer up to and including an id.
@@ -79,6 +106,7 @@ impl<E: Clone> Dispatch<E> {
         self.done_to = self.done_to.max(position + 1);
         self.read_to = self.read_to.max(position + 1);
         self.counters.settled_at_ms = Some(now_ms);
+        self.counters.processed_at_ms = Some(now_ms);
     }
 
     /// Finishes an event, and restarts the ack timeout for the next event of its key.
@@ -100,10 +128,17 @@ impl<E: Clone> Dispatch<E> {
         now_ms: u64,
     ) {
         let Some(entry) = self.entries.get_mut(&position) else { return };
+        self.has_failed_last = true;
         entry.failures += 1;
+        entry.record_failure(&reason, now_ms);
         let failures = entry.failures;
         let key = Arc::clone(&entry.key);
         self.now_ms = now_ms;
+        if self.settings.group.is_some()
+            && let Some(lane) = self.lanes.get_mut(&key)
+        {
+            lane.move_behind_sent(position);
+        }
         self.revoke_from(&key, position);
         if failures > self.settings.max_retries {
             self.park(position, reason, now_ms);
@@ -112,6 +147,9 @@ impl<E: Clone> Dispatch<E> {
         self.counters.retried += 1;
         let pause_ms = after_ms.unwrap_or_else(|| self.settings.backoff_ms(failures));
         if let Some(lane) = self.lanes.get_mut(&key) {
+            if self.settings.group.is_some() {
+                lane.sort_retries();
+            }
             lane.delay_until(position, now_ms.saturating_add(pause_ms));
             #[cfg(feature = "planted-bugs")]
             if reckon_base::planted::has(reckon_base::planted::Planted::RetryOvertaken)
@@ -138,9 +176,12 @@ impl<E: Clone> Dispatch<E> {
                 consumer.in_flight.remove(&id);
             }
         }
-        self.epoch += 1;
         lane.sent = index;
-        lane.epoch = self.epoch;
+        // The consumer of a group keeps its other events.
+        if self.settings.group.is_none() || index == 0 {
+            self.epoch += 1;
+            lane.epoch = self.epoch;
+        }
         if index == 0 {
             lane.bound = None;
         }

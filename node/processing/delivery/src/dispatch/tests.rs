@@ -91,6 +91,7 @@ fn settings() -> impl Strategy<Value = Settings> {
             buffer_size: 1_000,
             strategy: Overflow::Block,
             hold_key,
+            group: None,
         },
     )
 }
@@ -456,6 +457,7 @@ fn with_strategy(strategy: Overflow) -> Dispatch<u64> {
         buffer_size: 3,
         strategy,
         hold_key: false,
+        group: None,
     };
     Dispatch::new(settings, 0)
 }

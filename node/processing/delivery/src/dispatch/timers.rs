@@ -27,13 +27,18 @@ impl<E: Clone> Dispatch<E> {
             if lane.sent == 0 {
                 continue;
             }
-            let due = lane.since.saturating_add(self.settings.ack_timeout_ms);
-            if due > now_ms {
+            let Some(&position) = lane.queue.front() else { continue };
+            let alone = self.settings.group.and_then(|_| self.entries.get(&position));
+            let since = alone.map_or(lane.since, |entry| entry.leased_ms);
+            let due = since.saturating_add(self.settings.ack_timeout_ms);
+            // In a group, the next event may be due too.
+            if due > now_ms || alone.is_some() {
                 lane.leased = true;
                 self.leases.push(Reverse((due, Arc::clone(&key))));
+            }
+            if due > now_ms {
                 continue;
             }
-            let Some(&position) = lane.queue.front() else { continue };
             self.counters.timed_out += 1;
             let reason = format!("not settled within {} ms", self.settings.ack_timeout_ms);
             self.retry_or_park(position, reason, None, now_ms);

@@ -8,8 +8,8 @@ use reckon_engine::engine::SubscriptionState;
 use tokio::sync::mpsc;
 
 use super::{
-    Attached, ConsumerChannel, ConsumerId, Definition, Emitter, EmitterError, End, Loaded,
-    NewConsumer, Order, Reporting, Running, Source, Start,
+    Attached, ConsumerChannel, ConsumerId, Definition, Emitter, EmitterError, End, Interrupted,
+    Loaded, NewConsumer, Order, Reporting, Running, Sent, Source, Start,
 };
 use crate::dispatch::{Demand, Settlement};
 
@@ -58,8 +58,14 @@ impl Emitter {
         self.dispatch.limit_pending(id, consumer.pending_max);
         let (messages, receiver) = mpsc::unbounded_channel();
         let standby = !self.dispatch.is_served(id);
-        let channel =
-            ConsumerChannel { name: consumer.name, messages, standby, caught_up_sent: false };
+        let channel = ConsumerChannel {
+            name: consumer.name,
+            user: consumer.user,
+            connected_ms: self.now_ms(),
+            messages,
+            standby,
+            caught_up_sent: false,
+        };
         self.channels.insert(id, channel);
         Attached { id, standby, messages: receiver }
     }
@@ -71,9 +77,20 @@ impl Emitter {
         channel
     }
 
+    /// Makes the consumers of a group connect again, because their nodes convert events by its settings.
+    fn end_consumers(&mut self) {
+        for (id, _) in self.dispatch.consumers().collect::<Vec<_>>() {
+            self.send(id, Sent::End(Interrupted::GroupUpdated));
+            self.detach(id);
+        }
+    }
+
     fn settle(&mut self, id: ConsumerId, settle: v1::Settle) {
         let now_ms = self.now_ms();
-        let v1::Settle { ack, ack_upto, retry, park, skip, rest_is_unhandled } = settle;
+        let v1::Settle { ack, ack_upto, retry, park, skip, rest_is_unhandled, extend } = settle;
+        for delivery in extend {
+            self.dispatch.extend(id, delivery, now_ms);
+        }
         for delivery in ack {
             self.dispatch.settle(id, delivery, Settlement::Ack, now_ms);
         }
@@ -92,6 +109,9 @@ impl Emitter {
         }
         if rest_is_unhandled {
             self.dispatch.leave_unhandled(id);
+        } else if self.definition.group.is_some() {
+            // As in KurrentDB, the order of retries and new events follows that of the settlements.
+            self.send_deliveries();
         }
     }
 
@@ -103,7 +123,11 @@ impl Emitter {
         };
 
         if state.revision != self.revision {
-            self.definition = self.compile_definition(&state).await.map_err(End::Failed)?;
+            let definition = self.compile_definition(&state).await.map_err(End::Failed)?;
+            if definition.message.kurrentdb != self.definition.message.kurrentdb {
+                self.end_consumers();
+            }
+            self.definition = Arc::new(definition);
             self.revision = state.revision;
             self.dispatch.set_settings((&self.definition.message).into());
             self.send_roles();
@@ -134,7 +158,7 @@ impl Emitter {
         let Loaded { definition, dispatch, source } = self.context.offload.run(loading).await?;
         self.generation = state.generation;
         self.dispatch.restart_with(dispatch);
-        self.definition = definition;
+        self.definition = Arc::new(definition);
         self.source = source;
         self.reporting = Reporting::new(self.dispatch.progress());
         (self.caught_up, self.live) = (false, false);
@@ -152,16 +176,13 @@ impl Emitter {
         if new.is_empty() {
             return Ok(());
         }
-        let reader = self.context.reader.clone();
+        let (reader, definition) = (self.context.reader.clone(), Arc::clone(&self.definition));
         let reading = move || {
-            let events = new.into_iter().map(|at| Ok((at, Source::event_at(&reader, at)?)));
+            let events = new.into_iter().map(|at| Ok((at, definition.offer_at(at, &reader)?)));
             events.collect::<Result<Vec<_>, reckon_engine::engine::ReadError>>()
         };
         for (position, event) in self.context.offload.run(reading).await? {
-            match event {
-                Some(event) => super::offer(&mut self.dispatch, &self.definition, event, 0, true),
-                None => self.dispatch.finish_missing_replay(position),
-            }
+            self.dispatch.replay(position, event);
         }
         Ok(())
     }
@@ -170,11 +191,14 @@ impl Emitter {
         let served = self.dispatch.consumers().filter(|(_, served)| *served).count();
         let counters = *self.dispatch.counters();
         let now_ms = self.now_ms();
-        let mut consumers: Vec<_> =
-            self.channels.iter().map(|(id, channel)| (*id, channel.name.clone())).collect();
-        consumers.sort_unstable();
+        let consumers = self.dispatch.consumer_statuses().filter_map(|(id, status)| {
+            let ConsumerChannel { name, user, connected_ms, .. } = self.channels.get(&id)?;
+            let (user, connected_ms) = (user.clone(), now_ms - connected_ms);
+            Some((name.clone(), v1::ConsumerStatus { user, connected_ms, ..status }))
+        });
+        let failing = self.dispatch.failing();
         Running {
-            consumers: consumers.into_iter().map(|(_, name)| name).collect(),
+            consumers: consumers.collect(),
             served: served as u32,
             standby: (self.channels.len() - served) as u32,
             caught_up: self.live && self.caught_up,
@@ -182,7 +206,21 @@ impl Emitter {
             wanted: self.dispatch.wanted(),
             in_flight: self.dispatch.in_flight() as u64,
             settled_ms_ago: counters.settled_at_ms.map(|at| now_ms.saturating_sub(at)),
-            running_ms: now_ms,
+            processed_ms_ago: now_ms.saturating_sub(counters.processed_at_ms.unwrap_or(0)),
+            failing_events: failing.clone().count() as u64,
+            failing_ms: failing
+                .clone()
+                .map(|(.., it)| now_ms.saturating_sub(it.since_ms))
+                .max()
+                .unwrap_or(0),
+            failing: failing.clone().next().map(|(event, attempts, failure)| v1::FailingEvent {
+                position: event.position,
+                stream_id: event.stream_id().to_owned(),
+                version: event.version,
+                event_type: event.event().event_type.to_owned(),
+                attempts,
+                reason: failure.reason.clone(),
+            }),
             counters,
             filter_failures: self.source.selector().failures(),
             progress: self.dispatch.progress(),

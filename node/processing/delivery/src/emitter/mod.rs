@@ -64,6 +64,8 @@ pub enum EmitterError {
 #[derive(Debug)]
 struct ConsumerChannel {
     name: String,
+    user: String,
+    connected_ms: u64,
     messages: mpsc::UnboundedSender<Sent>,
     standby: bool,
     caught_up_sent: bool,
@@ -76,7 +78,7 @@ pub struct Emitter {
     target: SubscriptionTarget,
     generation: u64,
     revision: u64,
-    definition: Definition,
+    definition: Arc<Definition>,
     dispatch: Dispatch<RecordedEvent>,
     source: Source,
     registration: Registered,
@@ -121,7 +123,7 @@ impl Emitter {
             target: SubscriptionTarget { name: name.to_owned(), id: state.id },
             generation: state.generation,
             revision: state.revision,
-            definition,
+            definition: Arc::new(definition),
             dispatch,
             source,
             registration,
@@ -268,15 +270,15 @@ impl Emitter {
         if !page.events.is_empty() {
             self.channels.values_mut().for_each(|channel| channel.caught_up_sent = false);
         }
-        for event in page.events {
-            let offered = Offered {
-                position: event.position,
-                key: self.definition.key(&event),
-                weight: event.bytes(),
-                event,
-                failures: 0,
-                replayed: false,
-            };
+        let (reader, definition) = (self.context.reader.clone(), Arc::clone(&self.definition));
+        let keying =
+            move || page.events.into_iter().map(|it| definition.to_offer(it, &reader)).collect();
+        let offers: Result<Vec<_>, _> = if self.definition.reads_for_keys() {
+            self.context.offload.run(keying).await
+        } else {
+            keying()
+        };
+        for offered in offers.map_err(|error: ReadError| End::Failed(error.into()))? {
             if self.dispatch.offer(offered).is_err() {
                 return Err(End::Full);
             }
@@ -290,12 +292,13 @@ impl Emitter {
     /// Parks an event for which the selector's expression exceeds its cost limit. Skipping the event would lose it, and
     /// a retry would fail again.
     async fn park_undecidable(&mut self, position: u64, steps_max: u64) -> Result<(), End> {
-        let reader = self.context.reader.clone();
-        let reading = move || Source::event_at(&reader, position);
+        let (reader, definition) = (self.context.reader.clone(), Arc::clone(&self.definition));
+        let reading = move || definition.offer_at(position, &reader);
         let event = self.context.offload.run(reading).await;
-        if let Some(event) = event.map_err(|error| End::Failed(error.into()))? {
+        if let Some(Offered { key, event, .. }) =
+            event.map_err(|error| End::Failed(error.into()))?
+        {
             let reason = format!("the selector's expression needs more than {steps_max} steps");
-            let key = self.definition.key(&event);
             self.dispatch.park_unoffered(position, key, event, reason);
         }
         let start = Start::Position(position + 1);
@@ -462,14 +465,12 @@ impl Loaded {
                 continue;
             }
             // An event that was released in the meantime counts as finished.
-            let Some(event) = Source::event_at(reader, pending.position)? else { continue };
-            offer(&mut dispatch, &definition, event, pending.failures, false);
+            let Some(offered) = definition.offer_at(pending.position, reader)? else { continue };
+            // This cannot fail: such events do not count against the buffer.
+            let _ = dispatch.offer(Offered { failures: pending.failures, ..offered });
         }
         for &position in &*state.replaying {
-            match Source::event_at(reader, position)? {
-                Some(event) => offer(&mut dispatch, &definition, event, 0, true),
-                None => dispatch.finish_missing_replay(position),
-            }
+            dispatch.replay(position, definition.offer_at(position, reader)?);
         }
         Ok(Self { definition, dispatch, source })
     }
@@ -478,24 +479,4 @@ impl Loaded {
 /// The keys that are held behind parked events, with the number of parked events of each.
 fn held_keys(state: &SubscriptionState) -> impl Iterator<Item = (crate::dispatch::Key, u64)> {
     state.held.iter().map(|(key, &events)| (Arc::clone(key), events))
-}
-
-/// Offers an event that was offered before, and whose processing is not finished.
-fn offer(
-    dispatch: &mut Dispatch<RecordedEvent>,
-    definition: &Definition,
-    event: RecordedEvent,
-    failures: u32,
-    replayed: bool,
-) {
-    let offered = Offered {
-        position: event.position,
-        key: definition.key(&event),
-        weight: event.bytes(),
-        event,
-        failures,
-        replayed,
-    };
-    // This cannot fail: such events do not count against the buffer.
-    let _ = dispatch.offer(offered);
 }

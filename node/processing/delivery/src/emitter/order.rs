@@ -40,6 +40,7 @@ pub enum Order {
 pub struct NewConsumer {
     /// The name that users see.
     pub name: String,
+    pub user: String,
     pub demand: Demand,
     pub key_window: usize,
     pub pending_max: usize,
@@ -74,6 +75,9 @@ pub enum Interrupted {
     /// This node is no longer the leader, or is stopping.
     #[error("the leader changed; open a new consumer")]
     LeaderChanged,
+    /// A client of KurrentDB has updated the group.
+    #[error("the group was updated; open a new consumer")]
+    GroupUpdated,
     /// The subscription with this name was deleted.
     #[error("subscription {0:?} does not exist")]
     Deleted(String),
@@ -90,7 +94,8 @@ pub enum Interrupted {
 /// The state of a running emitter.
 #[derive(Debug, Clone, Default)]
 pub struct Running {
-    pub consumers: Vec<String>,
+    /// The consumers with their names.
+    pub consumers: Vec<(String, v1::ConsumerStatus)>,
     pub served: u32,
     pub standby: u32,
     pub caught_up: bool,
@@ -102,8 +107,12 @@ pub struct Running {
     pub filter_failures: Option<v1::FilterFailures>,
     /// Time since a consumer last settled an event, in milliseconds.
     pub settled_ms_ago: Option<u64>,
-    /// Time since the start of the emitter, in milliseconds.
-    pub running_ms: u64,
+    /// The same without retries, or else the time since the start of the emitter.
+    pub processed_ms_ago: u64,
+    pub failing: Option<v1::FailingEvent>,
+    pub failing_events: u64,
+    /// The longest time since the first failure of such an event.
+    pub failing_ms: u64,
     pub progress: reckon_engine::engine::Progress,
 }
 

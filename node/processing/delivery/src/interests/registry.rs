@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use foldhash::quality::RandomState;
+use reckon_engine::engine::{NOTICES_STREAM, tombstoned_stream};
 use reckon_engine::event::RecordView;
 use tokio::sync::Notify;
 
@@ -25,6 +26,7 @@ pub(super) struct Registry {
     prefix_bytes_max: usize,
     types: ByName,
     tags: ByName,
+    tombstones: ByName,
 }
 
 /// The tasks that wait for one name, in ascending order of their ids.
@@ -118,6 +120,9 @@ impl Registry {
             }
             Interest::Types(names) => Lists::Named(&mut self.types, names),
             Interest::Tags(names) => Lists::Named(&mut self.tags, names),
+            Interest::Tombstone(name) => {
+                Lists::Named(&mut self.tombstones, std::slice::from_ref(name))
+            }
         }
     }
 
@@ -141,6 +146,11 @@ impl Registry {
         round.add(&self.everything_with_system);
         round.add_named(&self.streams, record.stream_id());
         if record.is_system() {
+            if !self.tombstones.is_empty() && record.stream_id() == NOTICES_STREAM {
+                for stream_id in record.events().filter_map(|notice| tombstoned_stream(&notice)) {
+                    round.add_named(&self.tombstones, &stream_id);
+                }
+            }
             return;
         }
         round.add(&self.everything);
@@ -171,7 +181,7 @@ impl Registry {
     /// Notifies all tasks in the order of their ids. The order of the maps is random, and a simulation must run in the
     /// same way each time.
     pub fn notify_all(&self) {
-        let named = [&self.streams, &self.prefixes, &self.types, &self.tags];
+        let named = [&self.streams, &self.prefixes, &self.types, &self.tags, &self.tombstones];
         let named = named.into_iter().flat_map(HashMap::values);
         let lists = named.chain([&self.everything, &self.everything_with_system]);
         let mut waiters: Waiters = lists.flatten().cloned().collect();

@@ -126,7 +126,7 @@ impl Store {
     fn append(&mut self, records: Vec<RecordView>) {
         let append = |record| StreamAppend { expectation: Expectation::Any, record };
         let appends = records.into_iter().map(append).collect();
-        let command = Command::Append { appends, condition: None }.encode();
+        let command = Command::Append { appends, condition: None, checks: Vec::new() }.encode();
         self.index += 1;
         let applied = LogPosition { term: 1, index: self.index };
         let group = encode_group(1_000, &[command]);
@@ -196,6 +196,7 @@ fn wants(interest: &Interest, stream_id: &str, events: &[Event]) -> bool {
     let system = stream_id.starts_with('$');
     match interest {
         Interest::Everything { system: with_system } => *with_system || !system,
+        Interest::Tombstone(_) => false,
         Interest::Stream(name) => name == stream_id,
         Interest::Prefix(prefix) => !system && stream_id.starts_with(prefix),
         Interest::Types(types) => {

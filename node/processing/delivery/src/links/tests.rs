@@ -74,7 +74,7 @@ impl Store {
         draft.metadata = metadata;
         let record = encode_record(stream_id, &[draft]).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-        self.apply(&Command::Append { appends, condition: None });
+        self.apply(&Command::Append { appends, condition: None, checks: Vec::new() });
         event_id
     }
 

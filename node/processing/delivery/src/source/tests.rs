@@ -25,7 +25,7 @@ pub fn store(lists: &[usize]) -> StateReader {
         let draft = EventDraft::new(Uuid::now_v7(), "counted", data.as_bytes());
         let record = encode_record("s", &[draft]).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-        let command = Command::Append { appends, condition: None }.encode();
+        let command = Command::Append { appends, condition: None, checks: Vec::new() }.encode();
         let applied = LogPosition { term: 1, index };
         engine.write().apply_group(&encode_group(1_000, &[command]), applied).unwrap();
     }

@@ -22,7 +22,10 @@ fn store(bytes: usize) -> StateReader {
         (0..6).map(|id| EventDraft::new(Uuid::from_u128(id), "happened", &data)).collect();
     let record = encode_record("a", &drafts).unwrap();
     let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-    let group = encode_group(7, &[Command::Append { appends, condition: None }.encode()]);
+    let group = encode_group(
+        7,
+        &[Command::Append { appends, condition: None, checks: Vec::new() }.encode()],
+    );
     let engine = SharedEngine::default();
     engine.write().apply_group(&group, LogPosition { term: 1, index: 1 }).unwrap();
     StateReader::new(engine)

@@ -66,6 +66,12 @@ impl Retention {
         Ok(Self { definition: Some(definition), ..compiled })
     }
 
+    /// The index of the rule that applies to a stream. No rule applies to a system stream.
+    pub fn index_of_rule(&self, stream_id: &str) -> Option<usize> {
+        let index = self.rules.iter().position(|rule| rule.names.matches(stream_id));
+        index.filter(|_| !reckon_engine::event::is_system_stream(stream_id))
+    }
+
     /// Compiles rules. The service has checked their numbers.
     pub fn compile(message: &v1::Retention) -> Result<Self, RetentionError> {
         let mut rules = Vec::with_capacity(message.rules.len());

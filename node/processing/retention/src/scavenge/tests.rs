@@ -38,7 +38,7 @@ impl Tested {
         let draft = EventDraft::new(Uuid::now_v7(), "happened", b"");
         let record = encode_record("a", &[draft]).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-        self.apply(epoch_us, &Command::Append { appends, condition: None });
+        self.apply(epoch_us, &Command::Append { appends, condition: None, checks: Vec::new() });
     }
 
     /// Creates the subscription `mail` of all events.

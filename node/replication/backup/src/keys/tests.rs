@@ -48,7 +48,7 @@ fn store(level: FeatureLevel, epoch: u64, changes: &[Change]) -> KeySource {
                 let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
                 commands.extend([
                     Command::Key(KeyCommand::Create(vec![key])),
-                    Command::Append { appends, condition: None },
+                    Command::Append { appends, condition: None, checks: Vec::new() },
                 ]);
             }
             Erase(name) => {

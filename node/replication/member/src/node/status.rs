@@ -42,6 +42,7 @@ impl Node {
             feature_level_max: options.member.level.newest.number(),
             security: options.security.status(),
             continuous_backup: self.continuous_backup().borrow().clone(),
+            backups: self.shared.backups.borrow().clone(),
             standby: self.standby_status(),
             replaced: self.is_replaced(),
             ..v1::StatusResponse::default()

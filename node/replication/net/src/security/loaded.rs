@@ -171,7 +171,8 @@ fn build_config(
         .expect("ring supports the default versions")
         .with_client_cert_verifier(Arc::clone(callers))
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(key))));
-    config.alpn_protocols = vec![b"h2".to_vec()];
+    // Health checks for KurrentDB use HTTP/1.1.
+    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     // A resumed session would skip the check of the caller's certificate.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;

@@ -86,7 +86,7 @@ impl Member {
             let id = Uuid::from_u128(u128::from(self.applied.load(Ordering::Relaxed)) + 1);
             let record = encode_record("a", &[EventDraft::new(id, "small", b"1")]).unwrap();
             let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-            self.seal(&Command::Append { appends, condition: None });
+            self.seal(&Command::Append { appends, condition: None, checks: Vec::new() });
         }
     }
 
@@ -129,7 +129,7 @@ fn append(streams: &[&str]) -> Command {
         let record = encode_record(stream, &[EventDraft::new(id, "large", &data)]).unwrap();
         StreamAppend { expectation: Expectation::Any, record }
     });
-    Command::Append { appends: appends.collect(), condition: None }
+    Command::Append { appends: appends.collect(), condition: None, checks: Vec::new() }
 }
 
 #[tokio::test]

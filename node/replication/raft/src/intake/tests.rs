@@ -42,7 +42,7 @@ impl Member {
         let draft = EventDraft::new(Uuid::now_v7(), "Held", &data);
         let record = encode_record("s", &[draft]).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-        self.apply(&Command::Append { appends, condition: None });
+        self.apply(&Command::Append { appends, condition: None, checks: Vec::new() });
     }
 
     fn disk_has(&self, available_bytes: u64) {

@@ -21,3 +21,6 @@ const _: () = {
     assert!(AGGREGATE_STATE_BYTES_MAX <= CLIENT_MESSAGE_BYTES_MAX / 2);
     assert!(2 * STATISTICS_NAME_BYTES_MAX <= AGGREGATE_STATE_BYTES_MAX);
 };
+
+/// Most event types on a page. Each costs one search in each run.
+pub const LIST_PAGE_TYPES_MAX: usize = 100;

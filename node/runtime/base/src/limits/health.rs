@@ -44,3 +44,9 @@ pub const HEALTH_WATCHES_MAX: usize = 256;
 pub const HEALTH_CLIENTS_MAX: usize = 1_024;
 
 const _: () = assert!(SEALS_REPORTED >= 2);
+
+/// The time between two samples of a node's activity, and the number of samples that it keeps.
+pub const ACTIVITY_INTERVAL: Duration = Duration::from_secs(10);
+pub const ACTIVITY_SAMPLES_MAX: usize = 360;
+/// How long a node waits for the overview of the leader, which waits for the other members.
+pub const OVERVIEW_FORWARD_TIMEOUT: Duration = CONSISTENCY_ANSWER_TIMEOUT.saturating_mul(2);

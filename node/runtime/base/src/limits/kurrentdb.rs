@@ -28,3 +28,13 @@ pub const KURRENTDB_ACK_TIMEOUT_MS_MIN: u32 = 1_000;
 pub const KURRENTDB_REATTACH_TIMEOUT: Duration = Duration::from_secs(15);
 /// The pause between two attempts to append, or to attach a consumer.
 pub const KURRENTDB_RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// The number of buckets of keys that a pinned group assigns to its consumers.
+pub const KURRENTDB_PINS: u64 = 1_024;
+/// The number of settlements whose durations the leader keeps for each consumer of a group.
+pub const KURRENTDB_MEASUREMENTS_MAX: usize = 100;
+/// How long a node searches for the last event of a view, only to report it. Then it names an upper bound.
+pub const KURRENTDB_LAST_EVENT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Most bytes in the name of a group, without its stream.
+pub const KURRENTDB_GROUP_BYTES_MAX: usize = 512;
+/// Most violated checks that a refusal of `AppendRecords` lists, in bytes. Clients limit the size of trailers.
+pub const KURRENTDB_VIOLATIONS_BYTES_MAX: usize = 4 << 10;

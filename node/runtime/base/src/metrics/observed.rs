@@ -69,6 +69,23 @@ impl AppendObserved {
     }
 }
 
+impl Metrics {
+    /// Ascending durations in seconds, each with the number of successful appends that took at most that long.
+    pub fn append_durations(&self) -> Vec<(f64, u64)> {
+        let metric = prometheus::core::Metric::metric(&self.0.append_duration_ok);
+        let histogram = metric.get_histogram();
+        let mut buckets: Vec<_> = histogram
+            .get_bucket()
+            .iter()
+            .map(|it| (it.upper_bound(), it.cumulative_count()))
+            .collect();
+        // The last bucket has no bound.
+        buckets
+            .extend(buckets.last().map(|(bound, _)| (2.0 * bound, histogram.get_sample_count())));
+        buckets
+    }
+}
+
 impl Drop for AppendObserved {
     fn drop(&mut self) {
         let inner = &self.metrics.0;

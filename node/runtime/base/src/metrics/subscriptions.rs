@@ -1,5 +1,8 @@
 //! Metrics of subscriptions. The label is the type of the subscription, never its name.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use prometheus::Registry;
 use reckon_engine::filter::selector::SelectorKind;
 
@@ -102,6 +105,8 @@ pub struct Counters {
     pub late: u64,
     /// When a consumer last settled an event.
     pub settled_at_ms: Option<u64>,
+    /// The same without retries. An extension counts unless it follows a failure.
+    pub processed_at_ms: Option<u64>,
 }
 
 /// Metrics of subscriptions. Cheap to clone; clones share the same metrics.
@@ -119,6 +124,7 @@ pub struct SubscriptionMetrics {
     stalled: ByType,
     failures: CounterFamily<1>,
     followers: Gauge64,
+    total_lag: Arc<Mutex<Option<u64>>>,
 }
 
 /// Totals of all subscriptions of one type at one moment.
@@ -150,7 +156,17 @@ impl SubscriptionMetrics {
             stalled: STALLED.register(registry),
             failures: FAILURES.register(registry),
             followers: FOLLOWERS.register(registry),
+            total_lag: Arc::default(),
         }
+    }
+
+    /// The lag of all subscriptions at their last check, in events. `None`: this node was not the leader.
+    pub fn total_lag(&self) -> Option<u64> {
+        *self.total_lag.lock()
+    }
+
+    pub fn set_total_lag(&self, events: Option<u64>) {
+        *self.total_lag.lock() = events;
     }
 
     /// Sets the gauges of the subscriptions of a type.

@@ -2,6 +2,7 @@
 //!
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
+mod attempt;
 mod continuous;
 mod lag;
 pub(crate) mod location;
@@ -190,6 +191,7 @@ impl BackupsService {
         self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
         let begun = Instant::now();
         let created_us = (self.node.environment().clock)();
+        let attempt = attempt::Attempt::begin(&self.node, created_us);
         let created = async {
             self.check_still_there(&member, &request.url).await?;
             // Before the seal, so that a refused request does not cause one. Before the registration, because a
@@ -208,6 +210,7 @@ impl BackupsService {
             .await
         }
         .await;
+        attempt.finish(created.as_ref().err());
         match &created {
             Ok(created) => {
                 tracing::info!(

@@ -13,7 +13,8 @@ use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
 use reckon_data::aggregate::{Aggregate, Fold, Statistics, Sum};
 use reckon_engine::engine::{Direction, Snapshot};
-use reckon_requests::admission::Admission;
+use reckon_engine::event::SYSTEM_PREFIX;
+use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::deadline::StepDeadline;
 use reckon_requests::in_flight::InFlight;
 use reckon_requests::pipeline::Pipeline;
@@ -113,6 +114,25 @@ impl AggregatesService {
             fields: fields.into_sorted(),
             events_without_object,
         })
+    }
+
+    async fn list_types(
+        &self,
+        request: Request<v1::ListTypesRequest>,
+    ) -> Result<v1::ListTypesResponse, Status> {
+        let deadline = self.admission.deadline(&request);
+        let v1::ListTypesRequest { page_token, consistency } = request.into_inner();
+        let after = wire::page_token(&page_token)?.unwrap_or_default();
+        let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
+        let types_max = limits::LIST_PAGE_TYPES_MAX;
+        let mut types =
+            read_state(&member, deadline, move |reader| reader.types_after(&after, types_max + 1))
+                .await?;
+        let has_more = types.len() > types_max;
+        types.truncate(types_max);
+        let next_page_token = types.last().filter(|_| has_more).cloned().unwrap_or_default();
+        types.retain(|name| !name.starts_with(SYSTEM_PREFIX));
+        Ok(v1::ListTypesResponse { types, next_page_token })
     }
 
     /// Aggregates the selected events, beginning with the result of `start`.

@@ -1,4 +1,4 @@
-//! `SetRetention` and `GetRetention`.
+//! `SetRetention`, `GetRetention` and `GetRetentionRule`.
 
 use prost::Message as _;
 use reckon_api::{Reason, v1};
@@ -8,7 +8,7 @@ use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::leading::Leading;
 use reckon_requests::{outcome_or_status, wire};
 use reckon_retention::scavenge::retention::Retention;
-use tonic::Status;
+use tonic::{Request, Status};
 
 use super::ScavengeService;
 
@@ -54,13 +54,30 @@ impl ScavengeService {
         leading: Leading,
     ) -> Result<v1::GetRetentionResponse, Status> {
         leading.require_level(FeatureLevel::SCAVENGES)?;
-        let retention = v1::Retention::decode(leading.member.reader().retention());
-        let retention = retention.map_err(|error| {
-            Reason::Internal.plain(format!("the retention rules cannot be read: {error}"))
-        })?;
+        let retention =
+            v1::Retention::decode(leading.member.reader().retention()).map_err(unreadable)?;
         let status = Some(wire::retention_status(self.keeper.report()));
         let defect = Retention::compile_new(&retention).err().map(|error| error.to_string());
         let defect = defect.unwrap_or_default();
         Ok(v1::GetRetentionResponse { retention: Some(retention), status, defect })
     }
+
+    pub(super) async fn get_retention_rule(
+        &self,
+        request: Request<v1::GetRetentionRuleRequest>,
+    ) -> Result<v1::GetRetentionRuleResponse, Status> {
+        let stream_id = &request.get_ref().stream_id;
+        wire::check_stream_id(stream_id)?;
+        let (_slot, member) =
+            self.admission.admit_read(None, self.admission.deadline(&request)).await?;
+        let retention = v1::Retention::decode(member.reader().retention()).map_err(unreadable)?;
+        let index = Retention::compile(&retention).map_err(unreadable)?.index_of_rule(stream_id);
+        Ok(v1::GetRetentionRuleResponse {
+            rule: index.and_then(|index| retention.rules.into_iter().nth(index)),
+        })
+    }
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Status {
+    Reason::Internal.plain(format!("the retention rules cannot be read: {error}"))
 }

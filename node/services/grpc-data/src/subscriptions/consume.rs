@@ -140,6 +140,7 @@ impl SubscriptionsService {
             let (answer, attached) = oneshot::channel();
             let consumer = NewConsumer {
                 name: open.consumer.clone(),
+                user: open.user.clone(),
                 demand: if open.pull { Demand::Events(0) } else { Demand::Unlimited },
                 key_window: open.key_window as usize,
                 pending_max: if open.pending_max == 0 {
@@ -161,7 +162,8 @@ impl SubscriptionsService {
                 continue;
             };
             let subscription = Some(wire::subscription(&found.state, Vec::new())?);
-            let opened = v1::ConsumerOpened { subscription, standby: attached.standby };
+            let opened =
+                v1::ConsumerOpened { subscription, standby: attached.standby, can_extend: true };
             return Ok((emitter, attached, opened));
         }
     }

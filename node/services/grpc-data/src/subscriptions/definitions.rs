@@ -72,11 +72,17 @@ impl SubscriptionsService {
     pub(super) async fn create_here(
         &self,
         leading: Leading,
-        request: v1::CreateSubscriptionRequest,
+        mut request: v1::CreateSubscriptionRequest,
     ) -> Result<v1::CreateSubscriptionResponse, Status> {
         let exists =
             |it: &v1::SubscriptionDefinition| leading.member.reader().subscription(&it.name);
-        let is_new = request.definition.as_ref().and_then(exists).is_none();
+        let existing = request.definition.as_ref().and_then(exists);
+        let is_new = existing.is_none();
+        if request.keep_omitted_settings
+            && let Some((given, state)) = request.definition.as_mut().zip(existing)
+        {
+            given.inherit_omitted(wire::decode_definition(&state.definition)?);
+        }
         let definition = self.validate(request.definition, is_new).await?;
         check_level(&leading, &definition)?;
         let name = definition.name.clone();
@@ -262,7 +268,8 @@ impl SubscriptionsService {
                 }
             },
         };
-        wire::subscription(state, consumers)
+        let (names, consumer_statuses) = consumers.into_iter().unzip();
+        Ok(v1::Subscription { consumer_statuses, ..wire::subscription(state, names)? })
     }
 }
 

@@ -13,8 +13,8 @@ use reckon_base::limits;
 use reckon_base::metrics::FollowerObserved;
 use reckon_delivery::interests::Registered;
 use reckon_delivery::source::Start;
-use reckon_engine::engine::{Direction, RecordedEvent, Select as _};
-use reckon_engine::filter::selector::{Selector, SelectorKind};
+use reckon_engine::engine::{Direction, RecordedEvent, Select as _, StreamStatus};
+use reckon_engine::filter::selector::{Interest, Selector, SelectorKind};
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use reckon_requests::answer::Pages;
@@ -33,6 +33,20 @@ use crate::silence::{silence_ticks, with_repetitions};
 use crate::stall_guard::StallGuard;
 
 impl SubscriptionsService {
+    /// Waits until this node has applied the tombstone of a stream, and returns the position of its notice.
+    pub async fn wait_for_tombstone(&self, stream_id: String) -> Result<u64, Status> {
+        let registered = self.interests.register(Interest::Tombstone(stream_id.clone()));
+        loop {
+            let (member, name) = (self.admission.open_store()?, stream_id.clone());
+            let reader = member.reader();
+            let found = member.offload().run(move || reader.deletion(&name)).await;
+            if let Some((StreamStatus::Tombstoned, position)) = found.map_err(wire::read_failed)? {
+                return Ok(position);
+            }
+            registered.notified().await;
+        }
+    }
+
     pub async fn follow(
         &self,
         request: Request<v1::FollowRequest>,

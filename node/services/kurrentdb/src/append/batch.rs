@@ -83,7 +83,8 @@ impl Store {
         self.repeat(&proposals, &mut answers, arrival).await;
         let mut finished = Vec::with_capacity(appends.len());
         for (append, answer) in appends.into_iter().zip(answers) {
-            let result = self.finish_append(slice::from_ref(&append.proposal), answer).await;
+            let result =
+                self.finish_append(slice::from_ref(&append.proposal), answer, arrival).await;
             finished.push((append, result));
         }
         finished

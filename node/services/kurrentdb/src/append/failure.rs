@@ -1,11 +1,11 @@
 //! Why an append or a deletion has failed. Each call reports these cases in a form of its own.
 
 use reckon_api::Reason;
-use reckon_engine::engine::StreamState;
 use tonic::{Code, Status};
 
-use super::{Expected, last_version};
+use super::Expected;
 use crate::refusal::{exception, stream_deleted, value};
+use crate::state::State;
 
 #[derive(Debug, Clone)]
 pub enum Failure {
@@ -39,19 +39,17 @@ impl Failure {
         }
     }
 
-    /// Compares the state of a stream with an expectation.
-    pub fn check(stream_id: &str, expected: Expected, state: &StreamState) -> Result<(), Self> {
-        let (stream_id, actual) = (stream_id.to_owned(), last_version(state));
-        match (expected, state) {
-            (_, StreamState::Tombstoned(_)) | (Expected::Exists, StreamState::Deleted(_)) => {
-                Err(Self::Deleted(stream_id))
-            }
-            (Expected::Any, _)
-            | (Expected::NoStream, StreamState::Unknown | StreamState::Deleted(_))
-            | (Expected::Exists, StreamState::Live(_)) => Ok(()),
-            (Expected::Revision(revision), _) if actual == Some(revision) => Ok(()),
-            _ => Err(Self::Conflict { stream_id, expected, actual }),
-        }
+    /// Compares the state of a stream that is to change with an expectation. Returns the one for the engine.
+    pub fn check(stream_id: &str, expected: Expected, state: State) -> Result<Expected, Self> {
+        let resolved = state.resolve(expected).filter(|_| state != State::Tombstoned);
+        resolved.ok_or_else(|| match state.reported_for(expected) {
+            Expected::Deleted | Expected::Tombstoned => Self::Deleted(stream_id.to_owned()),
+            actual => Self::Conflict {
+                stream_id: stream_id.to_owned(),
+                expected,
+                actual: actual.revision(),
+            },
+        })
     }
 
     /// The failure as the status of a call. The Python client parses the message of a conflict.

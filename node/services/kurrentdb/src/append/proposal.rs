@@ -18,6 +18,9 @@ pub enum Expected {
     NoStream,
     Exists,
     Revision(u64),
+    /// Only `AppendRecords` has this and the next one.
+    Deleted,
+    Tombstoned,
 }
 
 /// The events for one stream.
@@ -25,6 +28,10 @@ pub enum Expected {
 pub struct Proposal {
     pub stream_id: String,
     pub expected: Expected,
+    /// The expectation for the engine: see [`crate::state::State::resolve`]. `None`: the state was not read.
+    pub resolved: Option<Expected>,
+    /// Only in `AppendRecords`: the index of each event in the request. Without events, the stream is only checked.
+    pub ranks: Option<Vec<usize>>,
     /// Each has an id.
     pub events: Vec<v1::NewEvent>,
     /// The size of the events. The store counts a few more bytes.
@@ -64,6 +71,8 @@ impl Expected {
             Self::NoStream => -1,
             Self::Any => -2,
             Self::Exists => -4,
+            Self::Deleted => -5,
+            Self::Tombstoned => -6,
             Self::Revision(revision) => revision.cast_signed(),
         }
     }
@@ -83,6 +92,8 @@ impl From<Expected> for v1::Expectation {
         use v1::expectation::Kind;
         let kind = match expected {
             Expected::Exists => Kind::StreamExists(true),
+            // The engine accepts this only for a retry. Any other append is then resolved.
+            Expected::Deleted | Expected::Tombstoned => Kind::Version(i64::MAX),
             other => Kind::Version(other.number()),
         };
         Self { kind: Some(kind) }
@@ -99,6 +110,8 @@ impl Proposal {
         Ok(Self {
             stream_id,
             expected,
+            resolved: None,
+            ranks: None,
             events: Vec::new(),
             bytes: 0,
             reports_deletion: false,
@@ -114,6 +127,14 @@ impl Proposal {
     /// The stream, or the stream that the metadata describes.
     pub fn own_stream(&self) -> &str {
         own_stream(&self.stream_id).expect("`new` has checked the name")
+    }
+
+    pub fn is_metadata(&self) -> bool {
+        self.own_stream().len() < self.stream_id.len()
+    }
+
+    pub fn is_only_checked(&self) -> bool {
+        self.ranks.as_ref().is_some_and(Vec::is_empty)
     }
 
     /// Whether it has events, and neither they nor the stream have a reserved name.
@@ -137,6 +158,9 @@ impl Proposal {
     /// The rights for the events so far.
     pub fn needs(&self) -> Needs {
         let needs = |action| Needs::of(action, Scope::Stream(self.own_stream().to_owned()));
+        if self.is_only_checked() {
+            return needs(Action::StreamRead);
+        }
         if self.hides_events {
             return needs(Action::StreamDelete).and(needs(Action::StreamAppend));
         }
@@ -171,7 +195,7 @@ impl Proposal {
         })
     }
 
-    pub fn add(&mut self, event: v1::NewEvent) -> Result<(), Status> {
+    pub fn add(&mut self, mut event: v1::NewEvent) -> Result<(), Status> {
         self.bytes += event_bytes(&event);
         check_limit("append_bytes_max", self.bytes, limits::APPEND_BYTES_MAX, "bytes")?;
         check_limit(
@@ -180,22 +204,42 @@ impl Proposal {
             limits::APPEND_EVENTS_MAX,
             "events",
         )?;
-        if self.own_stream().len() < self.stream_id.len() {
+        if self.is_metadata() {
             let effect = metadata::check(&event)?;
             self.hides_events |= effect.hides_events;
             self.reports_deletion |= effect.reports_deletion;
         }
         self.has_reserved_type |= event.event_type.starts_with('$');
+        prefer_own_ids(&mut event);
         self.events.push(event);
         Ok(())
     }
 
     pub fn to_append(&self) -> v1::StreamAppend {
+        v1::StreamAppend { events: self.events.clone(), ..self.to_check() }
+    }
+
+    pub fn to_check(&self) -> v1::StreamAppend {
         v1::StreamAppend {
             stream_id: self.stream_id.clone(),
-            expectation: Some(self.expected.into()),
-            events: self.events.clone(),
+            expectation: Some(self.resolved.unwrap_or(self.expected).into()),
+            events: Vec::new(),
         }
+    }
+}
+
+/// Takes cause and correlation from the keys of KurrentDB, if the metadata also has those that Reckon prefers.
+fn prefer_own_ids(event: &mut v1::NewEvent) {
+    let has_both = |text: &str| text.contains("ation_id") && text.contains("ationId");
+    if str::from_utf8(&event.metadata).is_ok_and(has_both)
+        && let Ok(fields) = reckon_retention::stream_metadata::parse(&event.metadata)
+    {
+        let is_valid = |id: &&str| {
+            (1..=limits::REFERENCE_ID_BYTES_MAX).contains(&id.len())
+                && !id.contains(char::is_control)
+        };
+        let id = |key: &str| fields.get(key)?.as_str().filter(is_valid).map(str::to_owned);
+        (event.causation_id, event.correlation_id) = (id("$causationId"), id("$correlationId"));
     }
 }
 

@@ -1,20 +1,22 @@
-//! `AppendSession`: one atomic append to several streams. Unlike the other calls, it reports errors in details.
+//! `AppendSession`: one atomic append to several streams.
 
-use prost::Message;
 use prost_types::value::Kind;
 use reckon_api::v1;
 use reckon_base::limits;
+use reckon_kurrentdb_api as api;
 use reckon_kurrentdb_api::sessions::streams_service_server::StreamsService;
-use reckon_kurrentdb_api::sessions::{Record, SessionRequest, SessionResponse, StreamResult};
-use reckon_kurrentdb_api::{self as api, sessions};
+use reckon_kurrentdb_api::sessions::{
+    Record, RecordsRequest, SessionRequest, SessionResponse, StreamResult,
+};
 use serde_json::{Map, Value};
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use super::proposal::{check_limit, event_bytes, stored_type};
+use super::details::{check_size, detailed, session_status, with_details};
+use super::proposal::{check_limit, stored_type};
 use super::single::Upload;
-use super::{Expected, Failure, Proposal};
+use super::{Appended, Expected, Proposal};
 use crate::Store;
-use crate::refusal::{invalid, missing, rich, shortened, size_limit, value};
+use crate::refusal::{invalid, missing};
 use crate::source::stream_name;
 
 const PATH: &str = "/kurrentdb.protocol.v2.streams.StreamsService/AppendSession";
@@ -33,15 +35,44 @@ impl StreamsService for Store {
         let proposals =
             self.receive_session(&mut upload).await.map_err(|it| session_status(it.into()))?;
         let appended = upload.append(self, &proposals).await.map_err(session_status)?;
-        let position = appended.position.unwrap_or_default().cast_signed();
-        let streams =
-            proposals.into_iter().zip(appended.revisions).map(|(proposal, last)| StreamResult {
-                stream: proposal.stream_id,
-                revision: last.map_or(-1, u64::cast_signed),
-                position: None,
-            });
-        Ok(Response::new(SessionResponse { streams: streams.collect(), position }))
+        Ok(response(proposals, appended))
     }
+
+    async fn append_records(
+        &self,
+        request: Request<RecordsRequest>,
+    ) -> Result<Response<SessionResponse>, Status> {
+        self.answer_records(request).await.map_err(with_details)
+    }
+}
+
+/// Lists the streams with new events, in the order of their first ones.
+pub fn response(proposals: Vec<Proposal>, appended: Appended) -> Response<SessionResponse> {
+    let mut written: Vec<_> = proposals.into_iter().zip(appended.revisions).collect();
+    written.sort_by(|(one, _), (other, _)| one.ranks.cmp(&other.ranks));
+    let streams = written.into_iter().filter_map(|(proposal, last)| {
+        Some(StreamResult {
+            stream: proposal.stream_id,
+            revision: last?.cast_signed(),
+            position: None,
+        })
+    });
+    Response::new(SessionResponse {
+        streams: streams.collect(),
+        position: appended.position.cast_signed(),
+    })
+}
+
+pub fn check_totals(proposals: &[Proposal]) -> Result<(), Status> {
+    let sum = |size: fn(&Proposal) -> usize| proposals.iter().map(size).sum();
+    check_limit("append_bytes_max", sum(|it| it.bytes), limits::APPEND_BYTES_MAX, "bytes")?;
+    check_limit(
+        "append_events_max",
+        sum(|it| it.events.len()),
+        limits::APPEND_EVENTS_MAX,
+        "events",
+    )?;
+    check_limit("append_streams_max", proposals.len(), limits::APPEND_STREAMS_MAX, "streams")
 }
 
 impl Store {
@@ -79,20 +110,7 @@ impl Store {
                 proposal.add(event)?;
             }
             proposals.push(proposal);
-            let sum = |size: fn(&Proposal) -> usize| proposals.iter().map(size).sum();
-            check_limit("append_bytes_max", sum(|it| it.bytes), limits::APPEND_BYTES_MAX, "bytes")?;
-            check_limit(
-                "append_events_max",
-                sum(|it| it.events.len()),
-                limits::APPEND_EVENTS_MAX,
-                "events",
-            )?;
-            check_limit(
-                "append_streams_max",
-                proposals.len(),
-                limits::APPEND_STREAMS_MAX,
-                "streams",
-            )?;
+            check_totals(&proposals)?;
         }
         if proposals.is_empty() {
             return Err(Status::failed_precondition("the append session has no stream"));
@@ -101,7 +119,7 @@ impl Store {
     }
 
     /// The properties and the schema of a record become JSON metadata.
-    fn event_of(&self, record: Record) -> Result<v1::NewEvent, Status> {
+    pub(super) fn event_of(&self, record: Record) -> Result<v1::NewEvent, Status> {
         let schema = record.schema.ok_or_else(|| missing("the schema of a record"))?;
         let format = (1..).zip(FORMATS).find(|(number, _)| *number == schema.format);
         let unknown =
@@ -143,45 +161,4 @@ fn json_of(value: prost_types::Value) -> Value {
             it.fields.into_iter().map(|(key, it)| (key, json_of(it))).collect()
         }
     }
-}
-
-fn check_size(stream_id: &str, event: &v1::NewEvent) -> Result<(), Status> {
-    let (bytes, maximum) = (event_bytes(event), limits::EVENT_BYTES_MAX);
-    if bytes <= maximum {
-        return Ok(());
-    }
-    let id = shortened(event.event_id.as_deref().unwrap_or_default()).to_owned();
-    let message = format!("the record {id} has {bytes} bytes, the maximum is {maximum}");
-    let [bytes, bytes_max] = [bytes, maximum].map(|size| i32::try_from(size).unwrap_or(i32::MAX));
-    let detail = sessions::RecordSize { stream: stream_id.to_owned(), id, bytes, bytes_max };
-    Err(detailed(Code::InvalidArgument, &message, "AppendRecordSizeExceeded", &detail))
-}
-
-fn session_status(failure: Failure) -> Status {
-    match failure {
-        Failure::Conflict { stream_id: stream, expected, actual } => {
-            let (expected, actual) = (expected.number(), actual.map_or(-1, u64::cast_signed));
-            let message = format!(
-                "Append failed due to a revision conflict on stream '{stream}'. Expected revision: {expected}. \
-                 Actual revision: {actual}."
-            );
-            let detail = sessions::SessionConflict { stream, expected, actual };
-            detailed(Code::FailedPrecondition, &message, "StreamRevisionConflict", &detail)
-        }
-        Failure::Deleted(text) => {
-            let message = format!("Stream '{text}' is deleted.");
-            detailed(Code::FailedPrecondition, &message, "StreamTombstoned", &api::Text { text })
-        }
-        Failure::Refused(status) => {
-            let Some(bytes_max) = size_limit(&status).map(u32::cast_signed) else { return status };
-            let bytes = value(&status, "value").parse().unwrap_or(i32::MAX);
-            let detail = sessions::SessionSize { bytes, bytes_max };
-            detailed(Code::Aborted, status.message(), "AppendTransactionSizeExceeded", &detail)
-        }
-    }
-}
-
-fn detailed(code: Code, message: &str, name: &str, detail: &impl Message) -> Status {
-    let name = format!("kurrentdb.protocol.v2.streams.errors.{name}ErrorDetails");
-    Status::with_details(code, message, rich(code, message, &name, detail).encode_to_vec().into())
 }

@@ -1,6 +1,7 @@
 //! `Read`: one consumer of a group. When the leader changes, the node connects the consumer to the new one.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
 
 use futures::StreamExt as _;
 use reckon_api::v1::consume_request::Message as ToStore;
@@ -12,6 +13,7 @@ use reckon_kurrentdb_api::read_response::Content;
 use reckon_kurrentdb_api::{self as api, groups};
 use reckon_requests::admission::check_serving;
 use reckon_requests::answer::Pages;
+use reckon_requests::callers::Caller;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::stall::check_worth_waiting;
@@ -22,6 +24,7 @@ use tokio_stream::wrappers::{ReceiverStream, UnboundedReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
+use super::group::Group;
 use super::name::GroupName;
 use crate::Store;
 use crate::needs::Needs;
@@ -32,7 +35,8 @@ type Answers = mpsc::Sender<Result<Vec<api::ReadResponse>, Status>>;
 
 struct Consumer {
     store: Store,
-    name: GroupName,
+    /// As it was when the consumer connected.
+    group: Group,
     open: v1::OpenConsumer,
     presenter: Presenter,
     attachment: Attachment,
@@ -75,7 +79,7 @@ pub async fn answer(
     })?;
     let consumer =
         metadata.get("connection-name").and_then(|it| it.to_str().ok()).unwrap_or("kurrentdb");
-    let open = v1::OpenConsumer {
+    let mut open = v1::OpenConsumer {
         subscription: name.reference(),
         consumer: consumer.chars().take(limits::SUBSCRIPTION_NAME_BYTES_MAX).collect(),
         key_window: window,
@@ -88,12 +92,15 @@ pub async fn answer(
         let (group, _) = store.find_group(&name).await?;
         let presenter =
             Presenter::new(store, &request, &group.source()?, group.resolve_links, given.id_form);
-        let attachment = name.explain(Attachment::open(store, &name, &open).await)?;
+        let user = request.extensions().get::<Arc<Caller>>().map_or("", |caller| caller.user());
+        open.user = user[..user.floor_char_boundary(limits::SUBSCRIPTION_NAME_BYTES_MAX)]
+            .replace(char::is_control, "");
+        let attachment = name.explain(Attachment::open(store, &group, &open).await)?;
         let (answers, receiver) = mpsc::channel(1);
-        let confirmation = message(Content::Confirmation(api::Text { text: name.to_string() }));
+        let confirmation = message(Content::Confirmation(api::Text { text: name.full_name() }));
         answers.try_send(Ok(vec![confirmation])).expect("the channel is new");
         tokio::spawn(
-            Consumer { store: store.clone(), name, open, presenter, attachment, has_left: false }
+            Consumer { store: store.clone(), group, open, presenter, attachment, has_left: false }
                 .run(requests, answers),
         );
         Ok(ReceiverStream::new(receiver).boxed())
@@ -130,13 +137,13 @@ impl Consumer {
             biased;
             () = answers.closed(), if !has_unsent => {
                 self.settle_rest(requests);
-                Err(self.name.dropped("has lost this consumer"))
+                Err(self.group.name.dropped("has lost this consumer"))
             }
             request = requests.message() => match request {
                 Ok(Some(request)) => self.attachment.settle(request),
                 Ok(None) => {
                     self.has_left = true;
-                    Err(self.name.dropped("was left by this consumer"))
+                    Err(self.group.name.dropped("was left by this consumer"))
                 }
                 Err(broken) => {
                     let _ = self.attachment.requests.send(Err(broken.clone()));
@@ -177,7 +184,7 @@ impl Consumer {
             && let Some(v1::Delivery { event: Some(event), id, attempt, .. }) =
                 self.attachment.unsent.pop_front()
         {
-            let (event, retries) = (Event::from(event), Some(attempt.saturating_sub(1)));
+            let (event, retries) = (Event::of_group(event), Some(attempt.saturating_sub(1)));
             let settled_by = self.presenter.present(&event.fields(), retries, &mut page).await?;
             self.attachment.sent.insert(settled_by, id);
         }
@@ -190,7 +197,19 @@ impl Consumer {
             check_serving(self.store.admission.node())?;
             check_worth_waiting(self.store.admission.node())?;
             tokio::time::sleep(limits::KURRENTDB_RETRY_PAUSE).await;
-            match Attachment::open(&self.store, &self.name, &self.open).await {
+            let (store, group, open) = (&self.store, &self.group, &self.open);
+            let attaching = async move {
+                // Before the attachment, whose deliveries would count as attempts.
+                let request = Request::new(v1::GetSubscriptionRequest {
+                    subscription: group.name.reference(),
+                });
+                check_unchanged(
+                    group,
+                    store.subscriptions.get(request).await?.subscription.as_ref(),
+                )?;
+                Attachment::open(store, group, open).await
+            };
+            match attaching.await {
                 Ok(attachment) => {
                     self.attachment = attachment;
                     return Ok(());
@@ -199,26 +218,27 @@ impl Consumer {
             }
         }
         let is_deleted = Reason::of(&refused) == Some(Reason::SubscriptionNotFound);
-        Err(if is_deleted { self.name.dropped("was deleted") } else { refused })
+        Err(if is_deleted { self.group.name.dropped("was deleted") } else { refused })
     }
 }
 
 impl Attachment {
     /// Refuses a consumer that would be on standby.
-    async fn open(
-        store: &Store,
-        name: &GroupName,
-        open: &v1::OpenConsumer,
-    ) -> Result<Self, Status> {
+    async fn open(store: &Store, group: &Group, open: &v1::OpenConsumer) -> Result<Self, Status> {
         let (requests, receiver) = mpsc::unbounded_channel();
         let arrival = Arrival { forwarded: false, deadline: store.step_deadline(), trace: None };
         let receiver = UnboundedReceiverStream::new(receiver).boxed();
         let mut answers =
             store.subscriptions.open_consumer(open.clone(), receiver, arrival).await?;
-        match answers.next().await.transpose()?.and_then(|it| it.message) {
-            Some(FromStore::Opened(opened)) if opened.standby => Err(name.full()),
-            _ => Ok(Self { requests, answers, unsent: VecDeque::new(), sent: Sent::default() }),
+        if let Some(FromStore::Opened(opened)) =
+            answers.next().await.transpose()?.and_then(|it| it.message)
+        {
+            check_unchanged(group, opened.subscription.as_ref())?;
+            if opened.standby {
+                return Err(group.name.full());
+            }
         }
+        Ok(Self { requests, answers, unsent: VecDeque::new(), sent: Sent::default() })
     }
 
     /// Ids without a pending delivery are ignored: their events are delivered again.
@@ -252,6 +272,15 @@ impl Attachment {
                 .send(Ok(v1::ConsumeRequest { message: Some(ToStore::Settle(settle)) }));
         }
         Ok(())
+    }
+}
+
+/// As in KurrentDB, an update drops the consumers of a group.
+fn check_unchanged(group: &Group, current: Option<&v1::Subscription>) -> Result<(), Status> {
+    if current.and_then(Group::stored_in).as_ref() == Some(group) {
+        Ok(())
+    } else {
+        Err(group.name.dropped("was dropped"))
     }
 }
 

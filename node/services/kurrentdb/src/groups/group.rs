@@ -15,7 +15,8 @@ use crate::read::Place;
 use crate::refusal::{missing, shortened};
 use crate::source::{ALL, Source};
 
-/// The consumer strategies with the keys of their events, in the order of their numbers.
+/// The consumer strategies with the keys of their events, in the order of their numbers. From version 0.2.4 on, the
+/// leader chooses the keys of the pinned ones itself.
 const STRATEGIES: [(&str, &str); 4] = [
     ("DispatchToSingle", "event.event_id"),
     ("RoundRobin", "event.event_id"),
@@ -27,6 +28,7 @@ const TICKS_PER_MILLISECOND: i64 = 10_000;
 /// A group as its client has defined it. It is stored as JSON in the field `kurrentdb` of the subscription, so the names
 /// of these fields cannot change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Group {
     #[serde(flatten)]
     pub name: GroupName,
@@ -34,6 +36,9 @@ pub struct Group {
     pub filter: Option<Filter>,
     /// The first revision or position on the wire. −1: the end.
     pub start: i64,
+    /// The client has named the position 0 of `$all`, and not its start.
+    #[serde(default)]
+    pub starts_at_origin: bool,
     pub strategy: String,
     pub resolve_links: bool,
     /// 0: no timeout.
@@ -42,6 +47,12 @@ pub struct Group {
     /// 0: no limit.
     pub max_subscriber_count: i32,
     pub live_buffer_size: i32,
+    /// A group on `$all` without a filter also gets the metadata of streams, and tombstones.
+    #[serde(default)]
+    pub system_events: bool,
+    /// The number of updates. Each one drops the consumers, even if no setting changes.
+    #[serde(default)]
+    pub updates: u64,
     // Reckon needs none of the others, and only reports them.
     pub history_buffer_size: i32,
     pub read_batch_size: i32,
@@ -83,6 +94,7 @@ impl Group {
                 Place::At(number) => number.cast_signed(),
                 Place::End => -1,
             },
+            starts_at_origin: all.is_some() && place == Place::At(0),
             strategy,
             resolve_links: settings.resolve_links,
             message_timeout_ms: milliseconds(
@@ -92,6 +104,8 @@ impl Group {
             max_retry_count: settings.max_retry_count,
             max_subscriber_count: settings.max_subscriber_count,
             live_buffer_size: settings.live_buffer_size,
+            system_events: false,
+            updates: 0,
             history_buffer_size: settings.history_buffer_size,
             read_batch_size: settings.read_batch_size,
             checkpoint_after_ms: milliseconds(

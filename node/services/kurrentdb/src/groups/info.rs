@@ -3,13 +3,15 @@
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
+use reckon_engine::engine::StateReader;
 use reckon_kurrentdb_api::groups;
 use tonic::{Request, Status};
 
+use super::connection::{self, small};
 use super::group::Group;
 use super::name::GroupName;
-use crate::Store;
 use crate::source::{ALL, Source};
+use crate::{Store, wire_position};
 
 impl Store {
     /// Lists the groups of a source, or all. As in KurrentDB, a source without groups is refused.
@@ -17,7 +19,7 @@ impl Store {
         &self,
         of_source: Option<GroupName>,
     ) -> Result<groups::ListResponse, Status> {
-        let prefix = of_source.as_ref().map(GroupName::to_string).unwrap_or_default();
+        let prefix = of_source.as_ref().map(GroupName::prefix).unwrap_or_default();
         let (mut found, mut page_token) = (Vec::new(), Some(String::new()));
         while let Some(token) = page_token {
             let request = v1::ListSubscriptionsRequest {
@@ -67,8 +69,17 @@ impl Store {
         let checkpoint = subscription.checkpoint.filter(|it| it.at_us > 0);
         let done_below =
             checkpoint.map(|it| it.pending.iter().copied().fold(it.next_position, u64::min));
-        let (checkpoint, end) = self.last_places(group.source()?, done_below).await?;
-        let last_known = if health.lag_events == 0 { checkpoint } else { end };
+        let source = group.source()?;
+        let checkpoint = match done_below {
+            // In `$all`, a checkpoint also passes the events that a filter excludes.
+            Some(below) if !source.has_revisions() => below.checked_sub(1).map(wire_position),
+            Some(below) => self.last_place(source.clone(), below).await?,
+            None => None,
+        };
+        let last_known = match health.lag_events {
+            0 => checkpoint,
+            _ => checkpoint.max(self.last_place(source, u64::MAX).await?),
+        };
         let text = |place: i64| {
             if group.name.stream == ALL {
                 format!("C:{place}/P:{place}")
@@ -78,7 +89,11 @@ impl Store {
         };
         let optional =
             |place: Option<u64>| place.map(u64::cast_signed).map(text).unwrap_or_default();
-        let small = |number: u64| i32::try_from(number).unwrap_or(i32::MAX);
+        let mut statuses = subscription.consumer_statuses.into_iter();
+        let describe = |name| {
+            connection::describe(name, statuses.next().unwrap_or_default(), group.extra_statistics)
+        };
+        let connections: Vec<_> = subscription.consumers.into_iter().map(describe).collect();
         Ok(groups::Info {
             status: if health.mode() == v1::SubscriptionMode::CatchingUp {
                 "Behind"
@@ -86,15 +101,20 @@ impl Store {
                 "Live"
             }
             .to_owned(),
-            connections: subscription
-                .consumers
-                .into_iter()
-                .map(|name| groups::Connection { name })
-                .collect(),
+            items_per_second: connections
+                .iter()
+                .map(|it| it.items_per_second)
+                .fold(0, i32::saturating_add),
+            connections,
             total_items: health.delivered.cast_signed(),
             checkpoint: optional(checkpoint),
             last_known: optional(last_known),
-            start_from: text(group.start),
+            // Clients take the usual spelling for the start, and would find a setting that they have not given.
+            start_from: if group.starts_at_origin {
+                "C:00/P:00".to_owned()
+            } else {
+                text(group.start)
+            },
             buffered: small(health.buffered),
             waiting: health.lag_events.saturating_sub(health.in_flight).cast_signed(),
             in_flight: small(health.in_flight),
@@ -117,27 +137,18 @@ impl Store {
         })
     }
 
-    /// The last revision or position of a source below a position of Reckon, and its last one of all.
-    async fn last_places(
-        &self,
-        source: Source,
-        below: Option<u64>,
-    ) -> Result<(Option<u64>, Option<u64>), Status> {
-        self.look_up_latest(move |reader| {
-            let last_below = |position: u64| match &source {
-                Source::Stream(name) => {
-                    reader.first_version_from(name, position).map(|next| next.checked_sub(1))
-                }
-                Source::View { .. } => Ok(position.checked_sub(1)),
-                Source::Indexed(_) | Source::All(_) => {
-                    Ok(position.checked_sub(1).map(crate::wire_position))
-                }
-            };
-            Ok((
-                below.map(last_below).transpose()?.flatten(),
-                last_below(reader.try_next_position()?)?,
-            ))
-        })
-        .await
+    /// The revision or position of the last event of a source below a position of Reckon.
+    async fn last_place(&self, source: Source, below: u64) -> Result<Option<u64>, Status> {
+        let below = below.min(self.look_up_latest(StateReader::try_next_position).await?);
+        if let Source::Stream(name) = source {
+            return Ok(self
+                .look_up(move |reader| reader.first_version_from(&name, below))
+                .await?
+                .checked_sub(1));
+        }
+        let Some(bound) = below.checked_sub(1) else { return Ok(None) };
+        let has_revisions = source.has_revisions();
+        let position = self.estimate_last(source, bound).await;
+        Ok(if has_revisions { position } else { position.map(wire_position) })
     }
 }

@@ -1,11 +1,13 @@
 //! The service `PersistentSubscriptions`. A group is a subscription of Reckon with the name `stream::group`.
 
+mod connection;
 mod consume;
 mod group;
 mod info;
 mod name;
 
 use reckon_api::{Reason, v1};
+use reckon_engine::engine::FeatureLevel;
 use reckon_kurrentdb_api::groups::persistent_subscriptions_server::PersistentSubscriptions;
 use reckon_kurrentdb_api::{self as api, groups};
 use reckon_requests::answer::Pages;
@@ -17,6 +19,7 @@ use self::name::GroupName;
 use crate::Store;
 use crate::needs::Needs;
 use crate::refusal::{invalid, missing};
+use crate::source::Source;
 
 /// The path of a method, for the guard.
 macro_rules! path {
@@ -119,7 +122,7 @@ impl PersistentSubscriptions for Store {
         let source = request.get_ref().options.as_ref().and_then(|options| options.source.as_ref());
         let of_source =
             source.map(|it| GroupName::without_group(it.stream.as_ref(), it.all)).transpose()?;
-        let prefix = of_source.as_ref().map(GroupName::to_string).unwrap_or_default();
+        let prefix = of_source.as_ref().map(GroupName::prefix).unwrap_or_default();
         let request =
             request.map(|_| Needs::of(Action::SubscriptionList, Scope::SubscriptionPrefix(prefix)));
         self.guard.unary(path!("List"), request, |_| self.list_groups(of_source)).await
@@ -142,9 +145,14 @@ impl Store {
         Ok((group.ok_or_else(|| name.not_found())?, subscription))
     }
 
-    async fn create_group(&self, group: Group) -> Result<api::Empty, Status> {
+    async fn create_group(&self, mut group: Group) -> Result<api::Empty, Status> {
+        group.system_events = group.source()? == Source::All(None)
+            && self.admission.open_store()?.engine_summary().level >= FeatureLevel::CHECKS;
         self.check_start(&group.source()?, group.place(), true).await?;
-        let request = v1::CreateSubscriptionRequest { definition: Some(group.definition()?) };
+        let request = v1::CreateSubscriptionRequest {
+            definition: Some(group.definition()?),
+            ..Default::default()
+        };
         match self.subscriptions.create(Request::new(request)).await {
             Ok(answer) if answer.created => Ok(api::Empty {}),
             Err(status) if Reason::of(&status) != Some(Reason::SubscriptionExists) => Err(status),
@@ -159,7 +167,12 @@ impl Store {
         before: Group,
         subscription: v1::Subscription,
     ) -> Result<api::Empty, Status> {
-        let group = Group { filter: before.filter, ..group };
+        let group = Group {
+            filter: before.filter,
+            system_events: before.system_events,
+            updates: before.updates.wrapping_add(1),
+            ..group
+        };
         self.check_start(&group.source()?, group.place(), true).await?;
         let (wanted, stored) = (group.definition()?, subscription.definition.unwrap_or_default());
         let (selector, start_from, to) = (stored.selector, stored.start_from, wanted.start_from);

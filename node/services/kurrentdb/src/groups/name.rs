@@ -3,17 +3,18 @@
 use std::fmt;
 
 use reckon_api::{Reason, v1};
-use reckon_base::limits::SUBSCRIPTION_NAME_BYTES_MAX;
+use reckon_base::limits::{KURRENTDB_GROUP_BYTES_MAX, SUBSCRIPTION_NAME_BYTES_MAX};
 use reckon_kurrentdb_api as api;
 use reckon_security::right::{Action, Scope};
 use serde::{Deserialize, Serialize};
 use tonic::{Code, Status};
+use uuid::Uuid;
 
 use crate::needs::Needs;
 use crate::refusal::{exception, invalid, missing};
 use crate::source::{ALL, stream_name};
 
-/// It is displayed as the name of the subscription.
+/// It is displayed as the name of the subscription. A hash replaces the end of a name that is too long for that.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupName {
     /// The name of a stream or a view, or `$all`.
@@ -30,14 +31,26 @@ impl GroupName {
         if group.is_empty() {
             return Err(missing("the group"));
         }
-        let name = Self { group: group.to_owned(), ..Self::without_group(stream, all)? };
-        let text = name.to_string();
-        if text.len() > SUBSCRIPTION_NAME_BYTES_MAX {
+        if group.len() > KURRENTDB_GROUP_BYTES_MAX {
             let what =
-                format!("has {} bytes, the maximum is {SUBSCRIPTION_NAME_BYTES_MAX}", text.len());
-            return Err(invalid("the name of stream and group", &text, &what));
+                format!("has {} bytes, the maximum is {KURRENTDB_GROUP_BYTES_MAX}", group.len());
+            return Err(invalid("the group", group, &what));
         }
-        Ok(name)
+        Ok(Self { group: group.to_owned(), ..Self::without_group(stream, all)? })
+    }
+
+    /// The name that clients know.
+    pub fn full_name(&self) -> String {
+        format!("{}::{}", self.stream, self.group)
+    }
+
+    /// The start of that name, as far as the subscription certainly has it.
+    pub fn prefix(&self) -> String {
+        let mut name = self.full_name();
+        name.truncate(
+            name.floor_char_boundary(SUBSCRIPTION_NAME_BYTES_MAX - 1 - uuid::fmt::Simple::LENGTH),
+        );
+        name
     }
 
     /// The start of the names of all groups of a source.
@@ -110,6 +123,15 @@ impl GroupName {
 
 impl fmt::Display for GroupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}::{}", self.stream, self.group)
+        let name = self.full_name();
+        if name.len() <= SUBSCRIPTION_NAME_BYTES_MAX {
+            return f.write_str(&name);
+        }
+        write!(
+            f,
+            "{}~{}",
+            self.prefix(),
+            Uuid::new_v5(&Uuid::NAMESPACE_OID, name.as_bytes()).simple()
+        )
     }
 }

@@ -1,4 +1,4 @@
-//! A read of a number of events. Clients accept only events here, and the messages about a missing stream and its end.
+//! A read of a number of events. Clients accept only events here, and messages about a missing stream and its bounds.
 
 use std::vec;
 
@@ -9,7 +9,7 @@ use reckon_requests::answer::Pages;
 use tonic::Status;
 
 use super::cursor::{Cursor, Range};
-use super::{Event, Page, PageBuilder, Place, Presenter, Selection, message};
+use super::{Event, ORIGIN, Page, PageBuilder, Place, Presenter, Selection, message};
 use crate::Store;
 use crate::source::Source;
 
@@ -31,6 +31,16 @@ struct Reading {
     unsent: vec::IntoIter<Event>,
     left: u64,
     has_sent: bool,
+    /// The first message, if it is no event.
+    first_revision: Option<u64>,
+    /// Where the read has still to send [`ORIGIN`].
+    origin: Option<Edge>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Edge {
+    First,
+    Last,
 }
 
 pub(super) async fn open(
@@ -40,9 +50,17 @@ pub(super) async fn open(
     presenter: Presenter,
 ) -> Result<Pages<Page>, Status> {
     let range = range(asked, selection.source.has_revisions());
+    let origin = match (asked.is_backward, matches!(asked.place, Place::Start | Place::At(0))) {
+        (false, true) => Some(Edge::First),
+        (true, false) => Some(Edge::Last),
+        _ => None,
+    };
+    let cursor = Cursor::open(store, selection, range).await?;
     let reading = Box::new(Reading {
         store: store.clone(),
-        cursor: Cursor::open(store, selection, range).await?,
+        origin: origin.filter(|_| cursor.selection.shows_origin()),
+        first_revision: first_revision(asked, range.from, &cursor),
+        cursor,
         presenter,
         tells_end: asked.tells_end,
         unsent: vec::IntoIter::default(),
@@ -70,12 +88,31 @@ fn range(Asked { place, is_backward, count, .. }: Asked, has_revisions: bool) ->
     Range { from: from.unwrap_or(0), is_backward, events_max: from.map_or(0, |_| count) }
 }
 
+/// KurrentDB names the revision at which to continue if the first page of a forward read is empty.
+fn first_revision(asked: Asked, from: u64, cursor: &Cursor) -> Option<u64> {
+    const PAGE_EVENTS: u64 = 32;
+    let (first, next) = (cursor.first_version, cursor.last_version? + 1);
+    if !asked.tells_end || asked.is_backward || asked.place == Place::End || from == next {
+        None
+    } else if from + asked.count.clamp(1, PAGE_EVENTS) <= first {
+        Some(first)
+    } else {
+        (from.max(first) >= next).then_some(next)
+    }
+}
+
 impl Reading {
     /// The next messages, and whether they are the last ones.
     async fn next_page(&mut self) -> Result<(Page, bool), Status> {
         let mut page = PageBuilder::default();
+        if let Some(revision) = self.first_revision.take() {
+            page.add(Content::FirstRevision(revision));
+        }
         while self.left > 0 && !page.is_full() {
-            if let Some(event) = self.unsent.next().map(Event::with_tombstone) {
+            if self.origin.take_if(|edge| *edge == Edge::First).is_some() {
+                self.presenter.present(&ORIGIN, None, &mut page).await?;
+                self.left -= 1;
+            } else if let Some(event) = self.unsent.next().map(Event::with_tombstone) {
                 let event = event.fields();
                 if self.cursor.selection.shows(&event) {
                     self.presenter.present(&event, None, &mut page).await?;
@@ -87,6 +124,9 @@ impl Reading {
                 page.reserve(batch.events.len().min(self.left as usize));
                 self.unsent = batch.events.into_iter();
             } else {
+                if self.origin.take().is_some() {
+                    self.presenter.present(&ORIGIN, None, &mut page).await?;
+                }
                 self.left = 0;
             }
         }
@@ -101,8 +141,13 @@ impl Reading {
         let source = &self.cursor.selection.source;
         let last_revision = match source {
             Source::Stream(_) => self.cursor.last_version,
-            Source::View { .. } if self.tells_end || !self.has_sent => {
-                Box::pin(last_of_view(&self.store, source.clone())).await?
+            Source::View { .. } if self.tells_end && self.has_sent => {
+                self.store
+                    .estimate_last(source.clone(), self.cursor.next_position.saturating_sub(1))
+                    .await
+            }
+            Source::View { .. } if !self.has_sent => {
+                Box::pin(self.store.find_last(source.clone(), u64::MAX)).await?
             }
             _ => return Ok(None),
         };
@@ -114,16 +159,4 @@ impl Reading {
             })),
         })
     }
-}
-
-/// The revision of the last link of a view. `None`: it has none.
-async fn last_of_view(store: &Store, source: Source) -> Result<Option<u64>, Status> {
-    let range = Range { from: u64::MAX, is_backward: true, events_max: 1 };
-    let mut cursor = Cursor::open(store, Selection { source, matcher: None }, range).await?;
-    while let Some(batch) = cursor.next().await? {
-        if let Some(event) = batch.events.first() {
-            return Ok(Some(event.fields().position));
-        }
-    }
-    Ok(None)
 }

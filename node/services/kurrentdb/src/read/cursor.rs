@@ -16,9 +16,11 @@ use reckon_requests::answer::Pages;
 use reckon_retention::stream_metadata::{self, StreamLimits};
 use tonic::{Request, Status};
 
+use super::firsts::keep_first_events;
 use super::{Event, Selection};
 use crate::refusal::stream_deleted;
 use crate::source::{Index, Source};
+use crate::state::State;
 use crate::{Store, metadata};
 
 type Batch = ReadBatch<Event>;
@@ -46,6 +48,8 @@ pub struct Cursor {
     outstanding: u64,
     /// The last version of the stream when the read began. `None`: it does not exist, or the source is not a stream.
     pub last_version: Option<u64>,
+    /// Its first version that is neither removed nor hidden by `$tb` or `$maxCount`.
+    pub first_version: u64,
     /// The read covers all events below this position. Not set for a stream.
     pub next_position: u64,
 }
@@ -58,7 +62,11 @@ impl Cursor {
         mut range: Range,
     ) -> Result<Self, Status> {
         let mut asked = range.events_max.max(1);
-        if matches!(selection.source, Source::All(_)) && range.events_max > 0 {
+        if matches!(
+            selection.source,
+            Source::All(_) | Source::View { index: Index::Streams(_), .. }
+        ) && range.events_max > 0
+        {
             asked = asked.saturating_mul(2).max(limits::KURRENTDB_FILTERED_EVENTS_MIN);
             range.events_max = u64::MAX;
         }
@@ -72,6 +80,7 @@ impl Cursor {
             asked,
             outstanding: 0,
             last_version: None,
+            first_version: 0,
             next_position: 0,
         };
         match cursor.read(None).await {
@@ -95,7 +104,20 @@ impl Cursor {
     pub async fn next(&mut self) -> Result<Option<Batch>, Status> {
         while self.range.events_max > 0 {
             match self.batches.next().await {
-                Some(Ok(batch)) => return Ok(Some(self.advance(batch))),
+                Some(Ok(batch)) => {
+                    let mut batch = self.advance(batch);
+                    if let Source::View { index: Index::Streams(_), .. } = self.selection.source {
+                        let (member, events) = (self.store.admission.open_store()?, batch.events);
+                        let keep = move |reader: &StateReader| keep_first_events(reader, events);
+                        batch.events = Box::pin(admission::read_state(
+                            &member,
+                            self.store.step_deadline(),
+                            keep,
+                        ))
+                        .await?;
+                    }
+                    return Ok(Some(batch));
+                }
                 Some(Err(status)) if Reason::of(&status) == Some(Reason::DeadlineExceeded) => {}
                 Some(Err(status)) => return Err(status),
                 None if self.outstanding > 0 => break,
@@ -125,9 +147,10 @@ impl Cursor {
         }
         if let Some(first_version) = self.described_from {
             for event in &mut batch.events {
-                let stored = event.to_message();
-                let data = metadata::of_open_stream(stored.data.clone(), first_version);
-                *event = v1::Event { data, ..stored }.into();
+                if let Some(next) = metadata::after_recreation(&event.to_message(), first_version) {
+                    self.last_version = Some(next.version);
+                    *event = next.into();
+                }
             }
         }
         batch
@@ -149,11 +172,17 @@ impl Cursor {
                 .await?;
             current.as_ref().map(StreamLimits::stored_in).unwrap_or_default()
         } else {
+            if let State::Reopened(last) =
+                self.store.look_up(move |reader| State::read(reader, &stream_id)).await?
+            {
+                (self.first_version, self.last_version) = (last + 1, Some(last));
+            }
             return Ok(());
         };
         let Some(last) = self.last_version else { return Ok(()) };
         let (first, Range { from, is_backward, events_max }) =
             (limits.first_shown(last + 1), self.range);
+        self.first_version = self.first_version.max(first).min(last + 1);
         let (first, last) =
             if is_backward { (first, from.min(last)) } else { (from.max(first), last) };
         self.range.from = if is_backward { last } else { first };
@@ -197,7 +226,9 @@ impl Cursor {
             (_, Some(Index::Correlation(id))) => {
                 return Box::pin(self.read_correlated(&id, consistency)).await;
             }
-            (_, Some(Index::Prefix(prefix))) => Some(v1::filter_term::Kind::StreamPrefix(prefix)),
+            (_, Some(Index::Prefix(prefix) | Index::Streams(prefix))) => {
+                (!prefix.is_empty()).then_some(v1::filter_term::Kind::StreamPrefix(prefix))
+            }
             (_, Some(Index::Type(name))) => {
                 Some(v1::filter_term::Kind::Types(v1::EventTypes { types: vec![name] }))
             }
@@ -222,6 +253,7 @@ impl Cursor {
     async fn read_stream(&mut self, request: v1::ReadRequest) -> Result<(), Status> {
         let answer = self.store.streams.read_as(Request::new(request), Left, Right).await?;
         let header = self.begin(answer).await?;
+        self.first_version = self.first_version.max(header.first_version.cast_unsigned());
         self.last_version.get_or_insert(header.last_version.cast_unsigned());
         Ok(())
     }

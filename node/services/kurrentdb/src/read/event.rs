@@ -1,12 +1,25 @@
 //! An event as the store returns it: from its files for a read, or as a message for a subscription.
 
 use reckon_api::v1;
-use reckon_engine::engine::{NOTICES_STREAM, RecordedEvent};
+use reckon_engine::engine::{NOTICES_STREAM, RecordedEvent, SUBSCRIPTIONS_STREAM};
 use reckon_engine::event::is_json;
 use reckon_grpc_data::EventForm;
 use reckon_kurrentdb_api as api;
 use reckon_requests::wire;
 use uuid::Uuid;
+
+/// The event at position 0 of `$all`. It is not stored. Health checks take an empty `$all` for a failure.
+pub const ORIGIN: Fields<'static> = Fields {
+    id: Uuid::from_u128(0x7c1e_52a4_0b6d_4f39_9a57_3e80_c4d2_6b15),
+    stream_id: "$store",
+    version: 0,
+    position: u64::MAX,
+    event_type: "$StoreCreated",
+    is_json: true,
+    epoch_us: 0,
+    metadata: &[],
+    data: b"{}",
+};
 
 /// The type of the notice with which Reckon records a tombstone.
 const TOMBSTONE_NOTICE: &str = "$StreamTombstoned";
@@ -85,6 +98,18 @@ impl Event {
             epoch_us,
             ..v1::Event::default()
         })
+    }
+
+    /// Like [`Self::with_tombstone`]. Also converts the notice of a new group, without the definition in it.
+    #[must_use]
+    pub fn of_group(mut event: v1::Event) -> Self {
+        if event.stream_id == SUBSCRIPTIONS_STREAM {
+            "$persistentSubscriptionConfig".clone_into(&mut event.stream_id);
+            "$PersistentConfig".clone_into(&mut event.event_type);
+            api::JSON.clone_into(&mut event.data_content_type);
+            event.data = "{}".into();
+        }
+        Self::from(event).with_tombstone()
     }
 
     pub fn to_message(&self) -> v1::Event {

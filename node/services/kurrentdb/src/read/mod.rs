@@ -3,6 +3,7 @@
 mod counted;
 mod cursor;
 mod event;
+mod firsts;
 mod page;
 mod presenter;
 mod subscription;
@@ -10,14 +11,18 @@ mod subscription;
 pub use event::{Event, Fields};
 pub use page::PageBuilder;
 pub use presenter::Presenter;
+use reckon_base::limits::KURRENTDB_LAST_EVENT_TIMEOUT;
 use reckon_engine::engine::StateReader;
 use reckon_kurrentdb_api::read_options::{Extent, Source as Given};
 use reckon_kurrentdb_api::read_response::Content;
 use reckon_kurrentdb_api::{self as api, in_all, in_stream};
 use reckon_requests::answer::Pages;
 use reckon_security::right::Action;
+use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
+use self::cursor::{Cursor, Range};
+use self::event::ORIGIN;
 use crate::filter::{Filter, Matcher};
 use crate::needs::Needs;
 use crate::refusal::{beyond_end, flatten, invalid, missing};
@@ -70,6 +75,14 @@ impl Selection {
     fn includes_system_events(&self) -> bool {
         matches!(self.source, Source::All(_))
             && self.matcher.as_ref().is_none_or(Matcher::may_match_system_events)
+    }
+
+    fn shows_origin(&self) -> bool {
+        matches!(self.source, Source::All(_))
+            && self
+                .matcher
+                .as_ref()
+                .is_none_or(|it| it.matches(ORIGIN.stream_id, ORIGIN.event_type))
     }
 
     /// Whether clients see an event that the store has returned for the source.
@@ -141,7 +154,7 @@ impl Store {
         is_inclusive: bool,
     ) -> Result<(), Status> {
         let (field, given, position) = match (source, place) {
-            (Source::Stream(_), _) | (_, Place::Start | Place::End) => return Ok(()),
+            (Source::Stream(_), _) | (_, Place::Start | Place::At(0) | Place::End) => return Ok(()),
             (Source::View { .. }, Place::At(revision)) => {
                 ("the revision", revision, wire_position(revision))
             }
@@ -157,6 +170,27 @@ impl Store {
             if first <= end { Ok(()) } else { Err(beyond_end(field, given, end)) }
         };
         Box::pin(check).await
+    }
+
+    /// The position in Reckon of the last event of a view, or of `$all`, up to a position. `None`: it has none.
+    async fn find_last(&self, source: Source, from: u64) -> Result<Option<u64>, Status> {
+        let range = Range { from, is_backward: true, events_max: 1 };
+        let mut cursor = Cursor::open(self, self.select(source).await?, range).await?;
+        while let Some(batch) = cursor.next().await? {
+            if let Some(event) =
+                batch.events.iter().map(Event::fields).find(|it| cursor.selection.shows(it))
+            {
+                return Ok(Some(event.position));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`Self::find_last`], for callers that only report the result. It is `from` after a long or failed search.
+    pub(crate) async fn estimate_last(&self, source: Source, from: u64) -> Option<u64> {
+        let found =
+            timeout(KURRENTDB_LAST_EVENT_TIMEOUT, Box::pin(self.find_last(source, from))).await;
+        found.ok().and_then(Result::ok).unwrap_or(Some(from))
     }
 
     async fn select(&self, source: Source) -> Result<Selection, Status> {

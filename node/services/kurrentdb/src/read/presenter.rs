@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::event::{Event, Fields};
 use super::page::{PageBuilder, Presented};
 use crate::Store;
-use crate::source::{Source, own_stream};
+use crate::source::{Index, Source, own_stream};
 
 /// Converts the events of one call.
 pub struct Presenter {
@@ -30,6 +30,8 @@ struct View {
     name: String,
     /// The bits by which the ids of links differ from those of their events.
     mask: u128,
+    /// The view lists the names of streams, which are not resolved.
+    has_names: bool,
     /// The data of the latest link.
     data: String,
 }
@@ -42,16 +44,17 @@ impl Presenter {
         resolves_links: bool,
         id_form: Option<api::IdForm>,
     ) -> Self {
+        let has_names = matches!(source, Source::View { index: Index::Streams(prefix), .. } if !prefix.is_empty());
         let view = if let Source::View { name, .. } = source {
             let mask = Uuid::new_v5(&Uuid::NAMESPACE_URL, name.as_bytes()).as_u128();
-            Some(View { name: name.clone(), mask, data: String::new() })
+            Some(View { name: name.clone(), mask, has_names, data: String::new() })
         } else {
             None
         };
         Self {
             store: store.clone(),
             caller: request.extensions().get::<Arc<Caller>>().cloned(),
-            resolves_links,
+            resolves_links: resolves_links && !has_names,
             has_text_ids: id_form.is_some_and(|form| form.text.is_some()),
             view,
         }
@@ -102,13 +105,16 @@ impl Presenter {
 impl View {
     fn link_to(&mut self, event: &Fields<'_>) -> Fields<'_> {
         self.data.clear();
-        self.data.extend([itoa::Buffer::new().format(event.version), "@", event.stream_id]);
+        if !self.has_names {
+            self.data.extend([itoa::Buffer::new().format(event.version), "@"]);
+        }
+        self.data.push_str(event.stream_id);
         Fields {
             id: Uuid::from_u128(event.id.as_u128() ^ self.mask),
             stream_id: &self.name,
             version: event.position,
             position: event.position,
-            event_type: api::LINK_TYPE,
+            event_type: if self.has_names { "$@" } else { api::LINK_TYPE },
             is_json: false,
             epoch_us: event.epoch_us,
             metadata: &[],

@@ -2,7 +2,8 @@
 
 use std::vec;
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::future::{BoxFuture, pending};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use reckon_api::v1;
 use reckon_api::v1::follow_response::Message;
 use reckon_grpc_data::ReadBatch;
@@ -12,7 +13,8 @@ use reckon_requests::answer::Pages;
 use tonic::{Request, Status};
 
 use super::cursor::{Cursor, Range};
-use super::{Event, Page, PageBuilder, Place, Presenter, Selection, message};
+use super::{Event, ORIGIN, Page, PageBuilder, Place, Presenter, Selection};
+use crate::refusal::stream_deleted;
 use crate::source::Source;
 use crate::{Store, wire_position};
 
@@ -32,6 +34,11 @@ struct Subscription {
     /// The number of examined events between two checkpoints. `None`: the subscription has no filter, and sends none.
     checkpoint_events: Option<u64>,
     since_checkpoint: u64,
+    last_checkpoint: u64,
+    /// The revision of the last event that was sent, or else of the start.
+    last_revision: Option<u64>,
+    /// Returns the position of the stream's tombstone. `None`: that was sent.
+    tombstone: Option<BoxFuture<'static, Result<u64, Status>>>,
 }
 
 /// The subscription begins after `place`.
@@ -55,6 +62,27 @@ pub(super) async fn open(
         let window = filter.window.filter(|window| *window > 0).unwrap_or(WINDOW_DEFAULT);
         u64::from(window) * u64::from(filter.checkpoint_windows.max(1))
     });
+    let source = &cursor.selection.source;
+    let last_revision = match (place, source) {
+        (Place::At(revision), _) => Some(revision),
+        (Place::End, Source::View { .. })
+            if let Some(last) = cursor.next_position.checked_sub(1) =>
+        {
+            store.estimate_last(source.clone(), last).await
+        }
+        (Place::End, _) => cursor.last_version,
+        (Place::Start, _) => None,
+    };
+    let tombstone = if let Source::Stream(name) = source {
+        let (store, name) = (store.clone(), name.clone());
+        // A slow client does not poll this future, which would then keep its turn on a thread.
+        let (task, result) =
+            async move { store.subscriptions.wait_for_tombstone(name).await }.remote_handle();
+        tokio::spawn(task);
+        result.boxed()
+    } else {
+        pending().boxed()
+    };
     let mut subscription = Box::new(Subscription {
         store: store.clone(),
         next: if place == Place::End { end_of(&cursor) } else { from },
@@ -65,6 +93,9 @@ pub(super) async fn open(
         has_caught_up: false,
         checkpoint_events,
         since_checkpoint: 0,
+        last_checkpoint: 0,
+        last_revision,
+        tombstone: Some(tombstone),
     });
     if place == Place::End {
         // The version at which a deleted stream continues must be fixed before the confirmation.
@@ -73,11 +104,15 @@ pub(super) async fn open(
             .await?;
     }
     let text = (store.admission.node().environment().new_id)().to_string();
-    let confirmation = vec![message(Content::Confirmation(api::Text { text }))];
+    let mut first = PageBuilder::default();
+    first.add(Content::Confirmation(api::Text { text }));
+    if place == Place::Start && subscription.cursor.selection.shows_origin() {
+        subscription.presenter.present(&ORIGIN, None, &mut first).await?;
+    }
     let pages = stream::try_unfold(subscription, |mut subscription| async {
         Ok(Some((subscription.next_page().await?, subscription)))
     });
-    Ok(stream::iter([Ok(confirmation)]).chain(pages).boxed())
+    Ok(stream::iter([Ok(first.finish())]).chain(pages).boxed())
 }
 
 /// The first version or position that a cursor does not cover.
@@ -114,6 +149,7 @@ impl Subscription {
         }
         self.next = at + 1;
         if self.cursor.selection.shows(&event) {
+            self.last_revision = Some(at);
             self.presenter.present(&event, None, page).await?;
         }
         self.since_checkpoint += 1;
@@ -139,7 +175,20 @@ impl Subscription {
             }
             return Ok(());
         };
-        let answer = follower.try_next().await?;
+        let tombstone = self
+            .tombstone
+            .as_mut()
+            .ok_or_else(|| stream_deleted(self.cursor.selection.source.name()))?;
+        let answer = tokio::select! {
+            biased;
+            answer = follower.try_next() => answer?,
+            position = tombstone => {
+                let position = position?;
+                let notice = self.store.look_up(move |reader| reader.event_at(position)).await?;
+                (self.tombstone, self.unsent) = (None, Vec::from_iter(notice.map(Event::Stored)).into_iter());
+                return Ok(());
+            }
+        };
         match answer
             .ok_or_else(|| Status::unavailable("the node has ended the subscription"))?
             .message
@@ -178,24 +227,24 @@ impl Subscription {
 
     fn add_caught_up(&mut self, next_position: u64, page: &mut PageBuilder) {
         self.has_caught_up = true;
-        let last = self.next.checked_sub(1);
         let mut caught_up =
             api::CaughtUp { time: Some(self.store.timestamp()), ..api::CaughtUp::default() };
         if self.cursor.selection.source.has_revisions() {
-            caught_up.revision = last.map(u64::cast_signed);
+            caught_up.revision = self.last_revision.map(u64::cast_signed);
         } else {
-            caught_up.position = Some(api::Position::at(last.map_or(0, wire_position)));
+            let last = self.next.checked_sub(1).map_or(0, wire_position);
             self.next = self.next.max(next_position);
             self.add_checkpoint(page);
+            caught_up.position = Some(api::Position::at(last.max(self.last_checkpoint)));
         }
         page.add(Content::CaughtUp(caught_up));
     }
 
     fn add_checkpoint(&mut self, page: &mut PageBuilder) {
         self.since_checkpoint = 0;
-        if let Some(position) =
-            self.next.checked_sub(1).map(wire_position).filter(|_| self.checkpoint_events.is_some())
-        {
+        let position = self.next.checked_sub(1).map_or(0, wire_position);
+        if self.checkpoint_events.is_some() && position > self.last_checkpoint {
+            self.last_checkpoint = position;
             let time = Some(self.store.timestamp());
             page.add(Content::Checkpoint(api::Checkpoint {
                 commit_position: position,

@@ -46,6 +46,11 @@ impl Caller {
         self.name.as_deref().unwrap_or(Self::ANONYMOUS)
     }
 
+    /// The user of a password, or else the name.
+    pub fn user(&self) -> &str {
+        if let Credential::Password { user, .. } = &self.credential { user } else { self.name() }
+    }
+
     /// The last link of the token. No other link expires before it.
     pub fn token(&self) -> Option<&Link> {
         self.links.last()

@@ -58,7 +58,7 @@ include!(concat!(env!("OUT_DIR"), "/rights.rs"));
 
 demands! {
     ReadRequest, GetStreamRequest, VersionAtRequest, DeleteRequest, TombstoneRequest, TruncateRequest,
-    ListHoldersRequest, ReleaseRequest,
+    ListHoldersRequest, ReleaseRequest, GetRetentionRuleRequest,
     ListArchivesRequest, ExistsArchiveRequest, ReadArchiveRequest, VerifyArchivesRequest, DeleteArchivesRequest,
     LoadSnapshotRequest, ListSnapshotsRequest, ExistsSnapshotRequest, SaveSnapshotRequest, DeleteSnapshotsRequest
         => |request, holder| holder.require(Self::ACTION, Stream(&request.stream_id));
@@ -93,6 +93,7 @@ demands! {
     };
     HasEventsRequest, EffectsRequest, CauseRequest, ChainRequest, CorrelatedRequest, GraphRequest
         => |request, holder| holder.require_prefix(Self::ACTION, "", request.include_system);
+    ListTypesRequest => |_, holder| holder.require_prefix(Self::ACTION, "", false);
     // The service hides the events of other streams.
     GetEventRequest => |_, holder| holder.require_somewhere(Self::ACTION);
     WatchRequest => |request, holder| check_watch(request, holder);

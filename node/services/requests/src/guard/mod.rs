@@ -34,7 +34,7 @@ use crate::callers::{Caller, Callers, Origin, Refusal};
 use crate::forward;
 
 /// The methods that a node answers before it has caught up with the revocations. They change nothing and show no events.
-const STATUS_METHODS: [&str; 7] = [
+const STATUS_METHODS: [&str; 8] = [
     "/reckon.v1.Cluster/Status",
     "/reckon.v1.Cluster/Members",
     "/reckon.v1.Cluster/MemoryStats",
@@ -42,6 +42,7 @@ const STATUS_METHODS: [&str; 7] = [
     "/reckon.v1.Cluster/ListSetAside",
     "/reckon.v1.Health/Health",
     "/reckon.v1.Health/Consistency",
+    "/reckon.v1.Health/Overview",
 ];
 
 /// Checks the calls of all services of one node.

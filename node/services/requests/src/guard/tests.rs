@@ -107,7 +107,10 @@ fn subscription_needs_its_selected_streams() {
             ..Default::default()
         });
         let expected = ["subscription/create subscription/s", streams];
-        check(&v1::CreateSubscriptionRequest { definition: definition.clone() }, &expected);
+        check(
+            &v1::CreateSubscriptionRequest { definition: definition.clone(), ..Default::default() },
+            &expected,
+        );
         check(&v1::UpdateSubscriptionRequest { definition }, &expected);
     }
 }

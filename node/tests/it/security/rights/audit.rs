@@ -113,7 +113,10 @@ fn requests_with_secrets(store: &SecureStore, token: &str) -> Vec<(&'static str,
     let url =
         format!("file://{}?key={PLANTED}", store.node(0).data.with_extension("backups").display());
     [
-        ("Subscriptions/Create", v1::CreateSubscriptionRequest { definition }.encode_to_vec()),
+        (
+            "Subscriptions/Create",
+            v1::CreateSubscriptionRequest { definition, ..Default::default() }.encode_to_vec(),
+        ),
         (
             "Backups/Prune",
             v1::PruneBackupsRequest { url, keep_last: 1, ..Default::default() }.encode_to_vec(),

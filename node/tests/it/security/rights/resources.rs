@@ -123,7 +123,10 @@ async fn open_calls_end_with_their_grant() {
 }
 
 async fn create_subscription(store: &SecureStore, name: &str, stream: &str) {
-    let request = v1::CreateSubscriptionRequest { definition: Some(definition(name, stream)) };
+    let request = v1::CreateSubscriptionRequest {
+        definition: Some(definition(name, stream)),
+        ..Default::default()
+    };
     SubscriptionsClient::new(store.admin(0)).create(request).await.unwrap();
 }
 

@@ -69,7 +69,7 @@ async fn create_subscription(channel: Channel, name: String) -> String {
         ..Default::default()
     });
     SubscriptionsClient::new(channel)
-        .create(v1::CreateSubscriptionRequest { definition })
+        .create(v1::CreateSubscriptionRequest { definition, ..Default::default() })
         .await
         .unwrap();
     name

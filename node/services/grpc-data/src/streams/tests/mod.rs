@@ -40,7 +40,8 @@ impl Tested {
         let draft = EventDraft::new(event_id, "happened", b"{}");
         let record = encode_record(stream_id, &[draft]).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
-        let outcome = self.apply(epoch_us, &Command::Append { appends, condition: None });
+        let outcome =
+            self.apply(epoch_us, &Command::Append { appends, condition: None, checks: Vec::new() });
         assert!(matches!(outcome, Outcome::Appended(_)), "{outcome:?}");
     }
 }

@@ -74,9 +74,15 @@ impl Parts {
             self.keep(key, target, proposal)?;
             return Ok(Assembled::Incomplete);
         }
+        let timeout = timeout(target.limit, store);
+        // As in KurrentDB, a deadline that has passed takes precedence over a limit.
+        let proposal = proposal.map_err(|status| {
+            let is_late = timeout.is_zero() && Reason::of(&status) == Some(Reason::LimitExceeded);
+            if is_late { reckon_requests::forward::deadline_exceeded() } else { status }
+        });
         Ok(match proposal.and_then(|it| upload.check(&it).map(|()| it)) {
             Ok(proposal) => {
-                let deadline = Instant::now() + timeout(target.limit, store);
+                let deadline = Instant::now() + timeout;
                 Assembled::Complete(Append { correlation_id, target, proposal, deadline })
             }
             Err(status) => {

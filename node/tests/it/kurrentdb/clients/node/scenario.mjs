@@ -49,7 +49,7 @@ if (process.argv[2].includes("@")) {
   await assert.rejects(client.appendToStream("cart-1", placed(0)), kurrent.AccessDeniedError);
   await assert.rejects(take(client.subscribeToAll(), 1), kurrent.AccessDeniedError);
 } else {
-  assert.deepEqual(ids(await take(client.readAll())), ids(events));
+  assert.deepEqual(ids(await take(client.readAll())).slice(1), ids(events));
 }
 const large = kurrent.binaryEvent({ type: "Scanned", data: new Uint8Array(2 << 20) });
 await assert.rejects(client.appendToStream("order-1", large), kurrent.MaxAppendSizeExceededError);

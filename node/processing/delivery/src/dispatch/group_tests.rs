@@ -1,0 +1,113 @@
+//! The strategies of groups, and the extension of deliveries.
+
+use reckon_api::v1;
+
+use super::*;
+use crate::group::GroupStrategy::{DispatchToSingle, Pinned, RoundRobin};
+
+const TIMEOUT_MS: u64 = 100;
+
+/// Each consumer accepts three events.
+fn dispatch(group: Option<GroupStrategy>, consumers: u64) -> Dispatch<()> {
+    let mut definition = v1::SubscriptionDefinition {
+        pool_size: 9,
+        ack_timeout_ms: TIMEOUT_MS,
+        ..Default::default()
+    };
+    definition.fill_defaults();
+    let mut dispatch = Dispatch::new(
+        Settings { group, backoff_ms_min: 0, losses_max: 2, ..(&definition).into() },
+        0,
+    );
+    (1..=consumers).for_each(|id| join(&mut dispatch, id));
+    dispatch
+}
+
+fn join(dispatch: &mut Dispatch<()>, id: u64) {
+    dispatch.attach(ConsumerId(id), Demand::Unlimited, 3);
+    dispatch.limit_pending(ConsumerId(id), 3);
+}
+
+/// Offers an event for each letter, which is its key. Returns all deliveries as `position>consumer`.
+fn deliver(dispatch: &mut Dispatch<()>, keys: &str, now_ms: u64) -> String {
+    dispatch.tick(now_ms);
+    for key in keys.chars() {
+        let (position, key) = (dispatch.read_to(), key.to_string().into());
+        dispatch
+            .offer(Offered { position, key, weight: 1, event: (), failures: 0, replayed: false })
+            .unwrap();
+        dispatch.set_read_to(position + 1);
+    }
+    let deliveries = std::iter::from_fn(|| dispatch.next(now_ms));
+    deliveries.map(|it| format!("{}>{}", it.position, it.consumer.0)).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn strategy_chooses_the_consumer() {
+    for (strategy, first, second) in [
+        (RoundRobin, "0>1 1>2 2>1 3>2", "4>1"),
+        (DispatchToSingle, "0>1 1>1 2>1 3>2", "4>2"),
+        (Pinned, "0>1 1>2 2>1 3>2", "4>2"),
+    ] {
+        let mut dispatch = dispatch(Some(strategy), 2);
+        assert_eq!(deliver(&mut dispatch, "abcd", 0), first, "{strategy:?}");
+        dispatch.ack_everything_upto(3, 0);
+        assert_eq!(deliver(&mut dispatch, "b", 0), second, "{strategy:?}");
+    }
+}
+
+#[test]
+fn pinned_key_moves_after_its_pending_events() {
+    let mut dispatch = dispatch(Some(Pinned), 1);
+    assert_eq!(deliver(&mut dispatch, "ab", 0), "0>1 1>1");
+    join(&mut dispatch, 2);
+    assert!(["2>1", "3>1"].contains(&&*deliver(&mut dispatch, "ab", 0)));
+    dispatch.ack_upto(ConsumerId(1), 3, 0);
+    let moved = deliver(&mut dispatch, "", 0);
+    assert!(["2>2", "3>2"].contains(&&*moved), "{moved}");
+    dispatch.detach(ConsumerId(2));
+    assert_eq!(deliver(&mut dispatch, "", 0), moved.replace(">2", ">1"));
+}
+
+#[test]
+fn event_of_a_group_fails_alone() {
+    let mut dispatch = dispatch(Some(Pinned), 1);
+    assert_eq!(deliver(&mut dispatch, "aaa", 0), "0>1 1>1 2>1");
+    dispatch.settle(
+        ConsumerId(1),
+        2,
+        Settlement::Retry { reason: "why".to_owned(), after_ms: None },
+        50,
+    );
+    assert_eq!(deliver(&mut dispatch, "", 50), "1>1");
+    let failing: Vec<_> =
+        dispatch.failing().map(|((), attempts, it)| (attempts, &*it.reason)).collect();
+    assert_eq!(failing, [(2, "why")]);
+    assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS), "0>1 2>1");
+    assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS + 50), "1>1");
+    assert_eq!(dispatch.counters().processed_at_ms, None);
+}
+
+#[test]
+fn only_last_attempt_after_crashes_is_alone() {
+    let mut dispatch = dispatch(Some(RoundRobin), 1);
+    deliver(&mut dispatch, "abc", 0);
+    for (lost, delivered) in [(1, "0>2 1>2 2>2"), (2, "0>3")] {
+        dispatch.detach_lost(ConsumerId(lost), 0);
+        join(&mut dispatch, lost + 1);
+        assert_eq!(deliver(&mut dispatch, "", 0), delivered);
+    }
+}
+
+#[test]
+fn extension_restarts_the_timeout_of_its_key() {
+    for group in [None, Some(Pinned)] {
+        let mut dispatch = dispatch(group, 1);
+        deliver(&mut dispatch, "ab", 0);
+        dispatch.extend(ConsumerId(1), 1, 60);
+        assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS), "1>1");
+        assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS + 60), "0>1");
+        dispatch.extend(ConsumerId(1), 3, TIMEOUT_MS + 70);
+        assert_eq!(dispatch.counters().processed_at_ms, Some(60));
+    }
+}
