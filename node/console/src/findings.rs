@@ -41,7 +41,7 @@ pub fn of_store(overview: &v1::OverviewResponse, now_us: u64) -> Vec<Finding> {
     }
     let checks = overview.report.iter().flat_map(|report| &report.checks);
     for check in checks.filter(|check| check.status() > ConsistencyResult::Healthy) {
-        let text = html! { a href="/members" { "A check" } " reports: " (check.message) };
+        let text = html! { a href="/members" { "Members" } ": " (check.message) };
         match (check.status(), check.kind()) {
             (ConsistencyResult::Degraded, v1::CheckKind::MembershipConsensus)
                 if !overview.unreachable.is_empty() => {}
@@ -91,8 +91,8 @@ pub fn of_subscription(
 ) -> Finding {
     let text = html! {
         "Subscription " (link("/subscription", "name", &health.name))
-        @if health.stalled { " lags by " (counted(health.lag_events, "event")) @if health.lag_is_at_least { " or more" } ": " (health.reason) }
-        ". "
+        @if health.stalled { " lags by " (counted(health.lag_events, "event")) @if health.lag_is_at_least { " or more" } ": " (health.reason) ". " }
+        @else if health.failing.is_some() { " retries. " } @else { " is not stalled. " }
         @if let Some(it) = &health.failing {
             (events::event_link(&it.stream_id, it.version, &it.event_type)) " in " (link("/stream", "name", &it.stream_id))
             " is at attempt " (it.attempts) ". " (cause(&it.reason)) " "
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn full_disk_and_silent_source_need_attention() {
         for (free, source_seen_us, expected) in
-            [(21, 20_000_000, &[][..]), (20, 1, &["disk", "standby"])]
+            [(11, 20_000_000, &[][..]), (10, 1, &["disk", "standby"])]
         {
             let bytes =
                 [("disk_total".to_owned(), 100), ("disk_available".to_owned(), free)].into();

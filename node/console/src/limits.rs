@@ -44,7 +44,7 @@ pub const OVERVIEW_TIMEOUT: Duration = Duration::from_secs(5);
 /// The subscriptions, and the links, that it names. It counts the others.
 pub const FINDINGS_MAX: usize = 10;
 /// A disk needs attention from this usage on, a backup or standby from this lag, and a certificate from this rest.
-pub const DISK_PERCENT_MAX: u64 = 80;
+pub const DISK_PERCENT_MAX: u64 = 90;
 pub const BACKUP_LAG_MS_MAX: u64 = 60_000;
 pub const CERTIFICATE_REST_US_MIN: u64 = 3_600_000_000;
 /// An idle source writes to its location once a minute.

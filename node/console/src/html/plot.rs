@@ -29,6 +29,8 @@ pub fn plot(
         .first()
         .zip(samples.last())
         .map_or(0, |(first, last)| last.at_us.saturating_sub(first.at_us));
+    // The first sample covers an interval too.
+    let span_us = span_us + span_us / (samples.len().max(2) as u64 - 1);
     let text = |value: f64| {
         format!("{value:.0$} {unit}", usize::from(value < 100.0 && value.fract() > 0.0))
     };

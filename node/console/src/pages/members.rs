@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use reckon_api::v1::{self, CheckKind, ConsistencyResult, HealthState};
 
-use crate::html::{Page, Section, Tone, badge, count, table, time};
+use crate::html::{Page, Section, Tone, badge, count, duration, table, time};
 use crate::{Console, Failure, Query, asking};
 
 /// Each part fails on its own: the checks also work without a leader, and then explain its absence.
@@ -60,12 +60,25 @@ fn list_members(membership: Option<v1::Membership>, health: &v1::HealthResponse)
                     @else if member.read_replica { "read replica" } @else { "learner" }
                 }
                 td { (health_badge(member.node_id, health)) }
-                td { code { (member.client_address) } }
+                td.number { (member.last_ack_age_ms.map_or_else(|| "–".to_owned(), duration)) }
+                td { code { (member.client_address) } br; code.muted { (member.peer_address) } }
                 td.number { (member.lag_bytes.map_or_else(|| "–".to_owned(), count)) }
             }
         }
     };
-    table("Members", &["#Id", "Name", "Role", "Health", "Client address", "#Lag in bytes"], rows)
+    table(
+        "Members",
+        &[
+            "#Id",
+            "Name",
+            "Role",
+            "Health",
+            "#Silent for",
+            "Client and peer address",
+            "#Lag in bytes",
+        ],
+        rows,
+    )
 }
 
 fn health_badge(node_id: u64, health: &v1::HealthResponse) -> Markup {

@@ -112,9 +112,13 @@ fn backups(overview: &v1::OverviewResponse) -> Markup {
             dl.card.facts {
                 @if let Some(it) = continuous {
                     (fact("Continuous", html! { (duration(it.lag_ms)) " behind " @if !it.error.is_empty() { (badge(Tone::Bad, "fails")) } }))
-                    (fact("Restorable", html! { @if it.newest_us > 0 { (time(it.oldest_us)) " to " (time(it.newest_us)) } @else { "no known event" } }))
+                    (fact(if it.error.is_empty() { "Restorable" } else { "Uploaded before" }, html! {
+                        @if it.newest_us == 0 { "no known event" } @else {
+                            @if it.oldest_us > 0 { (time(it.oldest_us)) } @else { "up" } " to " (time(it.newest_us))
+                        }
+                    }))
                 } @else { (fact("Continuous", if has_leader { "off" } else { "unknown without the leader" })) }
-                (fact("Last backup", html! { @if last.succeeded_us > 0 { (time(last.succeeded_us)) } @else { "none since these members have started" } }))
+                (fact("Last whole backup", html! { @if last.succeeded_us > 0 { (time(last.succeeded_us)) } @else { "none since these members have started" } }))
                 @if last.failed_us > 0 { (fact("Last failure", time(last.failed_us))) }
             }
         }

@@ -106,7 +106,7 @@ pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
                 dl.card.facts {
                     (fact("Consumers", subscription.consumers.len()))
                     @if !subscription.consumers.is_empty() { (fact("Their names", subscription.consumers.join(", "))) }
-                    (fact("Checkpoint", format!("position {}", checkpoint.next_position)))
+                    (fact("Checkpoint", format!("next position {}", checkpoint.next_position)))
                     (fact("Written", time(checkpoint.at_us)))
                     (fact("Dropped events", count(subscription.dropped)))
                     (fact("Created", time(subscription.created_at_us)))
@@ -135,6 +135,7 @@ fn describe_failure(failing: &v1::FailingEvent, events: u64) -> Markup {
             (fact("Attempts", failing.attempts))
             (fact("Last error", html! { code.error { (failing.reason) } }))
         }
+        p.muted { "It is parked after its last retry. To park it sooner, lower " code { "max_retries" } " of the subscription." }
     }
 }
 

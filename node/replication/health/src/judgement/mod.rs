@@ -259,7 +259,7 @@ fn leader_consensus(views: &Views<'_>) -> Verdict {
             findings.degraded(format!("the leader, member {leader_id}, does not answer this node"));
         }
     }
-    let healthy = format!("all members follow leader {leader_id}");
+    let healthy = format!("all {} follow leader {leader_id}", name_compared(views));
     findings.verdict(healthy, Data::Leader(v1::LeaderConsensus { term, leader_id, reports }))
 }
 
@@ -330,7 +330,12 @@ fn log_consistency(views: &Views<'_>, at_us: u64) -> Verdict {
         regressed: views.regressed.iter().map(|one| one.node_id).collect(),
         time_ahead_us: newest_us.saturating_sub(at_us),
     };
-    findings.verdict("no differences between the members found".to_owned(), Data::Log(data))
+    let healthy = format!("no differences between the {} found", name_compared(views));
+    findings.verdict(healthy, Data::Log(data))
+}
+
+fn name_compared(views: &Views<'_>) -> &'static str {
+    if views.failed.is_empty() { "members" } else { "answering members" }
 }
 
 fn quorum(views: &Views<'_>, membership: &v1::Membership) -> Verdict {

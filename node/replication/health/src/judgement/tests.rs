@@ -158,6 +158,7 @@ fn missing_voters_use_up_margin_then_quorum() {
         CheckKind::Quorum,
         "2 of 3 voters answer; the quorum survives the loss of 0 of them",
     );
+    assert_eq!(one_less.judge().checks[1].message, "all answering members follow leader 1");
     let one_left = Store::healthy().without(2).without(3);
     check(&one_left, NoQuorum, CheckKind::Quorum, "1 of 3 voters answer, 2 are needed");
     let report = one_left.judge();
