@@ -48,7 +48,7 @@ func TestClientPassesTheSharedCases(t *testing.T) {
 				given, expected, _ := strings.Cut(step, ">")
 				words := strings.Fields(given)
 				logged.Reset()
-				result, err := run{t, store, fmt.Sprint("case-", index)}.apply(words[0], words[1:])
+				result, err := run{T: t, store: store, name: fmt.Sprint("case-", index)}.apply(words[0], words[1:])
 				if refusal, ok := errors.AsType[*reckon.Error](err); ok {
 					result = refusal.Reason
 				} else if err != nil {

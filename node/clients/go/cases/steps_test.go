@@ -25,6 +25,8 @@ type run struct {
 	*testing.T
 	store *reckon.Client
 	name  string
+
+	upcasts bool
 }
 
 func (r run) apply(verb string, words []string) (any, error) {
@@ -85,7 +87,8 @@ func (r run) apply(verb string, words []string) (any, error) {
 			state = []any{find(values, word)}
 		}
 		return "", store.SaveSnapshot(ctx, name, 1, state, nil)
-	case "decide":
+	case "decide", "upcast":
+		r.upcasts = verb == "upcast"
 		return decide[any](r, word, uint(number(1)))
 	case "restore":
 		return find(conversions, word)(r, word, uint(number(1)))
@@ -174,7 +177,7 @@ func decide[Value any](r run, value string, every uint) (any, error) {
 		Evolve: func([]Value, reckon.Event) ([]Value, error) { folded++; return state, nil },
 		Decide: func([]Value) ([]reckon.NewEvent, error) { return nil, nil },
 
-		SnapshotSchemaVersion: 1, SnapshotEvery: every, AllowRemoved: true,
+		SnapshotSchemaVersion: 1, SnapshotEvery: every, AllowRemoved: true, Upcast: r.upcasts,
 	})
 	if !reflect.DeepEqual(decision.State, state) {
 		r.Errorf("the state is %v", decision.State)

@@ -47,8 +47,8 @@ type ConsumeOptions struct {
 }
 
 // Consume passes the events of a subscription to a handler, in order for each key. Once it has begun, it continues
-// after an outage of any length. When ctx ends, it waits for the running handlers, reports their results, and returns
-// the error of ctx. Failures of handlers are logged with [log/slog].
+// after an outage of any length. The handlers get ctx. When it ends, Consume waits for them, reports their results, and
+// returns the error of ctx. Failures of handlers are logged with [log/slog].
 func (c *Client) Consume(ctx context.Context, subscription string, handler Handler, options *ConsumeOptions) error {
 	if handler == nil {
 		return invalidField("handler", "is nil")
@@ -178,6 +178,11 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 		}
 		for _, delivery := range s.window.advance(time.Now()) {
 			go s.handle(ctx, s.window.batchOf(delivery))
+		}
+		for len(s.window.overdue) > 0 {
+			event := shift(&s.window.overdue).Event
+			slog.WarnContext(ctx, "reckon: a handler still runs after ExtendFor, and blocks its key",
+				"subscription", s.subscription, "stream", event.GetStreamId(), "version", event.GetVersion())
 		}
 		if s.window.isDone() {
 			return isBroken

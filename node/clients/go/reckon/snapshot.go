@@ -38,7 +38,7 @@ type LoadSnapshotOptions struct {
 func (c *Client) SaveSnapshot(
 	ctx context.Context, stream string, version uint64, state any, options *SaveSnapshotOptions,
 ) error {
-	request, change, err := c.encodeState(state, reflect.ValueOf(state))
+	request, change, err := c.encodeState(state, reflect.ValueOf(state), comparison{skipsOmitted: true})
 	if err != nil {
 		return err
 	}
@@ -61,8 +61,15 @@ type snapshotLoss struct {
 	Change string `json:"reckon.go.change"`
 }
 
+// snapshotOrigin is the metadata of an automatic snapshot.
+type snapshotOrigin struct {
+	Upcast bool `json:"reckon.upcast"`
+}
+
 // encodeState also returns how typed, which holds the state, differs after a round trip.
-func (c *Client) encodeState(state any, typed reflect.Value) (_ *reckonv1.SaveSnapshotRequest, change string, _ error) {
+func (c *Client) encodeState(
+	state any, typed reflect.Value, how comparison,
+) (_ *reckonv1.SaveSnapshotRequest, change string, _ error) {
 	data, contentType, err := c.encoder.encode("state", state, "a snapshot")
 	if err != nil {
 		return nil, "", err
@@ -76,7 +83,7 @@ func (c *Client) encodeState(state any, typed reflect.Value) (_ *reckonv1.SaveSn
 	if (Snapshot{&reckonv1.Snapshot{Data: data}}).Decode(restored.Interface()) != nil {
 		return request, "the state cannot be decoded from its JSON", nil
 	}
-	return request, findChange("state", typed, restored.Elem()), nil
+	return request, how.findChange("state", typed, restored.Elem()), nil
 }
 
 func (c *Client) sendSnapshot(
@@ -99,6 +106,11 @@ func (d Decider[State]) restore(ctx context.Context, c *Client, stream string, s
 	} else if err != nil || isBlank(snapshot.GetData()) {
 		return 0, err
 	}
+	origin := snapshotOrigin{d.Upcast}
+	if json.Unmarshal(snapshot.Metadata, &origin) == nil && origin.Upcast != d.Upcast {
+		warnThrottled("a snapshot is ignored", slog.String("stream", stream), "error", "it was folded with another value of Upcast")
+		return 0, nil
+	}
 	var loss snapshotLoss
 	if json.Unmarshal(snapshot.Metadata, &loss) == nil && loss.Type == nameState(reflect.TypeFor[State]()) {
 		warnThrottled("a snapshot is ignored", slog.String("stream", stream), "error", loss.Change)
@@ -111,12 +123,13 @@ func (d Decider[State]) restore(ctx context.Context, c *Client, stream string, s
 
 // save only logs a failure, because the decision does not need the snapshot.
 func (d Decider[State]) save(ctx context.Context, c *Client, stream string, version uint64, state State) {
-	request, change, err := c.encodeState(state, reflect.ValueOf(&state).Elem())
+	request, change, err := c.encodeState(state, reflect.ValueOf(&state).Elem(), comparison{})
 	if change != "" {
 		err = errors.New(change)
 	} else if request.GetContentType() != "" {
 		err = errors.New("the state is not JSON")
 	} else if err == nil && !isBlank(request.Data) {
+		request.Metadata, _ = json.Marshal(snapshotOrigin{d.Upcast})
 		err = c.sendSnapshot(ctx, stream, version, request, SaveSnapshotOptions{d.SnapshotSchemaVersion, snapshotsKept})
 	}
 	if err != nil && ctx.Err() == nil {

@@ -8,9 +8,13 @@ import (
 	"time"
 )
 
-// findChange names the first part of a state that differs after a round trip through JSON. Empty: there is none. It
-// skips fields with the tag `json:"-"`.
-func findChange(path string, before, after reflect.Value) string {
+type comparison struct {
+	// skipsOmitted ignores fields with the tag `json:"-"`.
+	skipsOmitted bool
+}
+
+// findChange names the first part of a state that differs after a round trip through JSON. Empty: there is none.
+func (c comparison) findChange(path string, before, after reflect.Value) string {
 	if len(path) > statePathBytesMax {
 		return "the state has a cycle, or is too deep"
 	}
@@ -19,9 +23,9 @@ func findChange(path string, before, after reflect.Value) string {
 	}
 	switch before.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		return findChange(path, before.Elem(), after.Elem())
+		return c.findChange(path, before.Elem(), after.Elem())
 	case reflect.Struct:
-		return findChangedField(path, before, after)
+		return c.findChangedField(path, before, after)
 	case reflect.Map, reflect.Slice, reflect.Array:
 		// A nil slice works like an empty one, but a write to a nil map panics.
 		isMap := before.Kind() == reflect.Map
@@ -35,7 +39,7 @@ func findChange(path string, before, after reflect.Value) string {
 			} else {
 				other = after.Index(int(key.Int()))
 			}
-			if change := findChange(path+"[]", item, other); change != "" {
+			if change := c.findChange(path+"[]", item, other); change != "" {
 				return change
 			}
 		}
@@ -46,17 +50,17 @@ func findChange(path string, before, after reflect.Value) string {
 	return describeChange(!before.Equal(after), path, before)
 }
 
-func findChangedField(path string, before, after reflect.Value) string {
+func (c comparison) findChangedField(path string, before, after reflect.Value) string {
 	// Equal numbers and times can have different unexported fields.
 	isOpaque := before.CanInterface() && encodesItself(before)
 	if isOpaque && !bytes.Equal(describeOpaque(before), describeOpaque(after)) {
 		return describeChange(true, path, before)
 	}
 	for field, item := range before.Fields() {
-		if field.Tag.Get("json") == "-" || isOpaque && !field.IsExported() {
+		if c.skipsOmitted && field.Tag.Get("json") == "-" || isOpaque && !field.IsExported() {
 			continue
 		}
-		if change := findChange(path+"."+field.Name, item, after.FieldByIndex(field.Index)); change != "" {
+		if change := c.findChange(path+"."+field.Name, item, after.FieldByIndex(field.Index)); change != "" {
 			return change
 		}
 	}

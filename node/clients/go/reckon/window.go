@@ -37,6 +37,8 @@ type window struct {
 	handlerMean time.Duration
 	// prefetchPause is the number of events to handle without prefetching or batches. The next call continues with it.
 	prefetchPause int
+	// overdue has the deliveries whose handlers have passed the limit of the extension. The caller reports and removes them.
+	overdue []*reckonv1.Delivery
 
 	isDraining, isStopping, hasAbandoned, hasLeft bool
 	// needsNewCall is true if events are delivered again. Only a new call reports again that it has caught up.
@@ -61,6 +63,7 @@ type lane struct {
 	// renewed is when the ack timeout last began, and silence the longest time that it has run.
 	began, renewed time.Time
 	silence        time.Duration
+	isOverdue      bool
 }
 
 func (l *lane) renew(now time.Time) { l.silence, l.renewed = max(l.silence, now.Sub(l.renewed)), now }
@@ -179,6 +182,10 @@ func (w *window) advance(now time.Time) []*reckonv1.Delivery {
 	starts := w.assignWaiting(w.continueLanes(now), now)
 	switch isEnding := w.isStopping || w.isDraining; {
 	case w.hasLeft:
+	case (isEnding || len(w.lanes) == w.concurrency) && w.doAllHang(now):
+		// Only then does a consumer on standby take over.
+		w.handBack()
+		fallthrough
 	case isEnding && len(w.lanes) == 0 || min(waited, now.Sub(w.waitingRenewed)) > w.ackTimeout-w.waitMax:
 		w.settle(&reckonv1.Settle{RestIsUnhandled: len(w.lanes) == 0 && !w.hasAbandoned})
 		w.send(nil)
@@ -191,6 +198,16 @@ func (w *window) advance(now time.Time) []*reckonv1.Delivery {
 		w.request((w.concurrency-len(w.lanes))*w.batchSize(), len(starts) > 0, now)
 	}
 	return starts
+}
+
+// doAllHang reports whether handlers run, and the store has taken back the events of all.
+func (w *window) doAllHang(now time.Time) bool {
+	for _, lane := range w.lanes {
+		if !lane.isOverdue || now.Sub(lane.renewed)-w.waitMax <= w.ackTimeout {
+			return false
+		}
+	}
+	return len(w.lanes) > 0
 }
 
 func (w *window) enqueue(deliveries []*reckonv1.Delivery, now time.Time) {
@@ -270,6 +287,8 @@ func (w *window) extend(now time.Time) {
 		if took := now.Sub(lane.began); w.waitMax <= took && took < w.extendFor {
 			lane.renew(now)
 			ids = appendIDs(ids, lane.running)
+		} else if !lane.isOverdue && took >= w.ackTimeout {
+			lane.isOverdue, w.overdue = true, append(w.overdue, lane.running[0])
 		}
 	}
 	if len(ids) > 0 {

@@ -52,7 +52,8 @@ func start(t testing.TB, arguments []string) (string, error) {
 	defer log.Close()
 
 	program := cmp.Or(os.Getenv("TEST_RECKON_NODE"), "reckon-node")
-	node := exec.Command(program, "dev", "--port", fmt.Sprint(port), "--data", filepath.Join(folder, "data"))
+	node := exec.Command(program, "dev", "--port", fmt.Sprint(port), "--data", filepath.Join(folder, "data"),
+		"--set", "protocols.kurrentdb_port=0")
 	node.Args, node.Stdout, node.Stderr = append(node.Args, arguments...), log, log
 	// The variables of the application must not configure the node.
 	node.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool {

@@ -139,12 +139,15 @@ class Steps:
     def save(self, value):
         self.client.save_snapshot(self.name, 1, BLANK_STATES[value] if value in BLANK_STATES else [VALUES[value]])
 
-    def decide(self, value, every=None, restore=reckon.Snapshot.json):
+    def decide(self, value, every=None, restore=reckon.Snapshot.json, **options):
         state, folded = [VALUES[value]], []
-        options = {"from_snapshot": restore, "snapshot_every": every and int(every), "allow_removed": True}
+        options |= {"from_snapshot": restore, "snapshot_every": every and int(every), "allow_removed": True}
         decision = self.client.decide(self.name, [], lambda _, it: folded.append(it) or state, lambda _: [], **options)
         assert decision.state == state
         return len(folded)
+
+    def upcast(self, value, every):
+        return self.decide(value, every, upcast=True)
 
     def restore(self, value, every=None):
         convert = CONVERSIONS[value]

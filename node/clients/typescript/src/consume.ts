@@ -110,6 +110,8 @@ async function run<E extends EventBody>(
       if (isGenerator(result)) throw invalid("the result of the handler", result, "from a function without yield");
       return undefined;
     },
+    reportOverdue: ({ event: { streamId, version } = create(v1.EventSchema) }) =>
+      warn(`the handler of ${name} still runs for ${streamId}@${version} after extendForMs, and blocks its key`),
     reportLate: ({ event = create(v1.EventSchema) }, tookMs) =>
       warn(
         `the handler of ${name} took ${tookMs} ms for ${event.streamId}@${event.version} and exceeded the ack timeout ` +

@@ -12,6 +12,7 @@ type ConsumeCall = Call<typeof v1.ConsumeRequestSchema, typeof v1.ConsumeRespons
 export interface Runner {
   /** An error ends the consumer. */
   handle(batch: Batch): Promise<Failure | undefined>;
+  reportOverdue(delivery: v1.Delivery): void;
   reportLate(delivery: v1.Delivery, tookMs: number): void;
 }
 
@@ -67,6 +68,7 @@ export class Consumption {
       });
       this.#running.add(handled);
     }
+    for (const delivery of this.window.overdue.splice(0)) this.runner.reportOverdue(delivery);
     if (!this.window.hasLeft || this.#leaving) return;
     const error = new UnavailableError("the node did not end the call", { retryable: true });
     this.#leaving = setTimeout(() => this.call.cancel(error), this.timeoutMs);

@@ -172,7 +172,7 @@ async function foldStream<S, E extends EventBody>(
 function chooseSnapshots<S, E extends EventBody>(
   connection: Connection,
   stream: string,
-  { snapshotEvery, snapshot = snapshotEvery !== undefined, signal }: StreamDecider<S, E>,
+  { snapshotEvery, snapshot = snapshotEvery !== undefined, upcast = false, signal }: StreamDecider<S, E>,
 ): DecisionSnapshots<S> | undefined {
   const every = snapshotEvery === undefined ? undefined : integer("snapshotEvery", snapshotEvery, 1);
   if (snapshot === false && every) throw invalid("snapshot", snapshot, "true or an object for snapshotEvery");
@@ -181,7 +181,7 @@ function chooseSnapshots<S, E extends EventBody>(
   checkKeys("snapshot", options, ["schemaVersion", "restore"]);
   const { schemaVersion = 1, restore } = options;
   if (restore !== undefined) checkType("snapshot.restore", restore, "function");
-  return new DecisionSnapshots(connection, stream, { schemaVersion, restore, every, signal });
+  return new DecisionSnapshots(connection, stream, { schemaVersion, restore, every, upcast, signal });
 }
 
 function evolve<S, E extends EventBody>(decider: Decider<S, E, unknown>, state: S, event: RecordedEvent<E>): S {

@@ -14,6 +14,13 @@ import { warnThrottled } from "./warnings.js";
 
 /** The key in a snapshot's metadata for the result of `countTypes`. */
 const TYPES_KEY = "reckon.typescript.types";
+/** Whether the state of an automatic snapshot was folded from upcast events. */
+const UPCAST_KEY = "reckon.upcast";
+
+interface Metadata {
+  [TYPES_KEY]?: Record<string, number>;
+  [UPCAST_KEY]?: boolean;
+}
 
 export interface Snapshot<S = unknown> {
   /** The version of the last event that the state includes. */
@@ -65,14 +72,24 @@ export class DecisionSnapshots<S> {
   constructor(
     private readonly connection: Connection,
     private readonly stream: string,
-    private readonly options: Abortable & { schemaVersion: number; restore?: (saved: unknown) => S; every?: bigint },
+    private readonly options: Abortable & {
+      schemaVersion: number;
+      restore?: (saved: unknown) => S;
+      every?: bigint;
+      upcast: boolean;
+    },
   ) {}
 
   async load(): Promise<{ version: bigint; state: S } | undefined> {
     const snapshot = await findSnapshot(this.connection, this.stream, this.options);
-    const restored = snapshot && (await this.#restore(snapshot));
+    if (!snapshot) return undefined;
+    const metadata = Object(decodeData(snapshot.metadata, "")) as Metadata;
+    if (metadata[UPCAST_KEY] === !this.options.upcast) {
+      warnThrottled(`a snapshot of ${this.stream} is ignored`, "it was folded with another value of upcast");
+      return undefined;
+    }
+    const restored = await this.#restore(snapshot);
     if (!restored) return undefined;
-    const metadata = Object(decodeData(snapshot.metadata, "")) as { [TYPES_KEY]?: Record<string, number> };
     const saved = Object.entries(metadata[TYPES_KEY] ?? {});
     const counts = saved.length > 0 ? countTypes(restored.state) : {};
     const lost = saved.filter(([type, count]) => count > (counts[type] ?? 0)).map(([type]) => type);
@@ -87,7 +104,7 @@ export class DecisionSnapshots<S> {
     const { every = Infinity, schemaVersion, signal } = this.options;
     if (foldedEvents < every || state == null) return;
     try {
-      const encoded = encodeState(this.connection, state);
+      const encoded = encodeState(this.connection, state, { [UPCAST_KEY]: this.options.upcast });
       const change = findChange(state, (await this.#restore(encoded))?.state);
       if (change) throw new Error(`${change}; convert it in snapshot.restore`);
       const request = { ...encoded, streamId: this.stream, version, schemaVersion, keep: SNAPSHOTS_KEPT };
@@ -107,10 +124,15 @@ export class DecisionSnapshots<S> {
   }
 }
 
-function encodeState({ encoder }: Connection, state: unknown): Pick<v1.Snapshot, "data" | "contentType" | "metadata"> {
+function encodeState(
+  { encoder }: Connection,
+  state: unknown,
+  known: Metadata = {},
+): Pick<v1.Snapshot, "data" | "contentType" | "metadata"> {
   const { bytes: data, contentType } = encodeData("state", state, { encoder, owner: "a snapshot" });
   const counts = types.isUint8Array(state) || state instanceof RawJson ? {} : countTypes(state);
-  const metadata = Buffer.from(Object.keys(counts).length > 0 ? JSON.stringify({ [TYPES_KEY]: counts }) : "");
+  const all = Object.keys(counts).length > 0 ? { ...known, [TYPES_KEY]: counts } : known;
+  const metadata = Buffer.from(Object.keys(all).length > 0 ? JSON.stringify(all) : "");
   return { data, contentType, metadata };
 }
 

@@ -47,7 +47,11 @@ function* walk(value: unknown, list = listChildren, path = "state", parents: obj
     yield { path, type: value === null ? "null" : typeof value, value: typeof value === "function" ? null : value };
   } else if (!parents.includes(value)) {
     const type = nameType(value);
-    yield { path, type, value: type === "instance" ? value.constructor : null };
+    yield { path, type, value: type === "instance" ? value.constructor : Reflect.getPrototypeOf(value) === null };
+    // JSON turns a getter into a constant.
+    if (type === "object")
+      for (const [key, property] of Object.entries(Object.getOwnPropertyDescriptors(value)))
+        if (!("value" in property)) yield { path: `${path}.${key}`, type: "getter", value: null };
     // Only `toJSON` can show private fields. Without it, no two instances count as equal.
     if (type === "instance" && !("toJSON" in value) && hasPrivateFields(value))
       yield { path, type: "private field without toJSON", value: Symbol() };

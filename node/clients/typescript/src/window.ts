@@ -27,6 +27,7 @@ interface Lane {
   /** When the ack timeout last began, and the longest time that it has run. */
   renewedMs: number;
   silenceMs: number;
+  isOverdue?: true;
   behind: v1.Delivery[];
 }
 
@@ -49,6 +50,8 @@ export class Window {
   readonly tickMs: number;
   /** The number of events to handle without prefetching or batches. The next call continues with it. */
   prefetchPause = 0;
+  /** Their handlers have passed the limit of the extension. The caller reports and removes them. */
+  readonly overdue: v1.Delivery[] = [];
   hasLeft = false;
   /** Events of this call are delivered again, and only a new call reports again that it has caught up. */
   needsNewCall = false;
@@ -169,12 +172,23 @@ export class Window {
     const silenceMs = Math.min(waitedMs, nowMs - this.#waitingRenewedMs);
     if ((isEnding && this.#lanes.size === 0) || silenceMs > this.#ackTimeoutMs - this.#waitMsMax) {
       this.#leave();
+    } else if ((isEnding || this.#lanes.size === this.handling.concurrency) && this.#doAllHang(nowMs)) {
+      // Only then does a consumer on standby take over.
+      this.handBack();
+      this.#leave();
     } else {
       this.#extend(nowMs);
       const free = isEnding ? 0 : this.handling.concurrency - this.#lanes.size;
       this.#request(free * this.#batchSize, starts.length > 0, nowMs);
     }
     return starts;
+  }
+
+  /** Whether the store has taken back the events of all handlers. */
+  #doAllHang(nowMs: number): boolean {
+    for (const { isOverdue, renewedMs } of this.#lanes.values())
+      if (!isOverdue || nowMs - renewedMs <= this.#ackTimeoutMs + this.#waitMsMax) return false;
+    return true;
   }
 
   #leave(): void {
@@ -244,9 +258,13 @@ export class Window {
     const extend: bigint[] = [];
     for (const lane of this.#lanes.values()) {
       const tookMs = nowMs - lane.beganMs;
-      if (tookMs < this.#waitMsMax || tookMs >= this.handling.extendForMs) continue;
-      renew(lane, nowMs);
-      for (const { id } of lane.running) extend.push(id);
+      if (this.#waitMsMax <= tookMs && tookMs < this.handling.extendForMs) {
+        renew(lane, nowMs);
+        for (const { id } of lane.running) extend.push(id);
+      } else if (!lane.isOverdue && tookMs >= this.#ackTimeoutMs) {
+        lane.isOverdue = true;
+        this.overdue.push(lane.running[0]);
+      }
     }
     if (extend.length > 0) {
       this.#waitingRenewedMs = nowMs;

@@ -7,6 +7,7 @@ import { inspect } from "node:util";
 import { Credentials } from "../src/credentials.js";
 import { v1 } from "../src/index.js";
 import { decodeData, encodeData } from "../src/json.js";
+import { findChange } from "../src/state.js";
 import { parseUrl } from "../src/url.js";
 import { scripted } from "./scripted.js";
 
@@ -123,4 +124,10 @@ test("mistakes of plain JavaScript send nothing", async (t) => {
   for (const [call, message] of cases)
     await assert.rejects(Promise.resolve().then(call), { name: "InvalidArgumentError", message });
   assert.deepEqual(requests, []);
+});
+
+test("getter and missing prototype are not restored", () => {
+  assert.ok(findChange(Object.defineProperty({}, "n", { enumerable: true, get: () => 2 }), { n: 2 }));
+  assert.ok(findChange(Object.create(null), {}));
+  assert.equal(findChange({ n: 2 }, { n: 2 }), undefined);
 });

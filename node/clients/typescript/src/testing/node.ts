@@ -35,7 +35,8 @@ async function startAt(port: number, args: string[]): Promise<TestNode> {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(RECKON|OTEL)_/.test(name)));
   const folder = await mkdtemp(join(tmpdir(), "reckon-"));
   const log = await open(join(folder, "log"), "w");
-  const command = ["dev", "--port", String(port), "--data", join(folder, "data"), ...args];
+  const command = ["dev", "--port", String(port), "--data", join(folder, "data")];
+  command.push("--set", "protocols.kurrentdb_port=0", ...args);
   const node = spawn(program, command, { env, stdio: ["ignore", log.fd, log.fd] });
   const ended = once(node, "exit").catch((error: unknown) => error);
   const kill = () => node.pid !== undefined && node.kill("SIGKILL");

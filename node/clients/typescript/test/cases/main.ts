@@ -64,7 +64,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     await store.append(name, [{ type: name, ...event }], { expect: "any" });
     return (await store.read(name).toArray()).at(-1)?.raw ?? assert.fail();
   };
-  const decide = async (value: string, every?: string, restore?: (saved: unknown) => unknown) => {
+  const decide = async (value: string, every?: string, restore?: (saved: unknown) => unknown, upcast = false) => {
     const expected = [find(VALUES, value)];
     let folded = 0;
     const { state } = await store.decide<unknown>(name, {
@@ -72,6 +72,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       evolve: () => (folded++, expected),
       decide: () => [],
       snapshot: { restore },
+      upcast,
       snapshotEvery: every ? Number(every) : undefined,
       allowRemoved: true,
     });
@@ -137,6 +138,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     save: (value) =>
       store.saveSnapshot(name, 1, value in BLANK_STATES ? find(BLANK_STATES, value) : [find(VALUES, value)]),
     decide: (value, every) => decide(value, every),
+    upcast: (value, every) => decide(value, every, undefined, true),
     restore: (value, every) => {
       const convert = find(CONVERSIONS, value);
       return decide(value, every, (saved) => (saved as never[]).map(convert));

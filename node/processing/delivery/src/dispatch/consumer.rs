@@ -48,6 +48,8 @@ pub(super) struct Consumer {
     pub ready: BTreeSet<u64>,
     /// It has declared that none of its pending events reaches a handler.
     pub handles_no_more: bool,
+    /// Its deliveries that have timed out, less its late settlements. So many of its handlers may hang.
+    pub overdue: u64,
     pub last_id: u64,
     /// Only in a group: how long its last settlements took, the newest first.
     pub settlement_ms: VecDeque<u64>,
@@ -63,6 +65,7 @@ impl Consumer {
             in_flight: BTreeMap::new(),
             ready: BTreeSet::new(),
             handles_no_more: false,
+            overdue: 0,
             last_id: 0,
             settlement_ms: VecDeque::new(),
         }

@@ -109,5 +109,11 @@ fn extension_restarts_the_timeout_of_its_key() {
         assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS + 60), "0>1");
         dispatch.extend(ConsumerId(1), 3, TIMEOUT_MS + 70);
         assert_eq!(dispatch.counters().processed_at_ms, Some(60));
+        dispatch.settle(ConsumerId(1), 3, Settlement::Ack, 180);
+        for (late_id, processed_at_ms) in [(1, 180), (2, 190)] {
+            dispatch.settle(ConsumerId(1), late_id, Settlement::Ack, 190);
+            dispatch.extend(ConsumerId(1), 4, 190);
+            assert_eq!(dispatch.counters().processed_at_ms, Some(processed_at_ms));
+        }
     }
 }

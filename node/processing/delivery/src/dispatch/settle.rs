@@ -34,6 +34,9 @@ impl<E: Clone> Dispatch<E> {
         let held = self.consumers.get(&consumer).and_then(|it| it.in_flight.get(&id).copied());
         let Some(position) = held else {
             self.counters.late += 1;
+            self.consumers
+                .entry(consumer)
+                .and_modify(|it| it.overdue = it.overdue.saturating_sub(1));
             return false;
         };
         if self.settings.group.is_some()
@@ -67,13 +70,14 @@ impl<E: Clone> Dispatch<E> {
 
     /// Restarts the ack timeout of a delivery, unless it is settled or was taken back.
     pub fn extend(&mut self, consumer: ConsumerId, id: u64, now_ms: u64) {
-        if let Some(position) = self.consumers.get(&consumer).and_then(|it| it.in_flight.get(&id))
+        if let Some(consumer) = self.consumers.get(&consumer)
+            && let Some(position) = consumer.in_flight.get(&id)
             && let Some(entry) = self.entries.get_mut(position)
             && let Some(lane) = self.lanes.get_mut(&entry.key)
         {
             (entry.leased_ms, lane.since) = (now_ms, now_ms);
-            // A slow handler is no stall, unless it keeps failing.
-            if !self.has_failed_last {
+            // A slow handler is no stall, unless it keeps failing. Events behind a hanging one are extended too.
+            if !self.has_failed_last && consumer.overdue == 0 {
                 self.counters.processed_at_ms = Some(now_ms);
             }
         }

@@ -40,6 +40,9 @@ impl<E: Clone> Dispatch<E> {
                 continue;
             }
             self.counters.timed_out += 1;
+            if let Some(consumer) = lane.bound.and_then(|id| self.consumers.get_mut(&id)) {
+                consumer.overdue += 1;
+            }
             let reason = format!("not settled within {} ms", self.settings.ack_timeout_ms);
             self.retry_or_park(position, reason, None, now_ms);
         }

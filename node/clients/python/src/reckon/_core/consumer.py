@@ -212,6 +212,14 @@ class _Consumption:
         if is_set(self._consumer.stop):
             self._window.stop()
         starts = self._window.advance(self._transport.now_s())
+        while self._window.overdue:
+            name, event = self._consumer.request.subscription.name, self._window.overdue.pop().event
+            log.warning(
+                "the handler of %r still runs for %s@%d after extend_for, and blocks its key",
+                name,
+                event.stream_id,
+                event.version,
+            )
         while len(starts) > keep:
             self._starts.put(starts.pop(keep))
         if self._window.is_done:

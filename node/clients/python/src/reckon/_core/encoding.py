@@ -12,6 +12,7 @@ from uuid import UUID
 
 from .errors import invalid
 from .log import warn_throttled
+from .states import find_secret
 
 Encoder = Callable[[Any], object]
 """Converts a value for which JSON has no type, like `default` of `json.dumps`. `TypeError` leaves it to the client."""
@@ -96,7 +97,10 @@ def _convert(value: Any, encoder: Encoder | None) -> object:
             return sorted(value, key=lambda item: _encode(item, encoder))
     if hasattr(value, "model_dump"):
         # Pydantic validates by alias.
-        return value.model_dump(mode="json", by_alias=True)
+        dumped = value.model_dump(mode="json", by_alias=True)
+        if "'**********'" in repr(dumped) and (path := find_secret(value)):
+            raise TypeError(f"pydantic masks the secret {path}; exclude the field, or give it a serializer")
+        return dumped
     if dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     raise TypeError(f"it contains a {type(value).__name__}; convert it, or pass an encoder to connect")

@@ -161,7 +161,9 @@ class Operations(SubscriptionOperations):
         decider = Decider(self._caller, stream, initial, evolve, decide, upcast, *allowed)
         snapshots = None
         if from_snapshot:
-            snapshots = DecisionSnapshots(self._caller, stream, snapshot_schema_version, from_snapshot, snapshot_every)
+            snapshots = DecisionSnapshots(
+                self._caller, stream, snapshot_schema_version, from_snapshot, snapshot_every, bool(upcast)
+            )
         return await decider.run(lambda: decider.load_stream(snapshots), attempts)
 
     async def decide_by_query(

@@ -4,7 +4,7 @@ import json
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic
+from typing import Any, Generic
 
 from reckon.v1 import snapshots_pb2
 from reckon.v1.snapshots_pb2 import LoadSnapshotRequest, LoadSnapshotResponse, SaveSnapshotRequest, SaveSnapshotResponse
@@ -21,6 +21,8 @@ from .transport import T
 
 # The key in a snapshot's metadata for the result of `count_types`.
 _TYPES_KEY = "reckon.python.types"
+# Whether the state of an automatic snapshot was folded from upcast events.
+_UPCAST_KEY = "reckon.upcast"
 
 
 @dataclass(frozen=True)
@@ -30,6 +32,7 @@ class DecisionSnapshots(Generic[T]):
     schema_version: int
     restore: Callable[[Snapshot], T]
     every: int | None
+    upcast: bool
 
     async def load(self) -> tuple[T, int] | None:
         """Returns a state with its version."""
@@ -38,8 +41,12 @@ class DecisionSnapshots(Generic[T]):
         snapshot = await load_snapshot(self.caller, request)
         if snapshot is None or _is_blank(snapshot.data):
             return None
+        metadata = _read_metadata(snapshot.raw.metadata)
+        if metadata.get(_UPCAST_KEY, self.upcast) != self.upcast:
+            warn_throttled(f"a snapshot of {self.stream} is ignored", "it was folded with another value of upcast")
+            return None
         state = await self.caller.transport.resolve(self.restore(snapshot))
-        if (saved := _read_types(snapshot)) and (lost := saved - count_types(state)):
+        if (saved := Counter(metadata.get(_TYPES_KEY))) and (lost := saved - count_types(state)):
             problem = f"from_snapshot does not restore each {', '.join(lost)} of the saved state"
             warn_throttled(f"a snapshot of {self.stream} is ignored", problem)
             return None
@@ -56,6 +63,7 @@ class DecisionSnapshots(Generic[T]):
             saved = snapshots_pb2.Snapshot(**{field.name: value for field, value in request.ListFields()})
             if change := find_change(state, await self.caller.transport.resolve(self.restore(Snapshot(saved)))):
                 raise ValueError(f"{change}; convert it in from_snapshot")
+            request.metadata = json.dumps({**_read_metadata(request.metadata), _UPCAST_KEY: self.upcast}).encode()
             request.keep = limits.SNAPSHOTS_KEPT
             await self.caller.call(request, SaveSnapshotResponse)
         except Exception as error:  # noqa: BLE001 - the decision does not need the snapshot
@@ -96,8 +104,8 @@ def _is_blank(data: bytes) -> bool:
     return data.strip() in (b"", b"null")
 
 
-def _read_types(snapshot: Snapshot) -> Counter[str]:
+def _read_metadata(metadata: bytes) -> dict[str, Any]:
     try:
-        return Counter(json.loads(snapshot.raw.metadata)[_TYPES_KEY])
-    except (ValueError, TypeError, KeyError):
-        return Counter()
+        return dict(json.loads(metadata))
+    except (ValueError, TypeError):
+        return {}

@@ -28,6 +28,10 @@ def find_change(state: object, restored: object) -> str | None:
     return None
 
 
+def find_secret(model: object) -> str | None:
+    return next((part.path for part in _walk(model, "model") if hasattr(part.kind, "get_secret_value")), None)
+
+
 def list_models(value: Any, parents: tuple[int, ...] = ()) -> Iterator[Any]:
     """Finds the outermost pydantic models."""
     if hasattr(value, "model_validate_json"):

@@ -28,6 +28,7 @@ class _Lane:
     # When the ack timeout last began, and the longest time that it has run.
     renewed_s: float
     silence_s: float = 0.0
+    is_overdue: bool = False
     behind: deque[Delivery] = field(default_factory=deque)
 
     def renew(self, now_s: float) -> None:
@@ -87,6 +88,8 @@ class Window:
         self._is_draining = self._is_stopping = self._has_abandoned = False
         self.prefetch_pause = 0
         """The number of events to handle without prefetching or batches. The next call continues with it."""
+        self.overdue: list[Delivery] = []
+        """Their handlers have passed the limit of the extension. The caller reports and removes them."""
         self.has_left = False
         self.needs_new_call = False
         """Events of this call are delivered again, and only a new call reports again that it has caught up."""
@@ -176,6 +179,10 @@ class Window:
         silence_s = min(waited_s, now_s - self._waiting_renewed_s)
         if (is_ending and not self._lanes) or silence_s > self._ack_timeout_s - self._wait_max_s:
             self.leave()
+        elif (is_ending or len(self._lanes) == self._concurrency) and self._do_all_hang(now_s):
+            # Only then does a consumer on standby take over.
+            self.hand_back()
+            self.leave()
         if not self.has_left:
             self._extend(now_s)
             free_handlers = 0 if is_ending else self._concurrency - len(self._lanes)
@@ -188,6 +195,11 @@ class Window:
             self._settle(Settle(rest_is_unhandled=not self._lanes and not self._has_abandoned))
             self._send(None)
         self._is_stopping = self.has_left = True
+
+    def _do_all_hang(self, now_s: float) -> bool:
+        """Whether the store has taken back the events of all handlers."""
+        renewed_s = now_s - self._ack_timeout_s - self._wait_max_s
+        return all(lane.is_overdue and lane.renewed_s < renewed_s for lane in self._lanes.values())
 
     def _continue_lanes(self, now_s: float) -> list[Delivery]:
         starts = []
@@ -243,6 +255,9 @@ class Window:
             if self._wait_max_s <= now_s - lane.began_s < self._extend_for_s:
                 lane.renew(now_s)
                 extended += lane.running
+            elif not lane.is_overdue and now_s - lane.began_s >= self._ack_timeout_s:
+                lane.is_overdue = True
+                self.overdue.append(lane.running[0])
         if extended:
             self._waiting_renewed_s = now_s
             extended += [delivery for delivery, _ in self._waiting]

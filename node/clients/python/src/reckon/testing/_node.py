@@ -30,7 +30,8 @@ def start_node(*arguments: str) -> Iterator[str]:
         with socket.create_server(("127.0.0.1", 0)) as probe:
             port = probe.getsockname()[1]
         with TemporaryDirectory(prefix="reckon-") as folder, (log := Path(folder, "log")).open("wb") as output:
-            command = [program, "dev", "--port", str(port), "--data", f"{folder}/data", *arguments]
+            command = [program, "dev", "--port", str(port), "--data", f"{folder}/data"]
+            command += ["--set", "protocols.kurrentdb_port=0", *arguments]
             with subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as node:
                 try:
                     if _wait_until_ready(node, port, log):
