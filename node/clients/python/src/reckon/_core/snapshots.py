@@ -46,7 +46,7 @@ class DecisionSnapshots(Generic[T]):
             warn_throttled(f"a snapshot of {self.stream} is ignored", "it was folded with another value of upcast")
             return None
         state = await self.caller.transport.resolve(self.restore(snapshot))
-        if (saved := Counter(metadata.get(_TYPES_KEY))) and (lost := saved - count_types(state)):
+        if (saved := Counter[str](metadata.get(_TYPES_KEY))) and (lost := saved - count_types(state)):
             problem = f"from_snapshot does not restore each {', '.join(lost)} of the saved state"
             warn_throttled(f"a snapshot of {self.stream} is ignored", problem)
             return None
