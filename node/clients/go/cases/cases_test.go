@@ -44,11 +44,12 @@ func TestClientPassesTheSharedCases(t *testing.T) {
 
 	for index, c := range shared.Cases {
 		t.Run(c.Name, func(t *testing.T) {
+			r := run{T: t, store: store, name: fmt.Sprint("case-", index), checkpoint: new(""), keyIDs: map[string]bool{}}
 			for _, step := range c.Steps {
 				given, expected, _ := strings.Cut(step, ">")
 				words := strings.Fields(given)
 				logged.Reset()
-				result, err := run{T: t, store: store, name: fmt.Sprint("case-", index)}.apply(words[0], words[1:])
+				result, err := r.apply(words[0], words[1:])
 				if refusal, ok := errors.AsType[*reckon.Error](err); ok {
 					result = refusal.Reason
 				} else if err != nil {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"reckon.dev/reckon.git/node/clients/go/reckon"
+	"reckon.dev/reckon.git/node/clients/go/reckontest"
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
 
@@ -26,7 +27,9 @@ type run struct {
 	store *reckon.Client
 	name  string
 
-	upcasts bool
+	upcasts    bool
+	checkpoint *string
+	keyIDs     map[string]bool
 }
 
 func (r run) apply(verb string, words []string) (any, error) {
@@ -61,6 +64,14 @@ func (r run) apply(verb string, words []string) (any, error) {
 	case "first":
 		event, err := takeFirst(store.Follow(ctx, &reckon.FollowOptions{Stream: name}))
 		return event.GetVersion(), err
+	case "changes":
+		return r.listChanges(word == "incomplete")
+	case "foreign-checkpoint":
+		r.store = must(reckon.Connect(reckontest.StartNode(r.T) + "?timeout=1m"))
+		defer r.store.Close()
+		must(r.apply("create", nil))
+		must(r.apply("append", []string{"1"}))
+		return silently(r.listChanges(false))
 	case "version":
 		if version, err := store.StreamVersion(ctx, name); !errors.Is(err, reckon.ErrStreamNotFound) {
 			return version, err
@@ -126,6 +137,34 @@ func (r run) roundTrip(ctx context.Context, event reckon.NewEvent) (reckon.Event
 		return reckon.Event{}, err
 	}
 	return takeFirst(r.store.Read(ctx, r.name, &reckon.ReadOptions{Backward: true}))
+}
+
+func (r run) listChanges(acceptIncomplete bool) (text string, _ error) {
+	options := &reckon.ChangesOptions{Checkpoint: *r.checkpoint, Upcast: true, AcceptIncomplete: acceptIncomplete}
+	for batch, err := range r.store.Changes(r.Context(), r.name, options) {
+		if err != nil {
+			return "", err
+		}
+		for _, change := range batch.Changes {
+			switch change := change.(type) {
+			case reckon.Event:
+				r.keyIDs[change.KeyId] = true
+				text += fmt.Sprint(" ", change.Version)
+			case reckon.Removal:
+				if change.Stream == r.name {
+					text += fmt.Sprint(map[bool]string{true: " deleted@", false: " truncated@"}[change.Deleted], change.FirstVersion)
+				}
+			case reckon.Erasure:
+				if r.keyIDs[change.KeyID] {
+					text += " erased"
+				}
+			}
+		}
+		if *r.checkpoint = batch.Checkpoint; batch.CaughtUp {
+			break
+		}
+	}
+	return text, nil
 }
 
 func (r run) listParked() (text string) {

@@ -152,6 +152,22 @@ func (c *Client) reopen(ctx context.Context, call func() (wasOpen bool, err erro
 	}
 }
 
+// outage is a series of calls that fail after their first message.
+type outage struct {
+	since     time.Time
+	hasWarned bool
+}
+
+// recordFailure warns once, when the outage has lasted for longer than the timeout.
+func (o *outage) recordFailure(ctx context.Context, c *Client, subject slog.Attr, err error) {
+	if o.since.IsZero() {
+		o.since = time.Now()
+	} else if !o.hasWarned && time.Since(o.since) > c.settings.timeout {
+		o.hasWarned = true
+		slog.WarnContext(ctx, "reckon: a follower keeps failing; retrying", subject, "error", err)
+	}
+}
+
 // markResumed makes the store report the deletions since the position at which a broken call began, if there was one.
 func markResumed(ctx context.Context, position *uint64) context.Context {
 	if position == nil {

@@ -34,6 +34,7 @@ type Client struct {
 	streams        reckonv1.StreamsClient
 	snapshots      reckonv1.SnapshotsClient
 	subscriptions  reckonv1.SubscriptionsClient
+	changes        reckonv1.ChangesClient
 
 	resolver *manual.Resolver
 	// turn rises when the client leaves a node, and selects the next one. turnLock protects it and leaderProbedAt.
@@ -82,6 +83,7 @@ func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 	c.streams = reckonv1.NewStreamsClient(c.conn)
 	c.snapshots = reckonv1.NewSnapshotsClient(c.conn)
 	c.subscriptions = reckonv1.NewSubscriptionsClient(c.conn)
+	c.changes = reckonv1.NewChangesClient(c.conn)
 	return c, nil
 }
 

@@ -35,6 +35,8 @@ const (
 	ErrLimitExceeded           Reason = "LIMIT_EXCEEDED"
 	ErrInsufficientPermissions Reason = "INSUFFICIENT_PERMISSIONS"
 	ErrExpired                 Reason = "EXPIRED"
+	ErrEventsMissing           Reason = "EVENTS_MISSING"
+	ErrSelectorChanged         Reason = "SELECTOR_CHANGED"
 )
 
 func (r Reason) Error() string { return string(r) }
@@ -42,7 +44,8 @@ func (r Reason) Error() string { return string(r) }
 // ErrClosed is the error of a call after [Client.Close].
 var ErrClosed = errors.New("the client is closed")
 
-// ErrHistoryChanged ends a follower whose last event is not in the history of the store, as after a restore.
+// ErrHistoryChanged ends a follower or reader of changes whose last event is not in the history of the store, as after
+// a restore.
 var ErrHistoryChanged = errors.New("the store has another history, as after a restore")
 
 // Error is a refusal by the store, or a failure to reach it.
@@ -65,7 +68,9 @@ func (e *Error) Error() string {
 }
 
 // Is reports whether target is the reason of the refusal.
-func (e *Error) Is(target error) bool { return target == e.Reason }
+func (e *Error) Is(target error) bool {
+	return target == e.Reason || target == ErrHistoryChanged && e.Reason == "HISTORY_CHANGED"
+}
 
 // Retryable reports whether the same call may succeed later.
 func (e *Error) Retryable() bool {
@@ -120,6 +125,7 @@ func (e *OutcomeUnknownError) Unwrap() error {
 }
 
 // IncompleteError says what an answer lacks. It is the only error after which an iterator continues, if its loop does.
+// [Client.Changes] does not continue after [ErrEventsMissing].
 type IncompleteError struct {
 	// Removed is set if a truncation, scavenge or deletion has removed selected events.
 	Removed *reckonv1.RemovedEvents
@@ -178,6 +184,13 @@ func convertStatus(err error) error {
 		if actual, err := strconv.ParseInt(base.Values["actual"], 10, 64); err == nil {
 			return &WrongExpectedVersionError{refusal{base}, base.Values["stream"], actual}
 		}
+	case ErrEventsMissing:
+		removed := &reckonv1.RemovedEvents{}
+		removed.FirstVersion, _ = strconv.ParseUint(base.Values["first_version"], 10, 64)
+		if position, err := strconv.ParseUint(base.Values["position"], 10, 64); err == nil {
+			removed.Position = &position
+		}
+		return fmt.Errorf("%w: %w", &IncompleteError{Removed: removed}, base)
 	case ErrAppendConditionFailed:
 		if position, err := strconv.ParseUint(base.Values["position"], 10, 64); err == nil {
 			return &AppendConditionFailedError{refusal{base}, position}

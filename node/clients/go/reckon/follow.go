@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"time"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -42,7 +41,7 @@ func (c *Client) Follow(ctx context.Context, options *FollowOptions) iter.Seq2[E
 				return false, err
 			}
 			if err = c.explain(ctx, f.receive(ctx, call)); isTransient(err) {
-				f.recordFailure(ctx, err)
+				f.outage.recordFailure(ctx, c, slog.String("stream", f.Stream), err)
 			}
 			return true, err
 		})
@@ -62,10 +61,8 @@ type following struct {
 	// sinceUs is the time of the start, or 0. A call that continues at a position can return earlier events.
 	sinceUs uint64
 	// last identifies the last delivered event. It is a copy, because the caller may change the event.
-	last eventIdentity
-	// failingSince is the time of the first failure since a message other than a header.
-	failingSince time.Time
-	hasWarned    bool
+	last   eventIdentity
+	outage outage
 }
 
 type eventIdentity struct {
@@ -119,7 +116,7 @@ func (f *following) receive(ctx context.Context, call openCall[*reckonv1.FollowR
 		if err != nil {
 			return err
 		}
-		f.failingSince, f.hasWarned = time.Time{}, false
+		f.outage = outage{}
 		if caughtUp := message.GetCaughtUp(); caughtUp != nil {
 			wanted = f.handleCaughtUp(caughtUp)
 		} else if wanted, err = f.deliver(ctx, message.GetEvents()); err != nil {
@@ -158,16 +155,6 @@ func (f *following) checkHistory(ctx context.Context) error {
 		}
 	}
 	return err
-}
-
-// recordFailure warns once if calls open and then fail for longer than the timeout.
-func (f *following) recordFailure(ctx context.Context, err error) {
-	if f.failingSince.IsZero() {
-		f.failingSince = time.Now()
-	} else if !f.hasWarned && time.Since(f.failingSince) > f.client.settings.timeout {
-		f.hasWarned = true
-		slog.WarnContext(ctx, "reckon: a follower keeps failing; retrying", "stream", f.Stream, "error", err)
-	}
 }
 
 func (f *following) deliver(ctx context.Context, batch *reckonv1.EventBatch) (bool, error) {

@@ -18,6 +18,10 @@ const (
 	// The shortest time between two attempts to move to the leader.
 	leaderProbeInterval = 10 * time.Second
 
+	// A reader of changes pauses for the interval between two reports, and waits for each at most for the timeout.
+	reportInterval = time.Second
+	reportTimeout  = time.Second
+
 	connectTimeout = 3 * time.Second
 	// A connection is pinged after the interval without a received byte, and closed after the timeout without one.
 	keepAliveInterval = 2 * time.Second

@@ -3,6 +3,7 @@ package reckon
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -133,9 +134,9 @@ func TestNewSubscriptionWarnsAboutRemovedEvents(t *testing.T) {
 func TestFailingFollowerWarnsOnce(t *testing.T) {
 	logged, f := captureLog(t), following{client: scripted(t)}
 	for _, warnings := range []int{0, 0, 1, 1} {
-		f.recordFailure(t.Context(), errBroken)
+		f.outage.recordFailure(t.Context(), f.client, slog.String("stream", "s"), errBroken)
 		equal(t, strings.Count(logged.String(), "keeps failing"), warnings)
-		f.failingSince = f.failingSince.Add(-3 * time.Minute)
+		f.outage.since = f.outage.since.Add(-3 * time.Minute)
 	}
 }
 

@@ -200,7 +200,10 @@ type Event struct {
 	UpcastError string `protobuf:"bytes,20,opt,name=upcast_error,json=upcastError,proto3" json:"upcast_error,omitempty"`
 	// The W3C trace context of the append. Empty: it had none, or the store was below feature level 7. An import ignores
 	// it.
-	Traceparent   string `protobuf:"bytes,21,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Traceparent string `protobuf:"bytes,21,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// The id of `encryption_key`, by which `Changes` reports its erasure. A renewed key has the same name and another id.
+	// An import ignores it.
+	KeyId         string `protobuf:"bytes,22,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -375,6 +378,13 @@ func (x *Event) GetTraceparent() string {
 	return ""
 }
 
+func (x *Event) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
+}
+
 // The answer lacks events that it selects, because they were removed. An answer about several streams sets only
 // `position`, and does not report the streams that were deleted before it began. One about a single stream sets the rest.
 type RemovedEvents struct {
@@ -474,7 +484,7 @@ const file_reckon_v1_event_proto_rawDesc = "" +
 	"\x0f_correlation_idB\v\n" +
 	"\t_actor_idB\x11\n" +
 	"\x0f_schema_versionB\x11\n" +
-	"\x0f_occurred_at_us\"\xe1\x05\n" +
+	"\x0f_occurred_at_us\"\xf8\x05\n" +
 	"\x05Event\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\x1b\n" +
 	"\tstream_id\x18\x02 \x01(\tR\bstreamId\x12\x18\n" +
@@ -497,7 +507,8 @@ const file_reckon_v1_event_proto_rawDesc = "" +
 	"\x06erased\x18\x11 \x01(\bR\x06erased\x12%\n" +
 	"\x0eencryption_key\x18\x12 \x01(\tR\rencryptionKey\x12!\n" +
 	"\fupcast_error\x18\x14 \x01(\tR\vupcastError\x12 \n" +
-	"\vtraceparent\x18\x15 \x01(\tR\vtraceparentB\x0f\n" +
+	"\vtraceparent\x18\x15 \x01(\tR\vtraceparent\x12\x15\n" +
+	"\x06key_id\x18\x16 \x01(\tR\x05keyIdB\x0f\n" +
 	"\r_causation_idB\x11\n" +
 	"\x0f_correlation_idB\v\n" +
 	"\t_actor_idB\x11\n" +

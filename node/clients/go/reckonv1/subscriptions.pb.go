@@ -3156,6 +3156,8 @@ type SubscriptionHealth struct {
 	Failing *FailingEvent `protobuf:"bytes,29,opt,name=failing,proto3" json:"failing,omitempty"`
 	// The number of such events.
 	FailingEvents uint64 `protobuf:"varint,30,opt,name=failing_events,json=failingEvents,proto3" json:"failing_events,omitempty"`
+	// What a reader of `Changes` has reported in the last seconds. Such readers count as consumers.
+	ReaderProblem *ReaderProblem `protobuf:"bytes,31,opt,name=reader_problem,json=readerProblem,proto3" json:"reader_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3400,6 +3402,76 @@ func (x *SubscriptionHealth) GetFailingEvents() uint64 {
 	return 0
 }
 
+func (x *SubscriptionHealth) GetReaderProblem() *ReaderProblem {
+	if x != nil {
+		return x.ReaderProblem
+	}
+	return nil
+}
+
+type ReaderProblem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A word such as `TriggerFailed`, at most 256 bytes.
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// At most 4,096 bytes. It must contain no secret and no data of events.
+	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	// True: the reader continues. False: the subscription is stalled.
+	IsWarning     bool `protobuf:"varint,3,opt,name=is_warning,json=isWarning,proto3" json:"is_warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReaderProblem) Reset() {
+	*x = ReaderProblem{}
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReaderProblem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReaderProblem) ProtoMessage() {}
+
+func (x *ReaderProblem) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReaderProblem.ProtoReflect.Descriptor instead.
+func (*ReaderProblem) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *ReaderProblem) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ReaderProblem) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *ReaderProblem) GetIsWarning() bool {
+	if x != nil {
+		return x.IsWarning
+	}
+	return false
+}
+
 type FailingEvent struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Position  uint64                 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"`
@@ -3416,7 +3488,7 @@ type FailingEvent struct {
 
 func (x *FailingEvent) Reset() {
 	*x = FailingEvent{}
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[46]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3500,7 @@ func (x *FailingEvent) String() string {
 func (*FailingEvent) ProtoMessage() {}
 
 func (x *FailingEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_subscriptions_proto_msgTypes[46]
+	mi := &file_reckon_v1_subscriptions_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3513,7 @@ func (x *FailingEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailingEvent.ProtoReflect.Descriptor instead.
 func (*FailingEvent) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{46}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FailingEvent) GetPosition() uint64 {
@@ -3701,7 +3773,7 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x19SubscriptionHealthRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\"a\n" +
 	"\x1aSubscriptionHealthResponse\x12C\n" +
-	"\rsubscriptions\x18\x01 \x03(\v2\x1d.reckon.v1.SubscriptionHealthR\rsubscriptions\"\xf8\a\n" +
+	"\rsubscriptions\x18\x01 \x03(\v2\x1d.reckon.v1.SubscriptionHealthR\rsubscriptions\"\xb9\b\n" +
 	"\x12SubscriptionHealth\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
@@ -3734,7 +3806,13 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\theld_keys\x18\x1b \x01(\x04R\bheldKeys\x12B\n" +
 	"\x0ffilter_failures\x18\x1c \x01(\v2\x19.reckon.v1.FilterFailuresR\x0efilterFailures\x121\n" +
 	"\afailing\x18\x1d \x01(\v2\x17.reckon.v1.FailingEventR\afailing\x12%\n" +
-	"\x0efailing_events\x18\x1e \x01(\x04R\rfailingEvents\"\xb4\x01\n" +
+	"\x0efailing_events\x18\x1e \x01(\x04R\rfailingEvents\x12?\n" +
+	"\x0ereader_problem\x18\x1f \x01(\v2\x18.reckon.v1.ReaderProblemR\rreaderProblem\"`\n" +
+	"\rReaderProblem\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1d\n" +
+	"\n" +
+	"is_warning\x18\x03 \x01(\bR\tisWarning\"\xb4\x01\n" +
 	"\fFailingEvent\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\x04R\bposition\x12\x1b\n" +
 	"\tstream_id\x18\x02 \x01(\tR\bstreamId\x12\x18\n" +
@@ -3779,7 +3857,7 @@ func file_reckon_v1_subscriptions_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_subscriptions_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_subscriptions_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_reckon_v1_subscriptions_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_reckon_v1_subscriptions_proto_goTypes = []any{
 	(SubscriptionMode)(0),              // 0: reckon.v1.SubscriptionMode
 	(*Subscription)(nil),               // 1: reckon.v1.Subscription
@@ -3828,27 +3906,28 @@ var file_reckon_v1_subscriptions_proto_goTypes = []any{
 	(*SubscriptionHealthRequest)(nil),  // 44: reckon.v1.SubscriptionHealthRequest
 	(*SubscriptionHealthResponse)(nil), // 45: reckon.v1.SubscriptionHealthResponse
 	(*SubscriptionHealth)(nil),         // 46: reckon.v1.SubscriptionHealth
-	(*FailingEvent)(nil),               // 47: reckon.v1.FailingEvent
-	(*SubscriptionDefinition)(nil),     // 48: reckon.v1.SubscriptionDefinition
-	(*StartFrom)(nil),                  // 49: reckon.v1.StartFrom
-	(*CaughtUp)(nil),                   // 50: reckon.v1.CaughtUp
-	(*Event)(nil),                      // 51: reckon.v1.Event
-	(*Selector)(nil),                   // 52: reckon.v1.Selector
-	(*Filter)(nil),                     // 53: reckon.v1.Filter
-	(*ReadFrom)(nil),                   // 54: reckon.v1.ReadFrom
-	(*Consistency)(nil),                // 55: reckon.v1.Consistency
-	(*EventBatch)(nil),                 // 56: reckon.v1.EventBatch
-	(*RemovedEvents)(nil),              // 57: reckon.v1.RemovedEvents
-	(*FilterFailures)(nil),             // 58: reckon.v1.FilterFailures
+	(*ReaderProblem)(nil),              // 47: reckon.v1.ReaderProblem
+	(*FailingEvent)(nil),               // 48: reckon.v1.FailingEvent
+	(*SubscriptionDefinition)(nil),     // 49: reckon.v1.SubscriptionDefinition
+	(*StartFrom)(nil),                  // 50: reckon.v1.StartFrom
+	(*CaughtUp)(nil),                   // 51: reckon.v1.CaughtUp
+	(*Event)(nil),                      // 52: reckon.v1.Event
+	(*Selector)(nil),                   // 53: reckon.v1.Selector
+	(*Filter)(nil),                     // 54: reckon.v1.Filter
+	(*ReadFrom)(nil),                   // 55: reckon.v1.ReadFrom
+	(*Consistency)(nil),                // 56: reckon.v1.Consistency
+	(*EventBatch)(nil),                 // 57: reckon.v1.EventBatch
+	(*RemovedEvents)(nil),              // 58: reckon.v1.RemovedEvents
+	(*FilterFailures)(nil),             // 59: reckon.v1.FilterFailures
 }
 var file_reckon_v1_subscriptions_proto_depIdxs = []int32{
-	48, // 0: reckon.v1.Subscription.definition:type_name -> reckon.v1.SubscriptionDefinition
+	49, // 0: reckon.v1.Subscription.definition:type_name -> reckon.v1.SubscriptionDefinition
 	3,  // 1: reckon.v1.Subscription.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
 	2,  // 2: reckon.v1.Subscription.consumer_statuses:type_name -> reckon.v1.ConsumerStatus
-	48, // 3: reckon.v1.CreateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
+	49, // 3: reckon.v1.CreateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
 	1,  // 4: reckon.v1.CreateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
 	36, // 5: reckon.v1.CreateSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
-	48, // 6: reckon.v1.UpdateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
+	49, // 6: reckon.v1.UpdateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
 	1,  // 7: reckon.v1.UpdateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
 	4,  // 8: reckon.v1.GetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
 	1,  // 9: reckon.v1.GetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
@@ -3856,7 +3935,7 @@ var file_reckon_v1_subscriptions_proto_depIdxs = []int32{
 	4,  // 11: reckon.v1.DeleteSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
 	4,  // 12: reckon.v1.ExistsSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
 	4,  // 13: reckon.v1.ResetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	49, // 14: reckon.v1.ResetSubscriptionRequest.to:type_name -> reckon.v1.StartFrom
+	50, // 14: reckon.v1.ResetSubscriptionRequest.to:type_name -> reckon.v1.StartFrom
 	1,  // 15: reckon.v1.ResetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
 	36, // 16: reckon.v1.ResetSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
 	4,  // 17: reckon.v1.AckRequest.subscription:type_name -> reckon.v1.SubscriptionRef
@@ -3870,20 +3949,20 @@ var file_reckon_v1_subscriptions_proto_depIdxs = []int32{
 	27, // 25: reckon.v1.Settle.park:type_name -> reckon.v1.Park
 	29, // 26: reckon.v1.ConsumeResponse.opened:type_name -> reckon.v1.ConsumerOpened
 	31, // 27: reckon.v1.ConsumeResponse.deliveries:type_name -> reckon.v1.Deliveries
-	50, // 28: reckon.v1.ConsumeResponse.caught_up:type_name -> reckon.v1.CaughtUp
+	51, // 28: reckon.v1.ConsumeResponse.caught_up:type_name -> reckon.v1.CaughtUp
 	30, // 29: reckon.v1.ConsumeResponse.role:type_name -> reckon.v1.ConsumerRole
 	1,  // 30: reckon.v1.ConsumerOpened.subscription:type_name -> reckon.v1.Subscription
 	32, // 31: reckon.v1.Deliveries.deliveries:type_name -> reckon.v1.Delivery
-	51, // 32: reckon.v1.Delivery.event:type_name -> reckon.v1.Event
-	52, // 33: reckon.v1.FollowRequest.selector:type_name -> reckon.v1.Selector
-	53, // 34: reckon.v1.FollowRequest.filter:type_name -> reckon.v1.Filter
-	54, // 35: reckon.v1.FollowRequest.start_from:type_name -> reckon.v1.ReadFrom
-	55, // 36: reckon.v1.FollowRequest.consistency:type_name -> reckon.v1.Consistency
+	52, // 32: reckon.v1.Delivery.event:type_name -> reckon.v1.Event
+	53, // 33: reckon.v1.FollowRequest.selector:type_name -> reckon.v1.Selector
+	54, // 34: reckon.v1.FollowRequest.filter:type_name -> reckon.v1.Filter
+	55, // 35: reckon.v1.FollowRequest.start_from:type_name -> reckon.v1.ReadFrom
+	56, // 36: reckon.v1.FollowRequest.consistency:type_name -> reckon.v1.Consistency
 	35, // 37: reckon.v1.FollowResponse.header:type_name -> reckon.v1.FollowHeader
-	56, // 38: reckon.v1.FollowResponse.events:type_name -> reckon.v1.EventBatch
-	50, // 39: reckon.v1.FollowResponse.caught_up:type_name -> reckon.v1.CaughtUp
+	57, // 38: reckon.v1.FollowResponse.events:type_name -> reckon.v1.EventBatch
+	51, // 39: reckon.v1.FollowResponse.caught_up:type_name -> reckon.v1.CaughtUp
 	36, // 40: reckon.v1.FollowHeader.left_out:type_name -> reckon.v1.LeftOut
-	57, // 41: reckon.v1.LeftOut.removed:type_name -> reckon.v1.RemovedEvents
+	58, // 41: reckon.v1.LeftOut.removed:type_name -> reckon.v1.RemovedEvents
 	4,  // 42: reckon.v1.ListParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
 	39, // 43: reckon.v1.ListParkedResponse.events:type_name -> reckon.v1.ParkedEvent
 	4,  // 44: reckon.v1.ReplayParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
@@ -3891,41 +3970,42 @@ var file_reckon_v1_subscriptions_proto_depIdxs = []int32{
 	4,  // 46: reckon.v1.SubscriptionHealthRequest.subscription:type_name -> reckon.v1.SubscriptionRef
 	46, // 47: reckon.v1.SubscriptionHealthResponse.subscriptions:type_name -> reckon.v1.SubscriptionHealth
 	0,  // 48: reckon.v1.SubscriptionHealth.mode:type_name -> reckon.v1.SubscriptionMode
-	58, // 49: reckon.v1.SubscriptionHealth.filter_failures:type_name -> reckon.v1.FilterFailures
-	47, // 50: reckon.v1.SubscriptionHealth.failing:type_name -> reckon.v1.FailingEvent
-	5,  // 51: reckon.v1.Subscriptions.Create:input_type -> reckon.v1.CreateSubscriptionRequest
-	7,  // 52: reckon.v1.Subscriptions.Update:input_type -> reckon.v1.UpdateSubscriptionRequest
-	9,  // 53: reckon.v1.Subscriptions.Get:input_type -> reckon.v1.GetSubscriptionRequest
-	11, // 54: reckon.v1.Subscriptions.List:input_type -> reckon.v1.ListSubscriptionsRequest
-	13, // 55: reckon.v1.Subscriptions.Delete:input_type -> reckon.v1.DeleteSubscriptionRequest
-	15, // 56: reckon.v1.Subscriptions.Exists:input_type -> reckon.v1.ExistsSubscriptionRequest
-	17, // 57: reckon.v1.Subscriptions.Reset:input_type -> reckon.v1.ResetSubscriptionRequest
-	19, // 58: reckon.v1.Subscriptions.Ack:input_type -> reckon.v1.AckRequest
-	22, // 59: reckon.v1.Subscriptions.Consume:input_type -> reckon.v1.ConsumeRequest
-	33, // 60: reckon.v1.Subscriptions.Follow:input_type -> reckon.v1.FollowRequest
-	37, // 61: reckon.v1.Subscriptions.ListParked:input_type -> reckon.v1.ListParkedRequest
-	40, // 62: reckon.v1.Subscriptions.ReplayParked:input_type -> reckon.v1.ReplayParkedRequest
-	42, // 63: reckon.v1.Subscriptions.DiscardParked:input_type -> reckon.v1.DiscardParkedRequest
-	44, // 64: reckon.v1.Subscriptions.Health:input_type -> reckon.v1.SubscriptionHealthRequest
-	6,  // 65: reckon.v1.Subscriptions.Create:output_type -> reckon.v1.CreateSubscriptionResponse
-	8,  // 66: reckon.v1.Subscriptions.Update:output_type -> reckon.v1.UpdateSubscriptionResponse
-	10, // 67: reckon.v1.Subscriptions.Get:output_type -> reckon.v1.GetSubscriptionResponse
-	12, // 68: reckon.v1.Subscriptions.List:output_type -> reckon.v1.ListSubscriptionsResponse
-	14, // 69: reckon.v1.Subscriptions.Delete:output_type -> reckon.v1.DeleteSubscriptionResponse
-	16, // 70: reckon.v1.Subscriptions.Exists:output_type -> reckon.v1.ExistsSubscriptionResponse
-	18, // 71: reckon.v1.Subscriptions.Reset:output_type -> reckon.v1.ResetSubscriptionResponse
-	21, // 72: reckon.v1.Subscriptions.Ack:output_type -> reckon.v1.AckResponse
-	28, // 73: reckon.v1.Subscriptions.Consume:output_type -> reckon.v1.ConsumeResponse
-	34, // 74: reckon.v1.Subscriptions.Follow:output_type -> reckon.v1.FollowResponse
-	38, // 75: reckon.v1.Subscriptions.ListParked:output_type -> reckon.v1.ListParkedResponse
-	41, // 76: reckon.v1.Subscriptions.ReplayParked:output_type -> reckon.v1.ReplayParkedResponse
-	43, // 77: reckon.v1.Subscriptions.DiscardParked:output_type -> reckon.v1.DiscardParkedResponse
-	45, // 78: reckon.v1.Subscriptions.Health:output_type -> reckon.v1.SubscriptionHealthResponse
-	65, // [65:79] is the sub-list for method output_type
-	51, // [51:65] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	59, // 49: reckon.v1.SubscriptionHealth.filter_failures:type_name -> reckon.v1.FilterFailures
+	48, // 50: reckon.v1.SubscriptionHealth.failing:type_name -> reckon.v1.FailingEvent
+	47, // 51: reckon.v1.SubscriptionHealth.reader_problem:type_name -> reckon.v1.ReaderProblem
+	5,  // 52: reckon.v1.Subscriptions.Create:input_type -> reckon.v1.CreateSubscriptionRequest
+	7,  // 53: reckon.v1.Subscriptions.Update:input_type -> reckon.v1.UpdateSubscriptionRequest
+	9,  // 54: reckon.v1.Subscriptions.Get:input_type -> reckon.v1.GetSubscriptionRequest
+	11, // 55: reckon.v1.Subscriptions.List:input_type -> reckon.v1.ListSubscriptionsRequest
+	13, // 56: reckon.v1.Subscriptions.Delete:input_type -> reckon.v1.DeleteSubscriptionRequest
+	15, // 57: reckon.v1.Subscriptions.Exists:input_type -> reckon.v1.ExistsSubscriptionRequest
+	17, // 58: reckon.v1.Subscriptions.Reset:input_type -> reckon.v1.ResetSubscriptionRequest
+	19, // 59: reckon.v1.Subscriptions.Ack:input_type -> reckon.v1.AckRequest
+	22, // 60: reckon.v1.Subscriptions.Consume:input_type -> reckon.v1.ConsumeRequest
+	33, // 61: reckon.v1.Subscriptions.Follow:input_type -> reckon.v1.FollowRequest
+	37, // 62: reckon.v1.Subscriptions.ListParked:input_type -> reckon.v1.ListParkedRequest
+	40, // 63: reckon.v1.Subscriptions.ReplayParked:input_type -> reckon.v1.ReplayParkedRequest
+	42, // 64: reckon.v1.Subscriptions.DiscardParked:input_type -> reckon.v1.DiscardParkedRequest
+	44, // 65: reckon.v1.Subscriptions.Health:input_type -> reckon.v1.SubscriptionHealthRequest
+	6,  // 66: reckon.v1.Subscriptions.Create:output_type -> reckon.v1.CreateSubscriptionResponse
+	8,  // 67: reckon.v1.Subscriptions.Update:output_type -> reckon.v1.UpdateSubscriptionResponse
+	10, // 68: reckon.v1.Subscriptions.Get:output_type -> reckon.v1.GetSubscriptionResponse
+	12, // 69: reckon.v1.Subscriptions.List:output_type -> reckon.v1.ListSubscriptionsResponse
+	14, // 70: reckon.v1.Subscriptions.Delete:output_type -> reckon.v1.DeleteSubscriptionResponse
+	16, // 71: reckon.v1.Subscriptions.Exists:output_type -> reckon.v1.ExistsSubscriptionResponse
+	18, // 72: reckon.v1.Subscriptions.Reset:output_type -> reckon.v1.ResetSubscriptionResponse
+	21, // 73: reckon.v1.Subscriptions.Ack:output_type -> reckon.v1.AckResponse
+	28, // 74: reckon.v1.Subscriptions.Consume:output_type -> reckon.v1.ConsumeResponse
+	34, // 75: reckon.v1.Subscriptions.Follow:output_type -> reckon.v1.FollowResponse
+	38, // 76: reckon.v1.Subscriptions.ListParked:output_type -> reckon.v1.ListParkedResponse
+	41, // 77: reckon.v1.Subscriptions.ReplayParked:output_type -> reckon.v1.ReplayParkedResponse
+	43, // 78: reckon.v1.Subscriptions.DiscardParked:output_type -> reckon.v1.DiscardParkedResponse
+	45, // 79: reckon.v1.Subscriptions.Health:output_type -> reckon.v1.SubscriptionHealthResponse
+	66, // [66:80] is the sub-list for method output_type
+	52, // [52:66] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_subscriptions_proto_init() }
@@ -3976,7 +4056,7 @@ func file_reckon_v1_subscriptions_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_subscriptions_proto_rawDesc), len(file_reckon_v1_subscriptions_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

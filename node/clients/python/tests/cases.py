@@ -20,6 +20,7 @@ from reckon.testing import make_event, start_node
 from reckon.v1 import keys_pb2, schemas_pb2, subscriptions_pb2
 
 SHARED = json.loads((Path(__file__).parents[2] / "service-cases.json").read_bytes())
+ERROR_TYPES = {"HISTORY_CHANGED": reckon.HistoryChangedError, "EVENTS_MISSING": reckon.IncompleteError}
 
 
 @pytest.fixture(scope="module")
@@ -53,6 +54,8 @@ def test_client_passes_the_shared_cases(client, case, caplog):
             result = getattr(steps, verb.replace("-", "_"))(*words)
         except (reckon.ReckonError, NotAwaitedError) as error:
             result = getattr(error, "reason", None) or str(error)
+            if not isinstance(error, ERROR_TYPES.get(result, Exception)):
+                raise
         items = [] if result is None else result if isinstance(result, list) else [result]
         items += dict.fromkeys(map(name_warning, caplog.messages))
         actual = " ".join(it if isinstance(it, str) else json.dumps(it) for it in items)
@@ -84,6 +87,7 @@ class Steps:
     def __init__(self, client):
         # Each call must accept a UUID as a name.
         self.client, self.name = client, uuid4()
+        self.checkpoint, self.key_ids = None, set()
 
     def round_trip(self, data=None, **options):
         self.client.append(self.name, [reckon.NewEvent(self.name, data, **options)], expect="any")
@@ -115,6 +119,31 @@ class Steps:
 
     def first(self):
         return next(self.client.follow(self.name)).version
+
+    def changes(self, mode=None):
+        words, options = [], {"checkpoint": self.checkpoint, "upcast": True, "accept_incomplete": mode == "incomplete"}
+        for batch in self.client.changes(self.name, **options):
+            for change in batch.changes:
+                match change:
+                    case reckon.Event():
+                        self.key_ids.add(change.key_id)
+                        words.append(change.version)
+                    case reckon.Removal(stream, first_version, deleted) if stream == str(self.name):
+                        words.append(f"{'deleted' if deleted else 'truncated'}@{first_version}")
+                    case reckon.Erasure(key_id) if key_id in self.key_ids:
+                        words.append("erased")
+            self.checkpoint = batch.checkpoint
+            if batch.caught_up:
+                return words
+
+    def foreign_checkpoint(self):
+        with start_node() as url, reckon.connect(f"{url}?timeout=1m") as client:
+            other = Steps(client)
+            other.name = self.name
+            other.create()
+            other.append(1)
+            other.changes()
+        self.checkpoint = other.checkpoint
 
     def version(self):
         return "none" if (version := self.client.stream_version(self.name)) == -1 else version

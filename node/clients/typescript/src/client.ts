@@ -7,6 +7,7 @@ import {
   type AppendOptions,
   type StreamAppend,
 } from "./append.js";
+import { changes, type ChangeBatch, type ChangesOptions } from "./changes.js";
 import { checkArity, checkKeys, checkType } from "./check.js";
 import { Connection, type Abortable } from "./connection.js";
 import {
@@ -208,6 +209,18 @@ export class Client {
   follow<E extends EventBody = EventBody>(options: FollowOptions = {}): AsyncGenerator<RecordedEvent<E>, void> {
     checkArity("follow", arguments.length, 1);
     return follow(this.#connection, options);
+  }
+
+  /**
+   * Returns the events, removals and erasures of a subscription, and ends like `follow`. Save each batch with its
+   * checkpoint before the next step. A checkpoint of another history throws `HistoryChangedError`.
+   */
+  changes<E extends EventBody = EventBody>(
+    name: string,
+    options: ChangesOptions = {},
+  ): AsyncGenerator<ChangeBatch<E>, void> {
+    checkArity("changes", arguments.length, 2);
+    return changes(this.#connection, name, options);
   }
 
   /**

@@ -41,7 +41,7 @@ export class PermissionDeniedError extends ReckonError {}
 export class UnavailableError extends ReckonError {}
 /** A read or follower may lack events. Or a decision lacks events or their data, and has appended nothing. */
 export class IncompleteHistoryError extends ReckonError {}
-/** The last event of a follower is not in the history of the store, as after a restore. */
+/** The last event of a follower or checkpoint is not in the history of the store, as after a restore. */
 export class HistoryChangedError extends ReckonError {}
 /** An expectation or a condition is not met. Nothing was appended. */
 export class ConflictError extends ReckonError {}

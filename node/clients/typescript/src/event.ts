@@ -44,6 +44,8 @@ export type RecordedEvent<E extends EventBody = EventBody> = E & {
   storedAt: Date;
   /** The encryption key is erased, so `data` is undefined. */
   erased: boolean;
+  /** The id of the encryption key, as in an `Erasure`. Undefined: the event is not encrypted. */
+  keyId?: string | undefined;
   /** Why the event does not have the current schema version in spite of `upcast`. */
   upcastError: string | undefined;
   /** The message of the protocol, with the stored bytes and times in microseconds. Not enumerable. */
@@ -113,6 +115,7 @@ export function decodeEvent<E extends EventBody>(raw: v1.Event): RecordedEvent<E
     occurredAt: raw.occurredAtUs === undefined ? undefined : dateOf(raw.occurredAtUs),
     storedAt: dateOf(raw.epochUs),
     erased: raw.erased,
+    keyId: raw.keyId || undefined,
     upcastError: raw.upcastError || undefined,
   };
   return Object.defineProperty(event, "raw", { value: raw }) as RecordedEvent<E>;

@@ -1,12 +1,10 @@
-import type { MessageInitShape } from "@bufbuild/protobuf";
 import { checkKeys, checkType } from "./check.js";
-import type { Abortable, Connection } from "./connection.js";
+import type { Abortable, AttemptOptions, Connection } from "./connection.js";
 import { HistoryChangedError, ReckonError, UnavailableError } from "./errors.js";
 import { decodeEvent, type EventBody, type RecordedEvent } from "./event.js";
 import * as v1 from "./gen/v1.js";
-import { open, reopen } from "./retry.js";
+import { open, receiveForever } from "./retry.js";
 import { encodeFilter, encodeFrom, lackReporter, type Filter, type From, type LackOptions } from "./selection.js";
-import { isTransient } from "./status.js";
 import { warn } from "./warnings.js";
 
 export interface FollowOptions extends Abortable, LackOptions {
@@ -55,9 +53,14 @@ export async function* follow<E extends EventBody>(
     if (startFrom.kind.case !== "at" || startFrom.kind.value < value) startFrom.kind = { case: "at", value };
   };
   const request = { selector, filter: encodeFilter(options.filter), startFrom, upcast };
-  for await (const { message } of answers(connection, request, signal, onError)) {
+  const attempt: AttemptOptions = { signal };
+  let last: v1.Event | undefined;
+  const onOpen = () => last && checkHistory(connection, last, signal);
+  const answers = receiveForever(connection, v1.Subscriptions.method.follow, request, attempt, onOpen, onError);
+  for await (const { message } of answers) {
     if (message.case === "header") {
-      const { fromPosition, fromVersion, leftOut } = message.value;
+      const { fromPosition, fromVersion, leftOut, deletedSince } = message.value;
+      attempt.beganAt = deletedSince;
       report(leftOut, startFrom.kind);
       // The beginning and the end move, so a reopened call needs a number.
       if (!byVersion) advance(fromPosition);
@@ -65,6 +68,7 @@ export async function* follow<E extends EventBody>(
       else if (startFrom.kind.case === "end")
         throw new ReckonError("to follow one stream from its end, upgrade the store to version 0.2.3");
     } else if (message.case === "events") {
+      last = message.value.events.at(-1) ?? last;
       report(message.value);
       for (const event of message.value.events) {
         if (connection.isStopped(signal)) return;
@@ -77,49 +81,6 @@ export async function* follow<E extends EventBody>(
       await onCaughtUp?.(message.value.nextPosition);
       if (untilCaughtUp) return;
     }
-  }
-}
-
-/** Returns the answers of one call after the other. Each call sends the request as it is at that time. */
-async function* answers(
-  connection: Connection,
-  request: MessageInitShape<typeof v1.FollowRequestSchema>,
-  signal: AbortSignal | undefined,
-  onError: (error: ReckonError) => void,
-): AsyncGenerator<v1.FollowResponse, void> {
-  let last: v1.Event | undefined;
-  let beganAt: bigint | undefined;
-  let outage: { since: number; isReported: boolean } | undefined;
-  try {
-    for (let resumed = false; ; resumed = true) {
-      const { call, first } = await reopen(
-        connection,
-        v1.Subscriptions.method.follow,
-        request,
-        { signal, resumed, beganAt },
-        onError,
-      );
-      try {
-        if (last) await checkHistory(connection, last, signal);
-        if (first.message.case === "header") beganAt = first.message.value.deletedSince;
-        yield first;
-        for (let answer; (answer = await call.next()); outage = undefined) {
-          if (answer.message.case === "events") last = answer.message.value.events.at(-1) ?? last;
-          yield answer;
-        }
-      } catch (error) {
-        if (!isTransient(error)) throw error;
-        outage ??= { since: performance.now(), isReported: false };
-        if (!outage.isReported && performance.now() - outage.since > connection.url.timeoutMs) {
-          outage.isReported = true;
-          onError(error);
-        }
-      } finally {
-        call.cancel();
-      }
-    }
-  } catch (error) {
-    if (!connection.isStopped(signal)) throw error;
   }
 }
 

@@ -27,6 +27,7 @@ export type {
   Expect,
   StreamAppend,
 } from "./append.js";
+export type { Change, ChangeBatch, ChangesOptions, Erasure, Removal } from "./changes.js";
 export type { BatchHandler, ConsumeBatchesOptions, ConsumeOptions, Delivery, Handler } from "./consume.js";
 export type { Decision, QueryDecider, StreamDecider, StreamDecision } from "./decide.js";
 export type { EventBody, NewEvent, RecordedEvent } from "./event.js";

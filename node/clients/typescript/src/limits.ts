@@ -19,6 +19,9 @@ export const KEEPALIVE_INTERVAL_MS = 1_000;
 export const KEEPALIVE_TIMEOUT_MS = 4_000;
 /** Two seconds at 1 Mbit/s. A ping behind a larger request may miss its timeout. */
 export const PINGED_REQUEST_BYTES_MAX = 256 << 10;
+/** A reader of changes pauses for the interval between two reports, and waits for each at most for the timeout. */
+export const REPORT_INTERVAL_MS = 1_000;
+export const REPORT_TIMEOUT_MS = 1_000;
 export const TOKEN_AGE_MS_MAX = 1_000;
 /** The limit of the nodes. */
 export const MESSAGE_BYTES_MAX = 16 << 20;

@@ -132,3 +132,39 @@ export async function reopen<I extends DescMessage, O extends DescMessage>(
     }
   }
 }
+
+/**
+ * Returns the answers of one call after the other. Each call uses the request and the options as they are at that time.
+ * `onOpen` runs before the first answer of each call is returned.
+ */
+export async function* receiveForever<I extends DescMessage, O extends DescMessage>(
+  connection: Connection,
+  method: Method<I, O>,
+  request: MessageInitShape<I>,
+  options: AttemptOptions,
+  onOpen: () => unknown,
+  onError: (error: ReckonError) => void,
+): AsyncGenerator<MessageShape<O>, void> {
+  let outage: { since: number; isReported: boolean } | undefined;
+  try {
+    for (let resumed = false; ; resumed = true) {
+      const { call, first } = await reopen(connection, method, request, { ...options, resumed }, onError);
+      try {
+        await onOpen();
+        yield first;
+        for (let answer; (answer = await call.next()); outage = undefined) yield answer;
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        outage ??= { since: performance.now(), isReported: false };
+        if (!outage.isReported && performance.now() - outage.since > connection.url.timeoutMs) {
+          outage.isReported = true;
+          onError(error);
+        }
+      } finally {
+        call.cancel();
+      }
+    }
+  } catch (error) {
+    if (!connection.isStopped(options.signal)) throw error;
+  }
+}

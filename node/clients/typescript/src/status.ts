@@ -5,9 +5,17 @@ import { status, type StatusObject } from "@grpc/grpc-js";
 import * as errors from "./errors.js";
 import { RETRY_HELPS } from "./gen/reasons.js";
 
+/** The node does not have the method. */
+export class UnimplementedError extends errors.ReckonError {
+  override name = "ReckonError";
+}
+
 const TYPES: Partial<Record<string | status, typeof errors.ReckonError>> = {
   WRONG_EXPECTED_VERSION: errors.WrongExpectedVersionError,
   APPEND_CONDITION_FAILED: errors.AppendConditionFailedError,
+  HISTORY_CHANGED: errors.HistoryChangedError,
+  EVENTS_MISSING: errors.IncompleteHistoryError,
+  [status.UNIMPLEMENTED]: UnimplementedError,
   [status.INVALID_ARGUMENT]: errors.InvalidArgumentError,
   [status.NOT_FOUND]: errors.NotFoundError,
   [status.UNAUTHENTICATED]: errors.UnauthenticatedError,

@@ -111,7 +111,7 @@ export async function replayParked(connection: Connection, name: string, options
   return Number(replayed);
 }
 
-function refer(name: string): MessageInitShape<typeof v1.SubscriptionRefSchema> {
+export function refer(name: string): MessageInitShape<typeof v1.SubscriptionRefSchema> {
   return { kind: { case: "name", value: name } };
 }
 

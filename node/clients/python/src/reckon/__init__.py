@@ -1,9 +1,10 @@
 """The client of the event store Reckon: `reckon.connect` blocks, and `reckon.aio.connect` is for asyncio."""
 
 from . import aio
-from ._blocking import Client, Events, connect
+from ._blocking import Changes, Client, Events, connect
 from ._core.append import Appended, Condition, Expect, NewEvent, StreamAppend
 from ._core.arguments import Consistency, Start
+from ._core.changes import ChangeBatch, Erasure, Removal
 from ._core.decider import Decision
 from ._core.encoding import Encoder, RawJson
 from ._core.errors import (
@@ -29,6 +30,8 @@ __all__ = [
     "AlreadyExistsError",
     "AppendConditionFailedError",
     "Appended",
+    "ChangeBatch",
+    "Changes",
     "Client",
     "Condition",
     "ConflictError",
@@ -36,6 +39,7 @@ __all__ = [
     "Decision",
     "Delivery",
     "Encoder",
+    "Erasure",
     "Event",
     "Events",
     "Expect",
@@ -51,6 +55,7 @@ __all__ = [
     "QueryItem",
     "RawJson",
     "ReckonError",
+    "Removal",
     "Retry",
     "Snapshot",
     "Start",

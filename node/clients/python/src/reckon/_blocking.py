@@ -9,13 +9,14 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
 from functools import wraps
 from queue import Empty, SimpleQueue
-from typing import Any, Concatenate, ParamSpec, Self
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 import grpc
 from google.protobuf.message import Message
 
 from ._channels import Channels, Lease
 from ._core import cursors
+from ._core.changes import ChangeBatch
 from ._core.consumer import NotAwaitedError
 from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
@@ -25,6 +26,7 @@ from ._core.transport import Call, Headers, Mailbox, Spawn, T, find_method
 from ._core.url import parse_url
 
 P = ParamSpec("P")
+C = TypeVar("C")
 
 
 def connect(url: str, *, encoder: Encoder | None = None) -> "Client":
@@ -32,10 +34,34 @@ def connect(url: str, *, encoder: Encoder | None = None) -> "Client":
     return Client(url, encoder=encoder)
 
 
-class Events:
+class _Cursor(Generic[T]):
+    def __init__(self, cursor: cursors.Cursor[T]) -> None:
+        self._cursor = cursor
+
+    @property
+    def doubt(self) -> bool:
+        """The store could not tell whether a removed event was selected. This is not an error."""
+        return self._cursor.doubt
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> T:
+        try:
+            return _run(self._cursor.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    def close(self) -> None:
+        """Ends the iteration."""
+        _run(self._cursor.aclose())
+
+
+class Events(_Cursor[Event]):
     """An iterator of events. The call begins with the first step, and ends when the iterator is dropped."""
 
     def __init__(self, events: cursors.Events) -> None:
+        super().__init__(events)
         self._events = events
 
     @property
@@ -43,23 +69,9 @@ class Events:
         """A read that has begun reflects all writes below this position. For a follower: where it last caught up."""
         return self._events.next_position
 
-    @property
-    def doubt(self) -> bool:
-        """The store could not tell whether a removed event was selected. This is not an error."""
-        return self._events.doubt
 
-    def __iter__(self) -> Self:
-        return self
-
-    def __next__(self) -> Event:
-        try:
-            return _run(self._events.__anext__())
-        except StopAsyncIteration:
-            raise StopIteration from None
-
-    def close(self) -> None:
-        """Ends the iteration."""
-        _run(self._events.aclose())
+class Changes(_Cursor[ChangeBatch]):
+    """An iterator of batches. Each step declares that the previous batch is saved."""
 
 
 def _run(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -82,11 +94,11 @@ def _block(
 
 
 def _iterate(
-    method: Callable[Concatenate[Operations, P], cursors.Events],
-) -> Callable[Concatenate["Client", P], Events]:
+    method: Callable[Concatenate[Operations, P], C], wrap: Callable[[C], T]
+) -> Callable[Concatenate["Client", P], T]:
     @wraps(method)
-    def run(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Events:
-        return Events(method(self._operations, *args, **kwargs))
+    def run(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return wrap(method(self._operations, *args, **kwargs))
 
     return run
 
@@ -101,9 +113,10 @@ class Client:
 
     append = _block(Operations.append)
     append_many = _block(Operations.append_many)
-    read = _iterate(Operations.read)
-    read_all = _iterate(Operations.read_all)
-    follow = _iterate(Operations.follow)
+    read = _iterate(Operations.read, Events)
+    read_all = _iterate(Operations.read_all, Events)
+    follow = _iterate(Operations.follow, Events)
+    changes = _iterate(Operations.changes, Changes)
     decide = _block(Operations.decide)
     decide_by_query = _block(Operations.decide_by_query)
     save_snapshot = _block(Operations.save_snapshot)

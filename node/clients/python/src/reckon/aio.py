@@ -13,6 +13,7 @@ from google.protobuf.message import Message
 
 from ._channels import Channels, Lease
 from ._core import limits
+from ._core.changes import Changes
 from ._core.cursors import Events
 from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
@@ -20,7 +21,7 @@ from ._core.operations import Operations
 from ._core.transport import Call, Headers, Mailbox, Spawn, T, find_method, is_task_cancelled
 from ._core.url import parse_url
 
-__all__ = ["Client", "Events", "connect"]
+__all__ = ["Changes", "Client", "Events", "connect"]
 
 
 def connect(url: str, *, encoder: Encoder | None = None) -> "Client":

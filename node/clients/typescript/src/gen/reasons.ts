@@ -80,4 +80,7 @@ export const RETRY_HELPS = {
   STORE_NOT_FOUND: false,
   STORE_UNREACHABLE: true,
   STORE_REPLACED: true,
+  HISTORY_CHANGED: false,
+  SELECTOR_CHANGED: false,
+  EVENTS_MISSING: false,
 };

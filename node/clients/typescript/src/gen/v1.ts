@@ -3,6 +3,7 @@ export * from "./reckon/v1/aggregates_pb.js";
 export * from "./reckon/v1/archives_pb.js";
 export * from "./reckon/v1/backup_pb.js";
 export * from "./reckon/v1/causation_pb.js";
+export * from "./reckon/v1/changes_pb.js";
 export * from "./reckon/v1/cluster_pb.js";
 export * from "./reckon/v1/event_pb.js";
 export * from "./reckon/v1/filter_pb.js";

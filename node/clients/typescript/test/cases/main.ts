@@ -33,11 +33,12 @@ test("client passes the shared cases", { timeout: 240_000 }, async (t) => {
   );
   for (const [index, { name, steps }] of shared.cases.entries())
     await t.test(name, async () => {
+      const verbs = defineSteps(store, `case-${index}`);
       for (const step of steps) {
         const [given = "", expected = ""] = step.split(/ > ?/);
         const [verb = "", ...words] = given.split(" ");
         warnings.clear();
-        const result = await find(defineSteps(store, `case-${index}`), verb)(...words).catch(nameRefusal);
+        const result = await find(verbs, verb)(...words).catch(nameRefusal);
         const pattern = expected.replace(/[.+?^${}()|[\]\\]/g, "\\$&").replaceAll("*", ".*");
         const actual = [result ?? [], ...warnings].flat().map(String).join(" ");
         assert.match(actual, new RegExp(`^${pattern}$`, "s"), `${step}, but got: ${actual}`);
@@ -100,6 +101,22 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     else await store.consume(name, (event, delivery) => handle([event], [delivery]), options);
     return handled;
   };
+  let checkpoint: string | undefined;
+  const keyIds = new Set<string | undefined>();
+  const changes = async (source: Client, acceptIncomplete = false) => {
+    const words = [];
+    for await (const batch of source.changes(name, { checkpoint, upcast: true, acceptIncomplete })) {
+      for (const change of batch.changes)
+        if (change.kind === "event") {
+          keyIds.add(change.event.keyId);
+          words.push(change.event.version);
+        } else if (change.kind === "removal" && change.stream === name)
+          words.push(`${change.deleted ? "deleted" : "truncated"}@${change.firstVersion}`);
+        else if (change.kind === "erasure" && keyIds.has(change.keyId)) words.push("erased");
+      checkpoint = batch.checkpoint;
+      if (batch.caughtUp) return words;
+    }
+  };
   const silently = (call: Promise<unknown>) => call.then(() => undefined);
   return {
     append: async (count) =>
@@ -124,6 +141,19 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     },
     first: async () => {
       for await (const { version } of store.follow({ stream: name })) return version;
+    },
+    changes: (mode) => changes(store, mode === "incomplete"),
+    "foreign-checkpoint": async () => {
+      const node = await startNode();
+      const other = connect(`${node.url}?timeout=1m`);
+      try {
+        await other.createSubscription(name, { stream: name });
+        await other.append(name, [{ type: name }], { expect: "any" });
+        await changes(other);
+      } finally {
+        other.close();
+        await node.stop();
+      }
     },
     version: async () => (await store.streamVersion(name)) ?? "none",
     delete: (version) => silently(store.deleteStream(name, { expect: Number(version) })),

@@ -4,7 +4,9 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Self
+from typing import Any, Generic, Self
+
+from google.protobuf.message import Message
 
 from reckon.v1.event_pb2 import RemovedEvents
 from reckon.v1.streams_pb2 import DIRECTION_BACKWARD, CaughtUp, EventBatch, ReadAllRequest, ReadFrom, ReadRequest
@@ -14,16 +16,14 @@ from .calls import Caller, is_set, receive_until, receive_within
 from .errors import HistoryChangedError, IncompleteError, ReckonError
 from .events import Event, report_upcast
 from .log import log
-from .transport import Call, Stop
+from .transport import Call, Headers, Stop, T
 
 OnIncomplete = Callable[[IncompleteError], object]
 
 
-class Events(ABC):
-    """An iterator of events. The call begins with the first step, and ends when the iterator is dropped."""
+class Cursor(ABC, Generic[T]):
+    """An iterator over the items of consecutive calls."""
 
-    next_position: int | None = None
-    """A read that has begun reflects all writes below this position. For a follower: where it last caught up."""
     doubt = False
     """The store could not tell whether a removed event was selected. This is not an error."""
 
@@ -32,7 +32,7 @@ class Events(ABC):
         self._on_incomplete = on_incomplete or _raise_incomplete
         self._call: Call | None = None
         # Callbacks wait in line with the events, so that their exceptions lose no event and cause no retry.
-        self._ready: deque[Event | Callable[[], object]] = deque()
+        self._ready: deque[T | partial[object]] = deque()
         self._stop: Stop | None = None
         self._is_over = False
         self._failures = 0
@@ -41,15 +41,16 @@ class Events(ABC):
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> Event:
+    async def __anext__(self) -> T:
         while (self._ready or not self._is_over) and not is_set(self._stop):
             if not self._ready:
                 await self._advance()
-            elif isinstance(item := self._ready.popleft(), Event):
-                report_upcast(item.raw)
-                return item
-            else:
+            elif isinstance(item := self._ready.popleft(), partial):
                 await self._caller.transport.resolve(item())
+            else:
+                if isinstance(item, Event):
+                    report_upcast(item.raw)
+                return item
         await self.aclose()
         raise StopAsyncIteration
 
@@ -89,6 +90,46 @@ class Events(ABC):
     def _report(self, lack: IncompleteError) -> None:
         self._ready.append(partial(self._on_incomplete, lack))
 
+    @abstractmethod
+    async def _open(self) -> None: ...
+
+    @abstractmethod
+    async def _receive(self, call: Call) -> None: ...
+
+    @abstractmethod
+    async def _handle_break(self, error: ReckonError) -> None: ...
+
+
+class EndlessCursor(Cursor[T]):
+    """A cursor that outlasts any outage once it has begun."""
+
+    def __init__(self, caller: Caller, subject: str, stop: Stop | None, on_incomplete: OnIncomplete | None) -> None:
+        super().__init__(caller, on_incomplete)
+        self._subject, self._stop = subject, stop
+        self._has_warned = False
+
+    async def _start(self, request: Message, headers: Headers, has_begun: bool) -> tuple[Call, Any] | None:
+        """Returns a call with its first message, or None when `stop` is set."""
+        try:
+            return await (self._caller.reopen if has_begun else self._caller.open)(request, headers, self._stop)
+        except ReckonError:
+            if is_set(self._stop):
+                return None
+            raise
+
+    async def _handle_break(self, error: ReckonError) -> None:
+        if self._count_failure() and error.retryable and not self._has_warned:
+            self._has_warned = True
+            log.warning("%s keeps failing; retrying: %s", self._subject, error)
+        await self._caller.pause(error, self._failures)
+
+
+class Events(Cursor[Event], ABC):
+    """An iterator of events. The call begins with the first step, and ends when the iterator is dropped."""
+
+    next_position: int | None = None
+    """A read that has begun reflects all writes below this position. For a follower: where it last caught up."""
+
     def _report_removed(self, removed: RemovedEvents, start: ReadFrom) -> None:
         """A deleted and reused stream is a new stream, unless the call starts at a version of the deleted one."""
         if not removed.deleted or (start.HasField("at") and start.at < removed.first_version):
@@ -100,15 +141,6 @@ class Events(ABC):
             self._report(IncompleteError(overtaken=True))
         if message.HasField("filter_failures"):
             self._report(IncompleteError(filter_failures=message.filter_failures))
-
-    @abstractmethod
-    async def _open(self) -> None: ...
-
-    @abstractmethod
-    async def _receive(self, call: Call) -> None: ...
-
-    @abstractmethod
-    async def _handle_break(self, error: ReckonError) -> None: ...
 
 
 class Reading(Events):
@@ -195,7 +227,7 @@ class Reading(Events):
             self._report(IncompleteError(overtaken=True))
 
 
-class Following(Events):
+class Following(EndlessCursor[Event], Events):
     """A follower. It continues by version if it selects one stream, and otherwise by position."""
 
     def __init__(
@@ -207,29 +239,22 @@ class Following(Events):
         on_caught_up: Callable[[int], object] | None,
         on_incomplete: OnIncomplete | None,
     ) -> None:
-        super().__init__(caller, on_incomplete)
+        super().__init__(caller, f"the follower of {request.selector.stream or '$all'}", stop, on_incomplete)
         self._request = request
         self._until_caught_up = until_caught_up
-        self._stop = stop
         self._on_caught_up = on_caught_up
         self._is_stream = request.HasField("selector")
         # A call that continues at a position can return events before a start in the future.
         self._since_us = request.start_from.time_us
         # From the last header.
         self._deleted_since: int | None = None
-        self._has_warned = False
         self._last: Event | None = None
 
     async def _open(self) -> None:
-        try:
-            if self._deleted_since is not None:
-                call, first = await self._caller.reopen(self._request, _mark_resumed(self._deleted_since), self._stop)
-            else:
-                call, first = await self._caller.open(self._request, (), self._stop)
-        except ReckonError:
-            if is_set(self._stop):
-                return
-            raise
+        opened = await self._start(self._request, _mark_resumed(self._deleted_since), self._deleted_since is not None)
+        if opened is None:
+            return
+        call, first = opened
         try:
             await self._check_history()
         except BaseException as error:
@@ -277,14 +302,6 @@ class Following(Events):
                 start.at = max(start.at, position)
             if self._on_caught_up:
                 self._ready.append(partial(self._on_caught_up, position))
-
-    async def _handle_break(self, error: ReckonError) -> None:
-        if self._count_failure() and error.retryable and not self._has_warned:
-            self._has_warned = True
-            log.warning(
-                "the follower of %s keeps failing; retrying: %s", self._request.selector.stream or "$all", error
-            )
-        await self._caller.pause(error, self._failures)
 
     async def _check_history(self) -> None:
         """Fails unless the store has the last delivered event, or has removed it.

@@ -109,7 +109,7 @@ class InvalidArgumentError(ReckonError, ValueError):
 
 
 class HistoryChangedError(ReckonError):
-    """The last event of a follower is not in the history of the store, as after a restore."""
+    """The last event of a follower or checkpoint is not in the history of the store, as after a restore."""
 
 
 @dataclass(eq=False)
@@ -150,6 +150,7 @@ _TYPES: dict[str | StatusCode, type[ReckonError]] = {
     **dict.fromkeys(RETRYABLE, UnavailableError),
     "WRONG_EXPECTED_VERSION": WrongExpectedVersionError,
     "APPEND_CONDITION_FAILED": AppendConditionFailedError,
+    "HISTORY_CHANGED": HistoryChangedError,
     StatusCode.NOT_FOUND: NotFoundError,
     StatusCode.ALREADY_EXISTS: AlreadyExistsError,
     StatusCode.UNAUTHENTICATED: AccessDeniedError,
@@ -182,7 +183,13 @@ def convert_status(status: RpcError) -> ReckonError:
                 detail.Unpack(info)
                 detail.Unpack(retry)
     message = status.details() or code.name
-    if info.domain == "reckon.dev":
+    error: ReckonError
+    if info.domain == "reckon.dev" and info.reason == "EVENTS_MISSING":
+        numbers: Any = {name: int(it) for name, it in info.metadata.items() if name in ("first_version", "position")}
+        error = IncompleteError(removed=RemovedEvents(**numbers))
+        error.reason, error.values = info.reason, dict(info.metadata)
+        error.add_note("Pass accept_incomplete=True to continue, or use a subscription that starts later.")
+    elif info.domain == "reckon.dev":
         kind = _TYPES.get(info.reason) or _TYPES.get(code, ReckonError)
         error = kind(f"{message} [{info.reason}]", info.reason, info.metadata)
     elif code == StatusCode.UNAVAILABLE and message.startswith(_NOT_CONNECTED):

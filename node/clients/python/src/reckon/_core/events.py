@@ -63,6 +63,11 @@ class Event:
         return self.raw.erased
 
     @property
+    def key_id(self) -> str | None:
+        """The id of the encryption key, as in an `Erasure`. None: the event is not encrypted."""
+        return self.raw.key_id or None
+
+    @property
     def upcast_error(self) -> str | None:
         """Why the event does not have the current schema version in spite of `upcast`."""
         return self.raw.upcast_error or None

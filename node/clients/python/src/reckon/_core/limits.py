@@ -18,6 +18,9 @@ KEEP_ALIVE_TIMEOUT_MS = 3000
 LEADER_PROBE_INTERVAL_S = 10.0
 # A thread cannot wait for a message and for a `threading.Event` at once.
 STOP_POLL_S = 0.1
+# A reader of changes pauses for the interval between two reports, and waits for each at most for the timeout.
+REPORT_INTERVAL_S = 1.0
+REPORT_TIMEOUT_S = 1.0
 
 # A consumer prefetches the events that its handlers process in this time, which is many round trips.
 PREFETCH_WORK_S = 0.02

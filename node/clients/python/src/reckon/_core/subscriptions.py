@@ -6,6 +6,7 @@ from typing import Any
 
 from google.protobuf.field_mask_pb2 import FieldMask
 
+from reckon.v1.changes_pb2 import FollowChangesRequest
 from reckon.v1.subscription_pb2 import Selector, StartFrom, SubscriptionDefinition
 from reckon.v1.subscriptions_pb2 import (
     CreateSubscriptionRequest,
@@ -35,7 +36,9 @@ from .arguments import (
     encode_start,
 )
 from .calls import Caller
+from .changes import Changes
 from .consumer import Consumer
+from .cursors import OnIncomplete
 from .errors import IncompleteError, invalid
 from .events import Delivery
 from .log import log
@@ -153,6 +156,31 @@ class SubscriptionOperations:
         handling = Handling(1, max_events, check_seconds("extend_for", extend_for))
         request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast)
         await Consumer(self._caller, request, handler, handling, until_caught_up, stop).run()
+
+    def changes(
+        self,
+        subscription: Text,
+        *,
+        checkpoint: str | None = None,
+        upcast: bool = False,
+        accept_incomplete: bool = False,
+        name: str = "",
+        stop: Stop | None = None,
+        on_incomplete: OnIncomplete | None = None,
+    ) -> Changes:
+        """Returns the events, removals and erasures of a subscription after `checkpoint`, until `stop` is set.
+
+        Save each batch with its checkpoint before the next step. A checkpoint of another history raises
+        `HistoryChangedError`. Missing events raise `IncompleteError`; with `accept_incomplete` they go to
+        `on_incomplete`, or else to the log. Outages and failed filters are as in `follow`. `name` tells readers apart.
+        """
+        request = FollowChangesRequest(
+            subscription=_refer(subscription),
+            checkpoint=check_optional_text("checkpoint", checkpoint),
+            upcast=upcast,
+            accept_incomplete=accept_incomplete,
+        )
+        return Changes(self._caller, request, check_text("name", name), stop, on_incomplete)
 
     async def _get_definition(self, name: Text) -> SubscriptionDefinition:
         answer = await self._caller.call(GetSubscriptionRequest(subscription=_refer(name)), GetSubscriptionResponse)

@@ -35,7 +35,7 @@ class NewEvent(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., data_content_type: _Optional[str] = ..., metadata: _Optional[bytes] = ..., metadata_content_type: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., causation_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., actor_id: _Optional[str] = ..., schema_version: _Optional[int] = ..., occurred_at_us: _Optional[int] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("event_id", "stream_id", "version", "position", "event_type", "data", "data_content_type", "metadata", "metadata_content_type", "tags", "causation_id", "correlation_id", "actor_id", "schema_version", "occurred_at_us", "epoch_us", "erased", "encryption_key", "upcast_error", "traceparent")
+    __slots__ = ("event_id", "stream_id", "version", "position", "event_type", "data", "data_content_type", "metadata", "metadata_content_type", "tags", "causation_id", "correlation_id", "actor_id", "schema_version", "occurred_at_us", "epoch_us", "erased", "encryption_key", "upcast_error", "traceparent", "key_id")
     EVENT_ID_FIELD_NUMBER: _ClassVar[int]
     STREAM_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -56,6 +56,7 @@ class Event(_message.Message):
     ENCRYPTION_KEY_FIELD_NUMBER: _ClassVar[int]
     UPCAST_ERROR_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    KEY_ID_FIELD_NUMBER: _ClassVar[int]
     event_id: str
     stream_id: str
     version: int
@@ -76,7 +77,8 @@ class Event(_message.Message):
     encryption_key: str
     upcast_error: str
     traceparent: str
-    def __init__(self, event_id: _Optional[str] = ..., stream_id: _Optional[str] = ..., version: _Optional[int] = ..., position: _Optional[int] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., data_content_type: _Optional[str] = ..., metadata: _Optional[bytes] = ..., metadata_content_type: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., causation_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., actor_id: _Optional[str] = ..., schema_version: _Optional[int] = ..., occurred_at_us: _Optional[int] = ..., epoch_us: _Optional[int] = ..., erased: bool = ..., encryption_key: _Optional[str] = ..., upcast_error: _Optional[str] = ..., traceparent: _Optional[str] = ...) -> None: ...
+    key_id: str
+    def __init__(self, event_id: _Optional[str] = ..., stream_id: _Optional[str] = ..., version: _Optional[int] = ..., position: _Optional[int] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., data_content_type: _Optional[str] = ..., metadata: _Optional[bytes] = ..., metadata_content_type: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., causation_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., actor_id: _Optional[str] = ..., schema_version: _Optional[int] = ..., occurred_at_us: _Optional[int] = ..., epoch_us: _Optional[int] = ..., erased: bool = ..., encryption_key: _Optional[str] = ..., upcast_error: _Optional[str] = ..., traceparent: _Optional[str] = ..., key_id: _Optional[str] = ...) -> None: ...
 
 class RemovedEvents(_message.Message):
     __slots__ = ("first_version", "deleted", "archived", "position")

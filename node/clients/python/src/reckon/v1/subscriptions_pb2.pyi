@@ -470,7 +470,7 @@ class SubscriptionHealthResponse(_message.Message):
     def __init__(self, subscriptions: _Optional[_Iterable[_Union[SubscriptionHealth, _Mapping]]] = ...) -> None: ...
 
 class SubscriptionHealth(_message.Message):
-    __slots__ = ("name", "key", "type", "lag_events", "lag_is_at_least", "lag_ms", "consumers", "standby", "mode", "buffered", "capacity", "buffer_warning", "demand", "demand_unlimited", "in_flight", "parked", "dropped", "delivered", "redelivered", "acknowledged", "skipped", "stalled", "reason", "checkpoint_position", "checkpoint_at_us", "last_settled_at_us", "held_keys", "filter_failures", "failing", "failing_events")
+    __slots__ = ("name", "key", "type", "lag_events", "lag_is_at_least", "lag_ms", "consumers", "standby", "mode", "buffered", "capacity", "buffer_warning", "demand", "demand_unlimited", "in_flight", "parked", "dropped", "delivered", "redelivered", "acknowledged", "skipped", "stalled", "reason", "checkpoint_position", "checkpoint_at_us", "last_settled_at_us", "held_keys", "filter_failures", "failing", "failing_events", "reader_problem")
     NAME_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -501,6 +501,7 @@ class SubscriptionHealth(_message.Message):
     FILTER_FAILURES_FIELD_NUMBER: _ClassVar[int]
     FAILING_FIELD_NUMBER: _ClassVar[int]
     FAILING_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    READER_PROBLEM_FIELD_NUMBER: _ClassVar[int]
     name: str
     key: str
     type: str
@@ -531,7 +532,18 @@ class SubscriptionHealth(_message.Message):
     filter_failures: _filter_pb2.FilterFailures
     failing: FailingEvent
     failing_events: int
-    def __init__(self, name: _Optional[str] = ..., key: _Optional[str] = ..., type: _Optional[str] = ..., lag_events: _Optional[int] = ..., lag_is_at_least: bool = ..., lag_ms: _Optional[int] = ..., consumers: _Optional[int] = ..., standby: _Optional[int] = ..., mode: _Optional[_Union[SubscriptionMode, str]] = ..., buffered: _Optional[int] = ..., capacity: _Optional[int] = ..., buffer_warning: bool = ..., demand: _Optional[int] = ..., demand_unlimited: bool = ..., in_flight: _Optional[int] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., acknowledged: _Optional[int] = ..., skipped: _Optional[int] = ..., stalled: bool = ..., reason: _Optional[str] = ..., checkpoint_position: _Optional[int] = ..., checkpoint_at_us: _Optional[int] = ..., last_settled_at_us: _Optional[int] = ..., held_keys: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., failing: _Optional[_Union[FailingEvent, _Mapping]] = ..., failing_events: _Optional[int] = ...) -> None: ...
+    reader_problem: ReaderProblem
+    def __init__(self, name: _Optional[str] = ..., key: _Optional[str] = ..., type: _Optional[str] = ..., lag_events: _Optional[int] = ..., lag_is_at_least: bool = ..., lag_ms: _Optional[int] = ..., consumers: _Optional[int] = ..., standby: _Optional[int] = ..., mode: _Optional[_Union[SubscriptionMode, str]] = ..., buffered: _Optional[int] = ..., capacity: _Optional[int] = ..., buffer_warning: bool = ..., demand: _Optional[int] = ..., demand_unlimited: bool = ..., in_flight: _Optional[int] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., acknowledged: _Optional[int] = ..., skipped: _Optional[int] = ..., stalled: bool = ..., reason: _Optional[str] = ..., checkpoint_position: _Optional[int] = ..., checkpoint_at_us: _Optional[int] = ..., last_settled_at_us: _Optional[int] = ..., held_keys: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., failing: _Optional[_Union[FailingEvent, _Mapping]] = ..., failing_events: _Optional[int] = ..., reader_problem: _Optional[_Union[ReaderProblem, _Mapping]] = ...) -> None: ...
+
+class ReaderProblem(_message.Message):
+    __slots__ = ("reason", "message", "is_warning")
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    IS_WARNING_FIELD_NUMBER: _ClassVar[int]
+    reason: str
+    message: str
+    is_warning: bool
+    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., is_warning: bool = ...) -> None: ...
 
 class FailingEvent(_message.Message):
     __slots__ = ("position", "stream_id", "version", "event_type", "attempts", "reason")
