@@ -1,4 +1,4 @@
-# Builds the images of a node and of the operator with Docker, from the root of the repository:
+# Builds the images of Reckon with Docker, from the root of the repository:
 #
 #   docker buildx bake --file e2e/docker-bake.hcl
 #
@@ -16,7 +16,7 @@ variable "VERSION" {
 }
 
 group "default" {
-  targets = ["node", "operator"]
+  targets = ["node", "operator", "connect"]
 }
 
 target "node" {
@@ -29,4 +29,11 @@ target "operator" {
   context    = "."
   dockerfile = "operator/Dockerfile"
   tags       = ["${REGISTRY}/operator:${VERSION}"]
+}
+
+target "connect" {
+  context    = "."
+  dockerfile = "node/Dockerfile"
+  target     = "connect"
+  tags       = ["${REGISTRY}/connect:${VERSION}"]
 }

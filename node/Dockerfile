@@ -4,10 +4,11 @@
 #   docker buildx build --platform linux/amd64,linux/arm64 --file node/Dockerfile --tag reckon.dev/node:0.2.4 .
 #   docker run --publish 127.0.0.1:7430:7430 reckon.dev/node:0.2.4 dev
 #
-# `e2e/docker-bake.hcl` builds this image and that of the operator with one command, and `cargo images` without Docker.
+# `--target connect` builds the image of `reckon-connect` instead.
+# `e2e/docker-bake.hcl` builds all images with one command, and `cargo images` without Docker.
 # The compiler runs on the platform of the build machine and cross-compiles, which is many times faster than emulation.
 
-FROM --platform=$BUILDPLATFORM rust:1.95-slim-trixie AS build
+FROM --platform=$BUILDPLATFORM rust:1.95-slim-trixie AS sources
 ARG TARGETARCH
 WORKDIR /reckon
 # A C compiler and libc for the target: cryptography is partly C and assembly, and libc is linked in.
@@ -28,6 +29,24 @@ RUN case "$TARGETARCH" in \
        "$triple" "$(echo $triple | tr - _)" "$cc" \
        "$(echo $triple | tr a-z- A-Z_)" "$cc" "$(echo $triple | tr a-z- A-Z_)" > /target.sh
 COPY . .
+
+FROM sources AS build-connect
+ARG TARGETARCH
+RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,target=/reckon/target,id=reckon-target-$TARGETARCH,sharing=locked \
+    . /target.sh \
+    && cargo build --release --locked --target "$TRIPLE" --package reckon-connect \
+    && cp "target/$TRIPLE/release/reckon-connect" /
+
+FROM scratch AS connect
+COPY --from=build-connect /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build-connect /reckon-connect /
+ENV PATH=/
+USER 65532:65532
+ENTRYPOINT ["/reckon-connect"]
+
+FROM sources AS build
+ARG TARGETARCH
 # Without the default features: `kubectl reckon` is not needed in a pod.
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/reckon/target,id=reckon-target-$TARGETARCH,sharing=locked \

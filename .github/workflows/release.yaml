@@ -65,7 +65,7 @@ jobs:
           tar --extract --file reckon-*-linux-*.tar.gz --directory "$RUNNER_TEMP"
           "$RUNNER_TEMP/reckon-node" --version
           "$RUNNER_TEMP/kubectl-reckon" port-forward --help
-          for name in node operator; do
+          for name in node operator connect; do
             docker load --input image-"$name"-*.tar
             docker run --rm --pull never "$REGISTRY_HOST/${GITHUB_REPOSITORY,,}/$name:${GITHUB_REF_NAME#v}" --version
           done
@@ -105,7 +105,7 @@ jobs:
       - name: Push the images and charts
         run: |
           registry=$REGISTRY_HOST/${GITHUB_REPOSITORY,,} version=${GITHUB_REF_NAME#v}
-          for name in node operator; do
+          for name in node operator connect; do
             buildah manifest create "localhost/$name"
             for architecture in amd64 arm64; do
               buildah manifest add "localhost/$name" "oci-archive:$PWD/files/image-$name-$version-linux-$architecture.tar"

@@ -1,5 +1,5 @@
 global:
-  # Replaces the registry in `image.repository` and `nodeImage.repository`. It may have a path: `example.com/mirror`.
+  # Replaces the registry of all images. It may have a path: `example.com/mirror`.
   imageRegistry: ""
   # Added to `imagePullSecrets`: names, or objects with a name.
   imagePullSecrets: []
@@ -12,7 +12,7 @@ commonLabels: {}
 # Replicas of the operator. One is active, the others are on standby. Stores keep running without an operator.
 replicas: 2
 
-# Both images are built from Reckon's repository, with `docker buildx bake --file e2e/docker-bake.hcl` or `cargo images`.
+# The images are built from Reckon's repository, with `docker buildx bake --file e2e/docker-bake.hcl` or `cargo images`.
 # The defaults are the names that these commands give them. Push the images to a registry that the cluster can pull
 # from, and set `image.repository` and `nodeImage.repository`; see operator/docs/install.md.
 image:
@@ -30,6 +30,14 @@ nodeImage:
   # Empty: the chart's appVersion.
   tag: ""
   # `sha256:…` pins the image. The tag must name its version: the operator checks upgrades by the tag.
+  digest: ""
+
+# The image of the sinks of subscriptions with `spec.postgres`.
+connectImage:
+  # Empty: `nodeImage.repository` with `connect` as its last word.
+  repository: ""
+  # Empty: the chart's appVersion.
+  tag: ""
   digest: ""
 
 # The user ID of the pods of the operator, stores and sinks. A number: this user ID. `none`: the cluster assigns one.

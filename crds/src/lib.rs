@@ -53,11 +53,11 @@ pub use status::{
     OperationKind, StorageStatus, condition,
 };
 pub use subscription::{
-    DeletionPolicy, EventPattern, EventPayload, HeaderFrom, Partition, PayloadCondition,
-    PayloadOperator, RetryBackoff, SUBSCRIPTION_NAME_LENGTH_MAX, SecretKeyRef, Selector,
-    ServiceRef, Sink, SinkMode, StartFrom, StoreRef, Strategy, Subscription,
-    SubscriptionCheckpoint, SubscriptionMode, SubscriptionSpec, SubscriptionStatus, Tags,
-    UrlScheme,
+    ConfigMapKeyRef, DeletionPolicy, EventPattern, EventPayload, HeaderFrom, Partition,
+    PayloadCondition, PayloadOperator, Postgres, RetryBackoff, SUBSCRIPTION_NAME_LENGTH_MAX,
+    SecretKeyRef, Selector, ServiceRef, Sink, SinkMode, StartFrom, StoreRef, Strategy,
+    Subscription, SubscriptionCheckpoint, SubscriptionMode, SubscriptionSpec, SubscriptionStatus,
+    Tags, UrlScheme,
 };
 
 /// The API group of every Reckon resource.

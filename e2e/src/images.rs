@@ -1,5 +1,5 @@
 //! Builds the programs of Reckon and their images. A release image contains static binaries, and certificates if it is
-//! for nodes, like the images that the Dockerfile builds.
+//! for nodes or sinks, like the images that the Dockerfile builds.
 //!
 //! Tests and demonstrations use the programs that cargo has built for them anyway, with the shared libraries that these
 //! need, because a second build would take longer than the tests. There is also an image of the receiver, a service that
@@ -60,6 +60,9 @@ const DEV_ENVIRONMENT: [&str; 3] =
 
 /// The programs in the image of a node. A container runs the first one.
 const NODE_PROGRAMS: [&str; 2] = ["reckon-node", "reckon"];
+
+/// The program of the PostgreSQL sink, and its package.
+pub const CONNECT: &str = "reckon-connect";
 
 /// An image that was written as an archive.
 #[derive(Clone, Debug)]
@@ -150,7 +153,8 @@ impl Profile {
 }
 
 /// The packages with their programs.
-const PACKAGES: [(&str, &str); 4] = [
+const PACKAGES: [(&str, &str); 5] = [
+    (CONNECT, CONNECT),
     ("reckon-node", "reckon-node"),
     ("reckon-operator", "reckon-operator"),
     ("reckon-cli", "reckon"),
@@ -299,7 +303,7 @@ impl Programs {
         Ok(())
     }
 
-    /// Writes the images of node and operator into `folder`.
+    /// Writes the images of a release into `folder`. Without that of [`CONNECT`] if it is not built, as in `cargo demo`.
     pub fn images(&self, folder: &Path) -> Result<Vec<Built>> {
         self.images_for(REGISTRY, folder)
     }
@@ -308,6 +312,7 @@ impl Programs {
     pub fn images_for(&self, registry: &str, folder: &Path) -> Result<Vec<Built>> {
         [("node", &NODE_PROGRAMS[..]), ("operator", &["reckon-operator"])]
             .into_iter()
+            .chain(self.paths.contains_key(CONNECT).then_some(("connect", &[CONNECT][..])))
             .map(|(name, programs)| self.image(folder, registry, name, programs, VERSION))
             .collect()
     }
@@ -355,8 +360,10 @@ impl Programs {
         files.sort();
         files.dedup();
         let (mut folders, mut environment) = (Vec::new(), Vec::new());
-        if programs == NODE_PROGRAMS {
+        if programs == NODE_PROGRAMS || programs == [CONNECT] {
             files.push((Path::new("/").join(CERTIFICATES), CERTIFICATES.to_owned()));
+        }
+        if programs == NODE_PROGRAMS {
             folders.push("data".to_owned());
             // That release refuses these variables as unknown.
             if !reference.ends_with(&format!(":{VERSION_WITHOUT_TLS}")) {

@@ -157,6 +157,10 @@ pub const DATA: Page = Page {
     changes: &[],
 };
 
+/// The section about the PostgreSQL sink. It runs in a folder with the page's `setup.sql`.
+pub const READ_MODELS: Page =
+    Page { path: "node/docs/read-models.md#On Kubernetes", before: "", changes: &[] };
+
 /// The section that restarts and scales a store `orders`. The test begins with one node, which restarts quickly.
 pub const OPERATIONS: Page = Page {
     path: "operator/docs/production.md#Change a running store",
@@ -231,13 +235,11 @@ mod tests {
 
     #[test]
     fn every_change_applies_to_its_page() {
-        for page in INSTALLATION
-            .iter()
-            .chain(&RELEASE)
-            .chain(&STORE)
-            .chain(&STANDBY)
-            .chain([&DATA, &OPERATIONS])
-        {
+        for page in INSTALLATION.iter().chain(&RELEASE).chain(&STORE).chain(&STANDBY).chain([
+            &DATA,
+            &OPERATIONS,
+            &READ_MODELS,
+        ]) {
             let script = page.documented_script().unwrap();
             assert!(!script.is_empty(), "{} has no commands", page.path);
             for (documented, _) in page.changes {

@@ -17,6 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "streams",
         "causation",
         "subscriptions",
+        "changes",
         "snapshots",
         "schemas",
         "scavenge",

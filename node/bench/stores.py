@@ -26,6 +26,7 @@ from typing import Any
 
 HERE = pathlib.Path(__file__).resolve().parent
 START_SECONDS_MAX = 60
+IDLE_SAMPLE_SECONDS, IDLE_PROCESSORS_MAX, MERGE_SECONDS_MAX = 0.5, 0.2, 1800
 CLIENT_CONNECTIONS = 8
 LOG_LINES_SHOWN = 10
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -275,6 +276,16 @@ class Reckon:
         process.wait()
         self.servers.processes.remove(process)
         return number
+
+    def wait_until_idle(self) -> None:
+        def pause() -> Report:
+            time.sleep(IDLE_SAMPLE_SECONDS)
+            return {}
+
+        def is_idle() -> bool:
+            return bool(self.options.tiny or self.servers.measure(pause)["busy_processors"] < IDLE_PROCESSORS_MAX)
+
+        self.servers.wait_for("the end of the merges", is_idle, MERGE_SECONDS_MAX)
 
     def wait_for_leader(self):
         """Waits until a running node reports that it is the leader. Returns the time of the monotonic clock."""

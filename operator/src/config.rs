@@ -14,6 +14,10 @@ pub struct Config {
     #[arg(long, env = "RECKON_OPERATOR_NODE_IMAGE", default_value = concat!("reckon.dev/node:", env!("CARGO_PKG_VERSION")))]
     pub node_image: String,
 
+    /// Image of the sinks of subscriptions with spec.postgres
+    #[arg(long, env = "RECKON_OPERATOR_CONNECT_IMAGE", default_value = crate::store::resources::pod::CONNECT_IMAGE_DEFAULT)]
+    pub connect_image: String,
+
     /// User id of all pods: a number, or `none` if the cluster assigns one
     #[arg(long, env = "RECKON_OPERATOR_POD_USER", default_value = "65532")]
     pub pod_user: PodUser,

@@ -103,7 +103,11 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), E
         nodes,
         leadership.clone(),
         Arc::clone(&metrics),
-        PodDefaults { node_image: config.node_image.clone(), user: config.pod_user.0 },
+        PodDefaults {
+            node_image: config.node_image.clone(),
+            connect_image: config.connect_image.clone(),
+            user: config.pod_user.0,
+        },
         config.identity(),
     );
     context.secure_new_stores = config.secure_new_stores;

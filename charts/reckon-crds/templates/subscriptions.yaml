@@ -51,7 +51,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A subscription of a store: it delivers selected events to consumers that connect, or to an HTTP endpoint."
+        description: "A subscription of a store: it delivers selected events to consumers that connect, to an HTTP endpoint, or to PostgreSQL."
         properties:
           spec:
             description: Which events of a store to deliver, how, and where to.
@@ -173,6 +173,146 @@ spec:
                 maximum: 1024.0
                 minimum: 1.0
                 type: integer
+              postgres:
+                description: >-
+                  The schema in PostgreSQL that receives the events, with their removals and
+                  erasures. Needs feature level 8.
+                nullable: true
+                properties:
+                  acceptIncomplete:
+                    default: false
+                    description: If true, the sink continues if selected events were removed before it got them.
+                    type: boolean
+                  image:
+                    description: "The container image of the pods. Absent: `connectImage` of the operator's chart."
+                    maxLength: 512
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  keepRemoved:
+                    default: false
+                    description: >-
+                      If true, the rows of deleted, truncated and scavenged events stay. Erasures
+                      still clear them.
+                    type: boolean
+                  replicas:
+                    default: 1
+                    description: >-
+                      The number of pods. One of them writes at a time. With 0, the table gets
+                      neither events nor erasures.
+                    format: int32
+                    maximum: 8.0
+                    minimum: 0.0
+                    type: integer
+                  resources:
+                    default:
+                      requests:
+                        cpu: 10m
+                        memory: 128Mi
+                    description: CPU and memory of each pod.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
+                          x-kubernetes-int-or-string: true
+                        description: The most resources that the container may use.
+                        type: object
+                      requests:
+                        additionalProperties:
+                          pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
+                          x-kubernetes-int-or-string: true
+                        description: The resources that Kubernetes reserves for the container.
+                        type: object
+                    type: object
+                  schema:
+                    description: >-
+                      The schema for the tables; immutable. It is created if it does not exist, and
+                      never dropped.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        postgres.schema must consist of a-z, 0-9 and _, and begin with neither a digit
+                        nor pg_
+                      rule: self.matches('^[a-z_][a-z0-9_]*$') && !self.startsWith('pg_')
+                    - message: "postgres.schema is immutable, because the old one would miss erasures: create another Subscription"
+                      rule: self == oldSelf
+                  setupFrom:
+                    description: >-
+                      The `ConfigMap` with SQL that runs once, in the transaction that creates the
+                      tables.
+                    nullable: true
+                    properties:
+                      key:
+                        description: The key.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: The name of the `ConfigMap`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - key
+                    - name
+                    type: object
+                  trustedCertificates:
+                    description: |-
+                      The only authorities that may sign the certificate of the database. Absent: the public ones, and those that the
+                      store trusts.
+                    nullable: true
+                    properties:
+                      configMap:
+                        description: The name of a `ConfigMap` in the same namespace.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      key:
+                        default: ca.crt
+                        description: The key of the `ConfigMap` or Secret that holds the certificates.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      secret:
+                        description: The name of a Secret in the same namespace.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: trustedCertificates must have exactly one of configMap and secret
+                      rule: has(self.configMap) != has(self.secret)
+                  upcast:
+                    default: false
+                    description: If true, events are converted to the current schema version of their type.
+                    type: boolean
+                  urlFrom:
+                    description: |-
+                      The Secret with the URL of the database, such as the key `uri` of the Secret `<cluster>-app` of CloudNativePG.
+                      When it changes, the operator restarts the pods.
+                    properties:
+                      key:
+                        description: The key.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: The name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - key
+                    - name
+                    type: object
+                required:
+                - schema
+                - urlFrom
+                type: object
               retryBackoff:
                 default:
                   max: 30s
@@ -634,6 +774,10 @@ spec:
               rule: "!has(self.type) || self.type.replace('by_', '') == (has(self.selector.all) ? 'all' : has(self.selector.stream) ? 'stream' : has(self.selector.eventType) ? 'event_type' : has(self.selector.eventPattern) ? 'event_pattern' : has(self.selector.eventPayload) ? 'event_payload' : 'tags')"
             - message: startFrom.version is only for a selector of one stream
               rule: "!has(self.startFrom) || !has(self.startFrom.version) || has(self.selector.stream)"
+            - message: "a Subscription has either sink or postgres: create one for each"
+              rule: "!has(self.postgres) || !has(self.sink)"
+            - message: "postgres gets all events in the store's order: remove partition, keyExpression and strategy"
+              rule: "!has(self.postgres) || (!has(self.partition) && !has(self.keyExpression) && self.strategy == 'Block')"
           status:
             description: |-
               The state of the subscription as the operator last observed it. The numbers are from `lastRefreshed`, and the lag is

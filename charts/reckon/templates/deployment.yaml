@@ -45,6 +45,11 @@ spec:
             - --namespace={{ . }}
             {{- end }}
           env:
+            {{- /* Not a flag, which an earlier operator would refuse. */}}
+            {{- $connect := deepCopy (.Values.connectImage | default dict) }}
+            {{- $beside := regexReplaceAll "[a-z0-9]+$" (regexReplaceAll "(:[^/@]*)?@.*$" .Values.nodeImage.repository "") "connect" }}
+            - name: RECKON_OPERATOR_CONNECT_IMAGE
+              value: {{ include "reckon.image" (list . (set $connect "repository" ($connect.repository | default $beside))) | quote }}
             - name: RECKON_OPERATOR_IDENTITY
               valueFrom:
                 fieldRef:

@@ -3,11 +3,13 @@
 //! Numbers have the same meaning and limits as in `node/proto/reckon/v1/subscription.proto`. All defaults are in the
 //! schema.
 
+mod postgres;
 mod selector;
 mod sink;
 mod spec;
 mod status;
 
+pub use postgres::{ConfigMapKeyRef, Postgres};
 pub use selector::{EventPattern, EventPayload, PayloadCondition, PayloadOperator, Selector, Tags};
 pub use sink::{HeaderFrom, SecretKeyRef, ServiceRef, Sink, SinkMode, UrlScheme};
 pub use spec::{

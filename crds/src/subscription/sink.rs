@@ -106,7 +106,7 @@ fn concurrency_default() -> u32 {
     8
 }
 
-fn replicas_default() -> u32 {
+pub(super) fn replicas_default() -> u32 {
     1
 }
 

@@ -8,7 +8,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Selector, Sink, SubscriptionStatus};
+use super::{Postgres, Selector, Sink, SubscriptionStatus};
 use crate::{duration, schema};
 
 /// The longest name of a `Subscription`. The sink's objects are named after it with five more characters, and a label
@@ -27,7 +27,7 @@ pub const SUBSCRIPTION_NAME_LENGTH_MAX: usize = 58;
     namespaced,
     status = "SubscriptionStatus",
     derive = "PartialEq",
-    doc = "A subscription of a store: it delivers selected events to consumers that connect, or to an HTTP endpoint.",
+    doc = "A subscription of a store: it delivers selected events to consumers that connect, to an HTTP endpoint, or to PostgreSQL.",
     annotation("helm.sh/resource-policy", "keep"),
     annotation("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
     annotation("kustomize.toolkit.fluxcd.io/prune", "disabled"),
@@ -80,7 +80,11 @@ pub const SUBSCRIPTION_NAME_LENGTH_MAX: usize = 58;
     validation = Rule::new("!has(self.type) || self.type.replace('by_', '') == (has(self.selector.all) ? 'all' : has(self.selector.stream) ? 'stream' : has(self.selector.eventType) ? 'event_type' : has(self.selector.eventPattern) ? 'event_pattern' : has(self.selector.eventPayload) ? 'event_payload' : 'tags')")
         .message("type must be that of the selector, which is immutable"),
     validation = Rule::new("!has(self.startFrom) || !has(self.startFrom.version) || has(self.selector.stream)")
-        .message("startFrom.version is only for a selector of one stream")
+        .message("startFrom.version is only for a selector of one stream"),
+    validation = Rule::new("!has(self.postgres) || !has(self.sink)")
+        .message("a Subscription has either sink or postgres: create one for each"),
+    validation = Rule::new("!has(self.postgres) || (!has(self.partition) && !has(self.keyExpression) && self.strategy == 'Block')")
+        .message("postgres gets all events in the store's order: remove partition, keyExpression and strategy")
 )]
 pub struct SubscriptionSpec {
     /// The store, in the same namespace; immutable. Stores of other namespaces are not allowed: a subscription sends
@@ -192,11 +196,22 @@ pub struct SubscriptionSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sink: Option<Sink>,
 
+    /// The schema in PostgreSQL that receives the events, with their removals and erasures. Needs feature level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub postgres: Option<Postgres>,
+
     /// What happens to the subscription in the store, with its subscription checkpoint and parked events, when this
     /// resource is deleted. `Delete`: it is deleted. `Retain`: it is kept, and a resource with the same definition uses
     /// it again.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
+}
+
+impl SubscriptionSpec {
+    /// Whether the operator runs pods that deliver the events.
+    pub const fn has_sink(&self) -> bool {
+        self.sink.is_some() || self.postgres.is_some()
+    }
 }
 
 fn pool_size_default() -> u32 {

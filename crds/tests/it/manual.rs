@@ -18,7 +18,7 @@ const DOCKER_FILES: [&str; 4] =
 /// The flags of docker that are used in the manual, by subcommand. Docker may not be installed where the tests run.
 const DOCKER_FLAGS: [(&str, &[&str]); 4] = [
     ("buildx bake ", &["--file", "--push", "--set"]),
-    ("buildx build ", &["--file", "--platform", "--push", "--tag"]),
+    ("buildx build ", &["--file", "--platform", "--push", "--tag", "--target"]),
     ("compose ", &["--file", "--wait"]),
     ("run ", &["--publish"]),
 ];
@@ -233,7 +233,7 @@ fn documented_cargo_commands_exist() {
 #[test]
 fn documented_docker_commands_are_valid() {
     let image = |name: &str| format!("reckon.dev/{name}:{}", env!("CARGO_PKG_VERSION"));
-    let images = ["node", "operator"].map(image);
+    let images = ["node", "operator", "connect"].map(image);
     let pages: Vec<String> = pages().iter().flat_map(|page| commands(&read(page))).collect();
     let files = DOCKER_FILES.map(|file| read(Path::new(file))).concat();
     let commented = files.lines().filter_map(|line| line.strip_prefix("#   "));

@@ -310,3 +310,26 @@ fn other_fields_may_change() {
     check_update(json!({}), changed.clone(), None);
     check_update(changed, json!({}), None);
 }
+
+#[test]
+fn postgres_needs_all_events_and_one_schema() {
+    let postgres =
+        |schema: &str| json!({ "urlFrom": { "name": "db", "key": "uri" }, "schema": schema });
+    check(json!({ "postgres": postgres("orders_v1") }), None);
+    for schema in ["Orders", "a\"b", "1a", "pg_a"] {
+        check(json!({ "postgres": postgres(schema) }), Some("postgres.schema must consist of"));
+    }
+    for (field, value) in [
+        ("sink", json!({ "url": "http://a" })),
+        ("partition", json!({ "index": 0, "count": 2 })),
+        ("keyExpression", json!("event.stream_id")),
+        ("strategy", json!("DropOldest")),
+    ] {
+        check(json!({ "postgres": postgres("a"), field: value }), Some(field));
+    }
+    check_update(
+        json!({ "postgres": postgres("a") }),
+        json!({ "postgres": postgres("b") }),
+        Some("is immutable"),
+    );
+}

@@ -1,4 +1,4 @@
-//! `cargo images`: builds the images of a node and of the operator as archives, without a container engine.
+//! `cargo images`: builds the images of Reckon as archives, without a container engine.
 
 use std::{
     io::Write,
@@ -12,7 +12,7 @@ use reckon_e2e::{
     progress::{Progress, Size},
 };
 
-/// Builds the images of a node and of the operator for the architecture of this machine, without a container engine.
+/// Builds the images of Reckon for the architecture of this machine, without a container engine.
 #[derive(Debug, Parser)]
 #[command(name = "cargo images", bin_name = "cargo images", version)]
 struct Arguments {

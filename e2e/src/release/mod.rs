@@ -18,7 +18,7 @@ use tokio::process::Command;
 pub use self::registry::Registry;
 use crate::{
     command::run_async,
-    images::{PLUGIN, Programs, VERSION, workspace},
+    images::{CONNECT, PLUGIN, Programs, VERSION, workspace},
     oci::{architecture, sha256_hex},
     progress::Progress,
 };
@@ -74,7 +74,7 @@ impl ReleaseFiles {
         Ok(())
     }
 
-    /// Adds both images, and an archive of the node and the command line. Needs [`Programs::build_with_plugin`].
+    /// Adds the images, and an archive of the programs for users. Needs [`Programs::build_with_plugin`].
     pub async fn add_programs(&mut self, programs: &Programs) -> Result<()> {
         let suffix = format!("{VERSION}-linux-{}", architecture());
         let folder = self.begin_part("images")?;
@@ -88,13 +88,14 @@ impl ReleaseFiles {
         let folder = self.begin_part("programs")?;
         programs.copy(PLUGIN, &folder.join("reckon"))?;
         programs.copy("reckon-node", &folder.join("reckon-node"))?;
+        programs.copy(CONNECT, &folder.join(CONNECT))?;
         symlink("reckon", folder.join(PLUGIN))?;
         fs::copy(workspace().join("LICENSE"), folder.join("LICENSE"))?;
         let archive = format!("reckon-{suffix}.tar.gz");
         let mut tar = Command::new("tar");
         tar.current_dir(&folder)
             .args(["--create", "--gzip", "--owner=0", "--group=0", "--mode=u=rwX,go=rX"])
-            .args(["--file", &archive, "reckon", PLUGIN, "reckon-node", "LICENSE"]);
+            .args(["--file", &archive, "reckon", PLUGIN, "reckon-node", CONNECT, "LICENSE"]);
         run_async(&mut tar).await?;
         self.add(folder.join(archive))
     }

@@ -10,11 +10,14 @@ use serde_json::Value;
 use crate::suite::Fixture;
 
 /// Each value of the chart `reckon` with another value than its default, in the format of `helm --set-json`.
-const VALUES: [(&str, &str); 58] = [
+const VALUES: [(&str, &str); 61] = [
     ("global.imageRegistry", r#""mirror.example:5000/team""#),
     ("fullnameOverride", r#""events""#),
     ("image.digest", DIGEST),
     ("nodeImage.digest", DIGEST),
+    ("connectImage.digest", DIGEST),
+    ("connectImage.repository", r#""registry.example/sinks""#),
+    ("connectImage.tag", r#""1.2.3""#),
     ("extraEnv", r#"[{"name":"EXTRA","value":"1"}]"#),
     (
         "topologySpreadConstraints",
@@ -162,7 +165,7 @@ pub async fn chart_sets_no_user_on_openshift(fixture: Arc<Fixture>) -> Result<()
 /// After `helm upgrade --reuse-values`, values that the earlier release did not have are absent.
 async fn check_reused_values(fixture: &Fixture) -> Result<()> {
     let absent = "--set=podUser=null,uninstall=null,gateway=null,global=null,commonLabels=null,\
-                  fullnameOverride=null,image.digest=null,nodeImage.digest=null,extraEnv=null,\
+                  fullnameOverride=null,image.digest=null,nodeImage.digest=null,connectImage=null,extraEnv=null,\
                   topologySpreadConstraints=null,deletionProtection.resourceTypes=null";
     let chart = chart("reckon");
     let defaults = fixture.kubernetes.helm(&["template", "reckon", &chart]).await?;

@@ -24,6 +24,7 @@ mod memory;
 mod meshes;
 mod operations;
 mod plugin;
+mod read_models;
 mod read_replicas;
 mod release_files;
 mod releases;
@@ -74,13 +75,10 @@ const TESTS: &[Test] = tests![
     Namespace: sidecar::sidecar_survives_failover_and_rollover,
     Namespace: gateway::gateway_loses_nothing_and_separates_stores,
     Namespace: read_replicas::read_replicas_serve_without_affecting_the_store,
-    Namespace: meshes::injected_container_hides_no_rollout_or_failure,
-    Namespace: operations::broken_image_stops_rollout_after_one_pod,
+    Namespace: read_models::documented_resource_fills_a_table,
     Namespace: failures::killing_leaders_loses_no_acknowledged_event,
     Namespace: maintenance::member_with_lost_volume_is_replaced,
-    Namespace: maintenance::volumes_grow_without_pod_replacement,
     Namespace: manual::documented_operations_change_the_store,
-    Namespace: operations::hibernated_store_resumes_with_all_events,
     Namespace: subscriptions::subscription_in_store_follows_its_resource,
     Namespace: data::definitions_follow_the_specification,
     Namespace: security::projected_token_has_only_granted_rights,
@@ -94,35 +92,39 @@ const TESTS: &[Test] = tests![
     Namespace: lifecycle::invalid_specifications_are_refused_with_a_reason,
     Namespace: subscriptions::subscription_without_store_reports_it_and_is_deletable,
     Namespace: charts::chart_sets_no_user_on_openshift,
-    Nodes: stalls::applications_continue_past_cut_off_members,
-    Nodes: maintenance::member_on_deleted_node_is_replaced,
-    Operator: failpoints::operator_crashes_at_failpoints_do_no_harm,
     Operator: backups::destroyed_store_is_restored_from_its_backup,
-    Operator: maintenance::store_scales_while_operators_are_killed,
     Operator: manual::documented_store_commands_succeed,
     Nodes: remediation::recovery_loses_only_events_named_in_plan,
     Nodes: remediation::stale_volume_is_fenced_and_healed_after_approval,
-    Operator: release_files::release_files_install_by_kubectl_and_helm,
-    Nodes: remediation::returning_quorum_withdraws_the_plan,
     Nodes: maintenance::draining_every_node_loses_no_append,
-    Operator: security::authority_rollover_loses_no_append,
-    Operator: operations::protected_volumes_survive_namespace_deletion,
     Operator: lifecycle::operator_upgrade_and_uninstall_keep_stores_running,
     Installation: manual::documented_installation_commands_succeed,
     Nodes: failures::isolated_leader_refuses_appends_and_majority_continues,
-    Nodes: failures::leader_that_cannot_send_is_replaced,
     Nodes: failures::crashed_node_rejoins_with_its_data,
     Machine: scaling::store_scales_up_and_down_under_load,
-    Machine: memory::small_memory_limit_never_kills_a_node,
 ];
 
-/// These need the programs of an earlier release or of other projects, or take minutes.
+/// These need the programs of an earlier release or of other projects, or do not fit into the time of `.ci/run`.
 const RELEASE_TESTS: &[Test] = tests![
     Namespace: releases::upgrade_from_earlier_release_loses_nothing,
     Namespace: standby::three_voters_switch_return_and_survive_disaster,
     EmptyCluster: gitops::argocd_follows_commits_without_loss,
     EmptyCluster: gitops::flux_follows_commits_without_loss,
     Operator: cert_manager::certificate_of_cert_manager_is_renewed,
+    Operator: release_files::release_files_install_by_kubectl_and_helm,
+    Nodes: maintenance::member_on_deleted_node_is_replaced,
+    Operator: failpoints::operator_crashes_at_failpoints_do_no_harm,
+    Operator: maintenance::store_scales_while_operators_are_killed,
+    Nodes: remediation::returning_quorum_withdraws_the_plan,
+    Operator: operations::protected_volumes_survive_namespace_deletion,
+    Operator: security::authority_rollover_loses_no_append,
+    Nodes: stalls::applications_continue_past_cut_off_members,
+    Nodes: failures::leader_that_cannot_send_is_replaced,
+    Namespace: meshes::injected_container_hides_no_rollout_or_failure,
+    Namespace: operations::broken_image_stops_rollout_after_one_pod,
+    Namespace: operations::hibernated_store_resumes_with_all_events,
+    Namespace: maintenance::volumes_grow_without_pod_replacement,
+    Machine: memory::small_memory_limit_never_kills_a_node,
     Machine: many_resources::operator_manages_a_thousand_subscriptions,
 ];
 

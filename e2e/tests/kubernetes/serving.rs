@@ -23,7 +23,7 @@ use tonic_reflection::pb::v1::{
 use crate::suite::{Fixture, SOON, Unsupported};
 
 /// The services that gRPC reflection must list.
-const SERVICES: [&str; 18] = [
+const SERVICES: [&str; 19] = [
     "grpc.health.v1.Health",
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
@@ -31,6 +31,7 @@ const SERVICES: [&str; 18] = [
     "reckon.v1.Archives",
     "reckon.v1.Backups",
     "reckon.v1.Causation",
+    "reckon.v1.Changes",
     "reckon.v1.Cluster",
     "reckon.v1.Health",
     "reckon.v1.Keys",

@@ -2,6 +2,7 @@
 //!
 //! This crate does not depend on the implementation of a node.
 
+mod checkpoint;
 pub mod client;
 pub mod connect;
 pub mod definition;

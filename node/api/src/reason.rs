@@ -226,6 +226,13 @@ reasons! {
     StoreUnreachable = "STORE_UNREACHABLE", Unavailable;
     /// A standby has replaced the store, which is closed. The request was not executed; send it to the new store.
     StoreReplaced = "STORE_REPLACED", Unavailable;
+    /// The store lacks a change that the reader of this checkpoint has, for example after a restore, or cannot prove that
+    /// it has it; rebuild the read model.
+    HistoryChanged = "HISTORY_CHANGED", DataLoss;
+    /// The checkpoint is of a subscription with another selector or partition.
+    SelectorChanged = "SELECTOR_CHANGED", FailedPrecondition;
+    /// Selected events were removed before the reader of changes got them; set `accept_incomplete`, or start later.
+    EventsMissing = "EVENTS_MISSING", FailedPrecondition;
 }
 
 impl Reason {

@@ -32,6 +32,12 @@ pub fn trimmed(text: &str) -> &str {
 /// The most bytes of data that can count as [blank](is_blank).
 pub const BLANK_BYTES_MAX: usize = 64;
 
+/// Whether a content type is JSON, such as `application/ld+json` or `application/json; charset=utf-8`.
+pub fn is_json(content_type: &str) -> bool {
+    let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    essence == "application/json" || essence == "text/json" || essence.ends_with("+json")
+}
+
 /// Whether data are empty, `null`, or a text without content. The program that has computed them has probably failed.
 pub fn is_blank(data: &[u8], content_type: &str) -> bool {
     let content_type = content_type.to_ascii_lowercase();

@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+pub use reckon_api::text::is_json;
 use reckon_api::v1;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -11,12 +12,6 @@ use crate::arguments::time::check_microseconds;
 
 /// The content type that the store assumes by default.
 pub const JSON: &str = "application/json";
-
-/// Whether a content type is JSON, such as `application/ld+json` or `application/json; charset=utf-8`.
-pub fn is_json(content_type: &str) -> bool {
-    let essence = content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    essence == "application/json" || essence == "text/json" || essence.ends_with("+json")
-}
 
 /// A recorded event as it is printed. Data that is JSON on one line is printed as JSON, other data in base64. JSON with
 /// line breaks is printed both ways: on one line for reading, and in base64 for an exact import.
@@ -262,6 +257,7 @@ impl Line {
             erased: line.erased.unwrap_or_default(),
             encryption_key: line.encryption_key.unwrap_or_default(),
             upcast_error: String::new(),
+            key_id: String::new(),
             traceparent: String::new(),
         })
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use reckon_api::Reason;
 use reckon_api::client::{self, Error, OptionsError, Outcome};
+use reckon_program::credentials::InvalidCredentials;
 use reckon_security::secrets;
 use serde::Serialize;
 use tonic::Code;
@@ -74,6 +75,12 @@ pub enum Failure {
 impl From<client::Error> for Failure {
     fn from(error: client::Error) -> Self {
         Self::Client(Box::new(error))
+    }
+}
+
+impl From<InvalidCredentials> for Failure {
+    fn from(error: InvalidCredentials) -> Self {
+        Self::usage(error.to_string())
     }
 }
 

@@ -3,27 +3,14 @@
 use std::num::NonZeroUsize;
 
 use reckon_api::trace::TraceParent;
+pub use reckon_program::process::consumer_name;
 use tokio::runtime::{Builder, Runtime};
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::failure::Failure;
 
-/// The consumer's name in the store's status: the name of the pod or machine if it is known, otherwise the process id.
-pub fn consumer_name() -> String {
-    std::env::var("HOSTNAME").unwrap_or_else(|_| format!("reckon-{}", std::process::id()))
-}
-
-/// Completes when the process receives SIGINT (Ctrl-C) or SIGTERM (from Kubernetes). From this call on, the signals do
-/// not end the process by themselves, so that it can complete work in progress.
+/// Completes when the process receives SIGINT or SIGTERM.
 pub fn termination_signal() -> Result<impl Future<Output = ()>, Failure> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::Runtime)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::Runtime)?;
-    Ok(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-    })
+    reckon_program::process::termination_signal().map_err(Failure::Runtime)
 }
 
 /// The runtime for a command.

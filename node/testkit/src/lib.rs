@@ -1,4 +1,4 @@
-//! Code that the tests of several packages share: real node processes, object stores, and the model of the engine.
+//! Code that the tests of several packages share: real node processes, object stores, PostgreSQL, and the model of the engine.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -9,6 +9,7 @@ pub mod generated;
 mod lived;
 mod node_process;
 mod ports;
+mod postgres_server;
 mod programs;
 mod raw_codec;
 mod requests;
@@ -22,6 +23,7 @@ pub use folders::{copy_folder, only_folder, sorted_entries};
 pub use lived::{QUICK_RECLAIM, add_past};
 pub use node_process::{DEADLINE, NodeProcess, eventually};
 pub use ports::Ports;
+pub use postgres_server::PostgresServer;
 pub use programs::{command_line, reckon, reckon_fails, reckon_notices};
 pub use raw_codec::RawCodec;
 pub use requests::{

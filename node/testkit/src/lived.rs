@@ -20,9 +20,9 @@ const STREAMS_PER_APPEND: usize = 50;
 const CALLS_AT_ONCE: usize = 64;
 
 impl Store {
-    /// Starts nodes with additional settings, and calls [`add_past`].
-    pub async fn lived(size: usize, settings: &[&str]) -> Self {
-        let mut store = Self::prepare(size, size, &[settings, &[QUICK_RECLAIM]].concat());
+    /// Like [`Self::start_with`], with a master key that all such stores share.
+    pub fn start_with_master_key(size: usize, settings: &[&str]) -> Self {
+        let mut store = Self::prepare(size, size, settings);
         for node in &mut store.nodes {
             let folder = node.data.with_extension("master-keys");
             fs::create_dir_all(&folder).unwrap();
@@ -30,6 +30,12 @@ impl Store {
             node.set(&format!("encryption.master_keys_dir={}", folder.display()));
             node.start();
         }
+        store
+    }
+
+    /// Starts nodes with additional settings, and calls [`add_past`].
+    pub async fn lived(size: usize, settings: &[&str]) -> Self {
+        let store = Self::start_with_master_key(size, &[settings, &[QUICK_RECLAIM]].concat());
         let leader = &store.nodes[store.at_newest_level().await];
         add_past(&store.connect(), &leader.endpoint(), &leader.data).await;
         store

@@ -8,7 +8,7 @@ use reckon_e2e_launcher::{BUILD_AS_TESTED, cargo};
 
 use crate::NodeProcess;
 
-/// The program `reckon`, built from the current sources. The program `demo` beside it is current too.
+/// The program `reckon`, built from the current sources. `demo` and `reckon-connect` beside it are current too.
 pub fn command_line() -> PathBuf {
     static BUILT: Once = Once::new();
     BUILT.call_once(|| {
@@ -16,7 +16,7 @@ pub fn command_line() -> PathBuf {
         let profile = folder.file_name().filter(|name| *name != "debug").unwrap_or("dev".as_ref());
         let built = cargo()
             .args(BUILD_AS_TESTED)
-            .args(["--quiet", "--bin=reckon", "--bin=demo", "--profile"])
+            .args(["--quiet", "--bin=reckon", "--bin=demo", "--bin=reckon-connect", "--profile"])
             .arg(profile)
             .arg("--target-dir")
             .arg(folder.parent().expect("a profile's folder is in the target folder"))

@@ -23,6 +23,7 @@ mod manual;
 mod memory;
 mod older_copies;
 mod open_files;
+mod read_models;
 mod read_replicas;
 mod remediation;
 mod scavenges;

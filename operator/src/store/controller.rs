@@ -160,7 +160,7 @@ pub async fn run(
         let status = one.status.as_ref();
         let is_ready =
             status.is_some_and(|it| has_condition(&it.conditions, condition::SINK_READY, "True"));
-        let is_new = one.spec.sink.is_some() && !is_ready;
+        let is_new = one.spec.has_sink() && !is_ready;
         let namespace = one.namespace().unwrap_or_default();
         is_new.then(|| ObjectRef::new(&one.spec.store_ref.name).within(&namespace))
     });

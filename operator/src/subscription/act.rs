@@ -14,7 +14,7 @@ use super::observe::{FINALIZER, Observation};
 use super::plan::{Action, Plan};
 use super::report;
 use super::service::Service;
-use super::sink::{self, Inputs};
+use super::sink::{self, Destination, Inputs};
 use crate::reconcile::ActionError;
 use crate::{failpoint, requests};
 
@@ -176,15 +176,15 @@ async fn one(context: &Context, seen: &mut Observation, action: &Action) -> Resu
 /// Applies the deployment of the sink. Returns whether it changed.
 async fn apply_sink(context: &Context, seen: &Observation) -> Result<bool, Error> {
     let subscription = &seen.subscription;
-    let defined = seen.observed.desired.definition.as_ref().ok().and_then(|all| all.sink.as_ref());
+    let definition = seen.observed.desired.definition.as_ref().ok();
+    let destination = definition.and_then(|it| Destination::of(&subscription.spec, it));
     let needs = seen.observed.desired.sink.as_ref();
-    let (Some(sink), Some(defined), Some(needs)) = (&subscription.spec.sink, defined, needs) else {
+    let (Some(destination), Some(needs)) = (destination, needs) else {
         return Ok(false);
     };
     let inputs = Inputs {
         subscription,
-        sink,
-        defined,
+        destination,
         replicas: needs.replicas,
         store: seen.store.as_ref(),
         node_image: &seen.node_image,

@@ -156,7 +156,7 @@ async fn observe_as_needed(
         status.observed_generation == cached.metadata.generation
             && !has_condition(&status.conditions, condition::REGISTERED, "False")
     });
-    if is_applied && cached.spec.sink.is_none() {
+    if is_applied && !cached.spec.has_sink() {
         let seen = Box::pin(observe::observe_with(context, cached.clone(), None)).await?;
         if plan(&seen.observed).actions.is_empty() {
             return Ok(Some(seen));

@@ -11,6 +11,7 @@ pub mod definition;
 pub mod observe;
 pub mod plan;
 pub mod report;
+mod secrets;
 pub mod service;
 pub mod sink;
 mod sink_failure;

@@ -1,20 +1,18 @@
 //! The first step of a reconcile: reads Kubernetes and the store, and returns plain data. It decides nothing.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Pod, PodSpec, Secret};
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use kube::api::{Api, ObjectMeta};
+use kube::api::ObjectMeta;
 use reckon_crds::pods::NODE_CONTAINER;
-use reckon_crds::{EventStore, Sink, Subscription};
-use ring::hmac;
+use reckon_crds::{EventStore, Subscription};
 
 use super::controller::Context;
 use super::definition::{self, definition};
 use super::plan::{Desired, Observed, SinkNeeds, SinkView};
-use super::sink;
+use super::secrets::{Secrets, read_secrets};
+use super::sink::{self, Destination};
 use super::sink_failure::sink_failure;
 use crate::nodes::Address;
 use crate::ownership;
@@ -82,8 +80,9 @@ pub async fn observe_with(
     let rival = find_rival(context, &subscription).await?;
     let mut sink = deployment.as_ref().map(|found| sink_view(found, &subscription));
     if let Some(view) = sink.as_mut().filter(|view| view.ours && view.available < view.replicas)
-        && let Ok(Some(defined)) = desired.definition.as_ref().map(|wanted| wanted.sink.as_ref())
-        && let Some(failure) = sink_failure(client, &subscription, defined).await?
+        && let Ok(Some(destination)) =
+            desired.definition.as_ref().map(|it| Destination::of(&subscription.spec, it))
+        && let Some(failure) = sink_failure(client, &subscription, destination).await?
     {
         view.stuck = Some(failure.message);
         if let Some(needs) = &mut desired.sink {
@@ -109,8 +108,12 @@ pub async fn observe_with(
 fn desired(subscription: &Subscription, secrets: &Secrets) -> Desired {
     let gone_generation = subscription.status.as_ref().and_then(|it| it.sink_gone_generation);
     let gone = gone_generation.is_some() && gone_generation == subscription.metadata.generation;
-    let needs = |sink: &Sink| SinkNeeds {
-        replicas: if gone { 0 } else { sink.replicas },
+    let spec = &subscription.spec;
+    let replicas =
+        spec.postgres.as_ref().map(|it| it.replicas).or(spec.sink.as_ref().map(|it| it.replicas));
+    let needs = |replicas| SinkNeeds {
+        replicas: if gone { 0 } else { replicas },
+        reports: spec.postgres.is_some(),
         missing: secrets.missing.clone(),
         gone,
     };
@@ -118,7 +121,7 @@ fn desired(subscription: &Subscription, secrets: &Secrets) -> Desired {
         store: subscription.spec.store_ref.name.clone(),
         name: definition::name(subscription),
         definition: definition(subscription),
-        sink: subscription.spec.sink.as_ref().map(needs),
+        sink: replicas.map(needs),
         deleting: subscription.metadata.deletion_timestamp.is_some(),
         deleted_alone: ownership::is_deleted_alone(&subscription.metadata),
         finalizer: subscription.finalizers().iter().any(|finalizer| finalizer == FINALIZER),
@@ -166,65 +169,11 @@ async fn find_rival(
     Ok(rivals.iter().min_by_key(|rival| age(rival)).map(|rival| rival.name_any()))
 }
 
-/// What the operator needs to know of a sink's secrets.
-#[derive(Debug, Default)]
-struct Secrets {
-    digest: String,
-    missing: Vec<String>,
-}
-
-/// Reads only the secrets that the sink specifies. The digest is keyed with the UIDs of the secrets. Only accounts that
-/// may read the secrets know these, so the digest reveals nothing to others.
-async fn read_secrets(context: &Context, subscription: &Subscription) -> Result<Secrets, Error> {
-    let sink = subscription.spec.sink.as_ref();
-    let deleting = subscription.metadata.deletion_timestamp.is_some();
-    let Some(sink) = sink.filter(|sink| !deleting && !sink.headers_from.is_empty()) else {
-        return Ok(Secrets::default());
-    };
-    let namespace = subscription.namespace().unwrap_or_default();
-    let secrets: Api<Secret> = api(&context.operator.client, &namespace);
-    let mut read: BTreeMap<&str, Option<Secret>> = BTreeMap::new();
-    for header in &sink.headers_from {
-        let name = header.secret_key_ref.name.as_str();
-        if !read.contains_key(name) {
-            read.insert(name, bounded(secrets.get_opt(name)).await?);
-        }
-    }
-    let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
-    let mut missing = Vec::new();
-    for header in &sink.headers_from {
-        let (name, key) = (&header.secret_key_ref.name, &header.secret_key_ref.key);
-        let secret = read.get(name.as_str()).and_then(Option::as_ref);
-        let value = secret.and_then(|secret| secret.data.as_ref()?.get(key));
-        match (secret, value) {
-            (Some(secret), Some(value)) => {
-                let uid = secret.uid().unwrap_or_default();
-                let keyed = hmac::Key::new(hmac::HMAC_SHA256, uid.as_bytes());
-                digest.update(hmac::sign(&keyed, &value.0).as_ref());
-            }
-            (Some(_), None) => missing.push(format!("key {key} of Secret {name}")),
-            (None, _) => missing.push(format!("Secret {name}")),
-        }
-    }
-    missing.dedup();
-    let digest = digest.finish();
-    let digest = digest
-        .as_ref()
-        .iter()
-        .take(DIGEST_BYTES)
-        .fold(String::new(), |text, byte| text + &format!("{byte:02x}"));
-    Ok(Secrets { digest, missing })
-}
-
-/// Number of digest bytes that are kept.
-const DIGEST_BYTES: usize = 16;
-
 /// Whether a deployment belongs to a subscription: the subscription controls it, or it was created for a subscription of
 /// this name and has no owner. The latter is adopted, but never deleted, because it may be kept on purpose.
 fn is_own(deployment: &Deployment, subscription: &Subscription) -> bool {
     let is_orphan = deployment.owner_references().is_empty();
-    let adopts =
-        subscription.spec.sink.is_some() && subscription.metadata.deletion_timestamp.is_none();
+    let adopts = subscription.spec.has_sink() && subscription.metadata.deletion_timestamp.is_none();
     sink::is_own(&deployment.metadata, subscription) && (adopts || !is_orphan)
 }
 

@@ -1,25 +1,24 @@
-//! The deployment that delivers a subscription's events to its sink: pods that run `reckon sink`. It is a pure function
-//! of the resource.
+//! The deployment that delivers a subscription's events to its sink: pods that run `reckon sink` or `reckon-connect`.
+//! It is a pure function of the resource.
 //!
 //! The sink runs beside the store, not in its nodes, for three reasons. Every user who may create a Subscription
 //! chooses the address, and the pods with the data must not call arbitrary addresses. Secrets stay out of the store's
 //! log. The load stays away from the leader.
 
 mod access;
+mod destination;
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::{
-    Container, ContainerPort, EnvVar, EnvVarSource, PodSpec, PodTemplateSpec, SecretKeySelector,
-    ServiceAccount,
+    Container, ContainerPort, PodSpec, PodTemplateSpec, ServiceAccount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube::{Resource, ResourceExt};
-use prost::Message as _;
-use reckon_api::v1;
-use reckon_crds::{EventStore, SecurityStatus, Sink, Subscription, TrustedCertificates};
+use reckon_crds::{EventStore, SecurityStatus, Subscription, TrustedCertificates};
 
+pub use self::destination::Destination;
 use super::definition;
 use crate::store::resources::{
     ANNOTATION_CONFIGURATION, FIELD_MANAGER, LABEL_MANAGED_BY, PORT_CLIENT, PORT_HTTP, PodDefaults,
@@ -51,24 +50,17 @@ const TERMINATION_GRACE_S: i64 = 30;
 #[derive(Debug, Clone, Copy)]
 pub struct Inputs<'a> {
     pub subscription: &'a Subscription,
-    pub sink: &'a Sink,
-    /// The sink as defined in the store. The pods restart if it changes.
-    pub defined: &'a v1::Sink,
+    pub destination: Destination<'a>,
     /// The number of pods. It is 0 for an endpoint that is gone.
     pub replicas: u32,
     /// The store, if it exists. The sink uses its pull secrets and certificate authorities by default.
     pub store: Option<&'a EventStore>,
-    /// The image for a sink that specifies none.
+    /// The image for an HTTP sink that specifies none.
     pub node_image: &'a str,
     /// The operator's settings for all pods.
     pub pods: &'a PodDefaults,
     /// A digest of the secrets' values; see [`super::observe`].
     pub secrets_digest: &'a str,
-}
-
-/// The digest of a sink's definition, in an annotation of its pods.
-pub fn configuration(defined: &v1::Sink) -> String {
-    digest(&defined.encode_to_vec())
 }
 
 /// The name of a sink's deployment and `ServiceAccount`.
@@ -83,7 +75,7 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
     let metadata = metadata(subscription);
     let of_all = metadata.labels.clone();
     let mut annotations = BTreeMap::from([
-        (ANNOTATION_CONFIGURATION.to_owned(), configuration(inputs.defined)),
+        (ANNOTATION_CONFIGURATION.to_owned(), inputs.destination.configuration()),
         (ANNOTATION_SECRETS.to_owned(), inputs.secrets_digest.to_owned()),
     ]);
     let account = service_account(inputs).unwrap_or_default().metadata;
@@ -92,8 +84,11 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
         annotations.insert(ANNOTATION_IDENTITY.to_owned(), digest(&encoded));
     }
     let trusted = trusted_certificates(inputs).map(|trusted| pod::trusted_volume(trusted, false));
-    let volumes: Vec<_> =
-        trusted.into_iter().chain(secured_store(inputs).map(access::volume)).collect();
+    let volumes: Vec<_> = trusted
+        .into_iter()
+        .chain(secured_store(inputs).map(access::volume))
+        .chain(inputs.destination.volume())
+        .collect();
     Deployment {
         metadata,
         spec: Some(DeploymentSpec {
@@ -185,7 +180,7 @@ fn active_security(store: &EventStore) -> Option<&SecurityStatus> {
 /// The certificate authorities that the sink specifies, or else those of its store.
 fn trusted_certificates(inputs: Inputs<'_>) -> Option<&TrustedCertificates> {
     let of_store = inputs.store.and_then(|store| store.spec.trusted_certificates.as_ref());
-    inputs.sink.trusted_certificates.as_ref().or(of_store)
+    inputs.destination.trusted_certificates().or(of_store)
 }
 
 fn labels(subscription: &str) -> BTreeMap<String, String> {
@@ -195,52 +190,33 @@ fn labels(subscription: &str) -> BTreeMap<String, String> {
 }
 
 fn container(inputs: Inputs<'_>) -> Container {
-    let (subscription, sink) = (inputs.subscription, inputs.sink);
+    let (subscription, own) = (inputs.subscription, inputs.destination.container(inputs));
     let namespace = subscription.namespace().unwrap_or_default();
     let endpoint = format!("{}.{namespace}.svc:{PORT_CLIENT}", subscription.spec.store_ref.name);
-    let mut args = vec![
-        "sink".to_owned(),
-        "--endpoint".to_owned(),
-        endpoint,
-        "--probe-listen".to_owned(),
-        format!("[::]:{PORT_HTTP}"),
-    ];
-    if sink.upcast == Some(true) {
-        args.push("--upcast".to_owned());
-    }
-    let mut environment = Vec::new();
-    for (index, header) in sink.headers_from.iter().enumerate() {
-        let variable = format!("SINK_HEADER_{index}");
-        args.extend(["--header-env".to_owned(), verbatim(&format!("{}={variable}", header.name))]);
-        environment.push(EnvVar {
-            name: variable,
-            value: None,
-            value_from: Some(EnvVarSource {
-                secret_key_ref: Some(SecretKeySelector {
-                    name: header.secret_key_ref.name.clone(),
-                    key: header.secret_key_ref.key.clone(),
-                    optional: None,
-                }),
-                ..EnvVarSource::default()
-            }),
-        });
-    }
+    let mut args = own.args.unwrap_or_default();
+    args.splice(
+        1..1,
+        [
+            "--endpoint".to_owned(),
+            endpoint,
+            "--probe-listen".to_owned(),
+            format!("[::]:{PORT_HTTP}"),
+        ],
+    );
+    let mut environment = own.env.unwrap_or_default();
     environment.extend(trusted_certificates(inputs).map(|_| pod::trusted_variable()));
     environment.extend(inputs.store.into_iter().flat_map(monitoring::variables));
-    let mut mounts = Vec::new();
+    let mut mounts = own.volume_mounts.unwrap_or_default();
     mounts.extend(trusted_certificates(inputs).map(|_| pod::trusted_mount()));
     if let Some(store) = secured_store(inputs) {
         environment.extend(access::variables(store));
         mounts.push(access::mount());
     }
-    let image = sink.image.as_deref().unwrap_or(inputs.node_image);
     // The name comes last, after `--`, because a subscription may be called `--help`.
     args.extend(["--".to_owned(), verbatim(&definition::name(subscription))]);
     Container {
         name: CONTAINER.to_owned(),
-        image: Some(image.to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
-        command: Some(vec!["/reckon".to_owned()]),
         args: Some(args),
         env: Some(environment).filter(|list| !list.is_empty()),
         env_from: inputs.store.and_then(monitoring::credentials).map(|secret| vec![secret]),
@@ -251,13 +227,12 @@ fn container(inputs: Inputs<'_>) -> Container {
             ..ContainerPort::default()
         }]),
         volume_mounts: Some(mounts).filter(|list| !list.is_empty()),
-        resources: Some(pod::requirements(&sink.resources)),
         security_context: Some(pod::container_security()),
         liveness_probe: Some(pod::probe("/healthz", 10, 6)),
         readiness_probe: Some(pod::probe("/healthz", 2, 2)),
         // The operator reads the cause of an exit from the last log lines.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
-        ..Container::default()
+        ..own
     }
 }
 

@@ -3,10 +3,9 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Client, ResourceExt};
-use reckon_api::v1;
 use reckon_crds::Subscription;
 
-use super::sink::{self, LABEL_SUBSCRIPTION};
+use super::sink::{self, Destination, LABEL_SUBSCRIPTION};
 use crate::requests::api;
 use crate::requests::{Error, bounded};
 use crate::store::resources::ANNOTATION_CONFIGURATION;
@@ -26,18 +25,17 @@ pub struct SinkFailure {
     pub gone: bool,
 }
 
-/// The error with which a pod of the sink last exited, if the pod is not ready again. `defined` is the current
-/// definition of the sink.
+/// The error with which a pod of the sink last exited, if the pod is not ready again.
 pub async fn sink_failure(
     client: &Client,
     subscription: &Subscription,
-    defined: &v1::Sink,
+    destination: Destination<'_>,
 ) -> Result<Option<SinkFailure>, Error> {
     let namespace = subscription.namespace().unwrap_or_default();
     let label = format!("{LABEL_SUBSCRIPTION}={}", subscription.name_any());
     let pods = api::<Pod>(client, &namespace);
     let pods = bounded(pods.list(&ListParams::default().labels(&label))).await?;
-    let configuration = sink::configuration(defined);
+    let configuration = destination.configuration();
     let failures = pods.iter().filter_map(|pod| exit_error(pod, &configuration));
     // Other pods may not have sent a request to the endpoint yet.
     Ok(failures.max_by_key(|failure| failure.gone))
@@ -47,6 +45,14 @@ pub async fn sink_failure(
 fn exit_error(pod: &Pod, configuration: &str) -> Option<SinkFailure> {
     let containers = pod.status.as_ref()?.container_statuses.as_ref()?;
     let container = containers.iter().find(|it| it.name == sink::CONTAINER && !it.ready)?;
+    let waiting =
+        container.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref());
+    if matches!(waiting, Some("ErrImagePull" | "ImagePullBackOff")) {
+        return Some(SinkFailure {
+            message: format!("The image {} cannot be pulled.", container.image),
+            gone: false,
+        });
+    }
     let mut states =
         [container.state.as_ref(), container.last_state.as_ref()].into_iter().flatten();
     let ended = states.find_map(|state| state.terminated.as_ref())?;

@@ -19,6 +19,7 @@ mod backups;
 mod breaker;
 mod call;
 mod causation;
+mod changes;
 mod channel;
 mod consumer;
 mod count;
@@ -55,6 +56,7 @@ mod watch;
 pub use append::Expect;
 pub use appender::Appender;
 pub use backups::{Step, Steps};
+pub use changes::{Changed, Changes};
 pub use channel::NodeChannel;
 pub use consumer::{
     Consumed, Consumer, ConsumerOptions, Consumption, IntoSettlement, Progress, Settlement,

@@ -119,11 +119,17 @@ impl Connection {
     pub fn to_context(&self) -> Result<Context, Failure> {
         self.client()?;
         let timeout_ms = self.timeout.map(|it| it.as_millis().try_into().unwrap_or(u64::MAX));
+        let credentials = &self.credentials;
         let mut context = Context {
             endpoints: self.endpoints(),
             gateway_store: self.gateway_store(),
             timeout: timeout_ms.and_then(words::duration),
-            ..self.credentials.to_context()
+            tls: credentials.needs_tls(),
+            server_name: credentials.server_name.clone(),
+            ca_file: credentials.ca_file.clone(),
+            certificate_file: credentials.certificate_file.clone(),
+            key_file: credentials.key_file.clone(),
+            token_file: credentials.token_file.clone(),
         };
         for path in context.paths() {
             // Links stay links: a rotation of credentials can replace their targets.
@@ -155,7 +161,16 @@ impl Connection {
             let name = text.parse().map_err(|error| format!("gateway_store {text:?}: {error}"))?;
             self.gateway_store.get_or_insert(name);
         }
-        self.credentials.fill_from(context);
+        let own = &mut self.credentials;
+        own.tls |= context.tls;
+        own.ca_file = own.ca_file.take().or(context.ca_file);
+        own.server_name = own.server_name.take().or(context.server_name);
+        // A token or certificate of the caller replaces both of the context.
+        if !own.has_identity() {
+            own.token_file = context.token_file;
+            own.certificate_file = context.certificate_file;
+            own.key_file = own.key_file.take().or(context.key_file);
+        }
         Ok(())
     }
 }

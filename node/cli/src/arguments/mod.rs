@@ -2,8 +2,6 @@
 
 pub mod connection;
 pub mod consistency;
-pub mod credentials;
-pub mod endpoint;
 pub mod expectation;
 pub mod filter;
 pub mod header;
@@ -12,3 +10,5 @@ pub mod query;
 pub mod read_from;
 pub mod selector;
 pub mod time;
+
+pub use reckon_program::{credentials, endpoint};

@@ -38,7 +38,7 @@ pub struct Gateway {
 impl Gateway {
     pub async fn run(self, output: &Output) -> Result<(), Failure> {
         let stop = termination_signal()?;
-        logging::init(output.format(), self.log_level);
+        logging::init(output.is_json(), self.log_level);
         let directory =
             follow_file(self.stores).map_err(|error| Failure::usage(error.to_string()))?;
         let served = reckon_gateway::Gateway::run(self.options, directory, stop).await;

@@ -39,7 +39,7 @@ impl Identity {
         let has_account = self.service_account.is_some();
         let needs_tls = has_account || self.given.needs_tls();
         if !needs_tls && security["tls"].as_bool() != Some(true) {
-            return self.given.load(None);
+            return Ok(self.given.load(None)?);
         }
         let needs_token = has_account || security["mode"] == "Required";
         let allows_plain = !needs_tls && !needs_token && security["plainText"] == "Allowed";
@@ -48,7 +48,7 @@ impl Identity {
         } else {
             match read_authorities(store).await {
                 Err(failure) if allows_plain && is_refusal(&failure) => {
-                    return self.given.load(None);
+                    return Ok(self.given.load(None)?);
                 }
                 read => Some(read?),
             }

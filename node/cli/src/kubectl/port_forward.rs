@@ -51,7 +51,7 @@ impl PortForward {
         instructions: Option<&str>,
         output: &mut Output,
     ) -> Result<(), Failure> {
-        logging::init(output.format(), tracing::Level::INFO);
+        logging::init(output.is_json(), tracing::Level::INFO);
         let address = SocketAddr::new(self.address, self.port);
         let cannot = |source: io::Error| {
             Failure::usage(format!(

@@ -4,7 +4,6 @@ pub mod answers;
 pub mod confirmation;
 pub mod events;
 pub mod failures;
-pub mod logging;
 pub mod member_health;
 pub mod memory;
 pub mod progress;
@@ -17,6 +16,7 @@ use std::io::{self, BufWriter, IsTerminal as _, Write};
 
 use anstyle::Style;
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
+pub use reckon_program::logging;
 use serde::Serialize;
 
 use self::confirmation::Confirmation;

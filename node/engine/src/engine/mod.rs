@@ -86,7 +86,7 @@ pub use query::{AppendCondition, Query, QueryItem};
 pub use reader::{
     AllRead, ConditionScan, Counted, Found, Listing, LossWatch, Missing, NoticePage, NoticeScope,
     Recent, RecentStream, Referrers, Snapshot, SnapshotInfo, SnapshotPage, StateReader, StreamRead,
-    StreamState, Tallied, Totals,
+    StreamState, Tallied, Totals, streams_of_notice,
 };
 pub use refusal::Refusal;
 use removals::Removals;

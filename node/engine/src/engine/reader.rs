@@ -52,6 +52,7 @@ pub(super) use losses::Survey;
 pub use losses::{LossWatch, Missing};
 pub use notices::{NoticePage, NoticeScope};
 pub use recent::{Recent, RecentStream};
+pub use removed::streams_of_notice;
 use sight::Sight;
 pub use snapshots::{Snapshot, SnapshotInfo, SnapshotPage};
 pub use stream::StreamRead;

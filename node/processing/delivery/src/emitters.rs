@@ -12,12 +12,14 @@ use reckon_engine::engine::{SubscriptionState, Subscriptions};
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use tokio::sync::{Mutex, oneshot};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::definition::DefinitionError;
-use crate::emitter::{Context, Emitter, EmitterError, EmitterHandle, Order};
+use crate::emitter::{Context, Emitter, EmitterError, EmitterHandle, Order, Running};
 use crate::health::{self, HealthError};
 use crate::interests::Interests;
+use crate::readers::Readers;
 use crate::recorder::Recorder;
 
 /// Handle to the emitters of a member. Cheap to clone.
@@ -39,6 +41,8 @@ struct Leading {
     term: u64,
     stop: CancellationToken,
     active: HashMap<String, EmitterHandle>,
+    /// By the id of their subscription.
+    readers: HashMap<u64, Readers>,
 }
 
 /// Why a subscription has no emitter on this node.
@@ -118,6 +122,15 @@ impl Emitters {
         }
     }
 
+    /// Shows a reader of changes in the health of the subscription with this id.
+    pub async fn note_reader(&self, id: u64, report: v1::ReportReaderRequest) {
+        let (readers, now) = (&mut self.0.leading.lock().await.readers, Instant::now());
+        if readers.len() == readers.capacity() && !readers.contains_key(&id) {
+            readers.retain(|_, readers| readers.expire(now));
+        }
+        readers.entry(id).or_default().note(report, now);
+    }
+
     /// The current health of a subscription, without its key.
     pub async fn health(
         &self,
@@ -137,7 +150,14 @@ impl Emitters {
         let (reader, subscription) = (self.0.member.reader(), Arc::clone(state));
         let counting =
             move || health::lag(&reader, &subscription, running.as_ref()).map(|lag| (lag, running));
-        let (lag, running) = self.0.member.offload().run(counting).await?;
+        let (lag, mut running) = self.0.member.offload().run(counting).await?;
+        if let Some(readers) = self.0.leading.lock().await.readers.get_mut(&state.id)
+            && readers.expire(Instant::now())
+        {
+            let stopped =
+                || Running { processed_ms_ago: u64::MAX, wanted: Some(0), ..Running::default() };
+            running = Some(readers.add_to(running.unwrap_or_else(stopped), Instant::now()));
+        }
         let definition = v1::SubscriptionDefinition::decode(state.definition.clone())
             .map_err(DefinitionError::from)?;
         Ok(health::health(&definition, state, running, lag, now_us))

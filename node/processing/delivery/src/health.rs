@@ -154,13 +154,20 @@ pub fn health(
     let reading_is_paused = held_keys >= limits::SUBSCRIPTION_HELD_KEYS_MAX as u64;
     // The lag has no age for a replayed event.
     let is_overdue = lag_ms.max(running.failing_ms).min(unprocessed_ms) > definition.ack_timeout_ms;
-    let stalled =
-        lag.missing_key.is_some() || (lag.events > 0 && (is_overdue || reading_is_paused));
+    let is_reader_stopped = running.reader_problem.as_ref().is_some_and(|it| !it.is_warning);
+    let stalled = is_reader_stopped
+        || lag.missing_key.is_some()
+        || (lag.events > 0 && (is_overdue || reading_is_paused));
     let capacity = u64::from(definition.buffer_size);
     let buffer_warning =
         running.buffered * 100 >= capacity * u64::from(definition.buffer_warning_percent);
     let reason = match (stalled, consumers) {
         _ if let Some(error) = lag.missing_key => error.to_string(),
+        _ if let Some(problem) = &running.reader_problem
+            && stalled == is_reader_stopped =>
+        {
+            format!("{}: {}", problem.reason, problem.message)
+        }
         _ if reading_is_paused => format!(
             "{held_keys} keys are held behind parked events, so no more events are read: replay or discard some of \
              them"
@@ -204,6 +211,7 @@ pub fn health(
         acknowledged: counters.acknowledged,
         skipped: counters.skipped,
         filter_failures: running.filter_failures,
+        reader_problem: running.reader_problem,
         failing: running.failing,
         failing_events: running.failing_events,
         stalled,

@@ -10,5 +10,6 @@ pub mod health;
 pub mod interests;
 pub mod links;
 pub mod monitor;
+mod readers;
 mod recorder;
 pub mod source;

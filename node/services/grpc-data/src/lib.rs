@@ -4,6 +4,7 @@
 mod aggregates;
 mod archives;
 mod causation;
+mod changes;
 mod gaps;
 mod links;
 mod scavenge;
@@ -60,6 +61,7 @@ pub fn add_services(routes: &mut ClientRoutes, pipeline: &Pipeline, options: Opt
     streams.clone().add_to(routes);
     let subscriptions = SubscriptionsService::new(pipeline, subscription_health_interval);
     links::LinksService::new(pipeline, subscriptions.interests()).add_to(routes);
+    changes::ChangesService::new(pipeline, subscriptions.clone()).add_to(routes);
     subscriptions.clone().add_to(routes);
     Shared { archiver, streams, subscriptions }
 }

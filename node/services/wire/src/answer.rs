@@ -61,6 +61,11 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
         epoch_us: recorded.epoch_us,
         erased,
         encryption_key: recorded.key_name().unwrap_or_default().to_owned(),
+        key_id: recorded
+            .key_name()
+            .and_then(|_| recorded.key_id())
+            .map(|id| id.to_string())
+            .unwrap_or_default(),
         upcast_error: String::new(),
         traceparent: recorded.record().trace().map(|it| it.to_string()).unwrap_or_default(),
     }

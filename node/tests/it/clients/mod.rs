@@ -34,6 +34,7 @@ macro_rules! package_tests {
             }
 
             #[tokio::test]
+            #[ignore = "`.ci/run release` runs it"]
             async fn package_installs_from_a_git_url() {
                 super::check_git_install(stringify!($language)).await;
             }

@@ -14,4 +14,5 @@ mod members;
 mod operations;
 mod page;
 mod proxies;
+mod read_models;
 mod security;

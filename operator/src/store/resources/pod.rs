@@ -15,7 +15,9 @@ pub const USER_DEFAULT: i64 = 65_532;
 
 /// The volume with additional certificate authorities, and its mount path.
 const TRUSTED: &str = "trusted-certificates";
-const TRUSTED_FOLDER: &str = "/etc/ssl/reckon";
+pub const TRUSTED_FOLDER: &str = "/etc/ssl/reckon";
+
+pub const CONNECT_IMAGE_DEFAULT: &str = concat!("reckon.dev/connect:", env!("CARGO_PKG_VERSION"));
 
 /// The folder with the public certificate authorities in the images.
 const PUBLIC_FOLDER: &str = "/etc/ssl/certs";
@@ -25,6 +27,8 @@ const PUBLIC_FOLDER: &str = "/etc/ssl/certs";
 pub struct PodDefaults {
     /// The image of nodes, for stores without `spec.image`.
     pub node_image: String,
+    /// The image of `reckon-connect`, for sinks without their own.
+    pub connect_image: String,
     /// The user id of all pods; `None`: the cluster assigns one.
     pub user: Option<i64>,
 }
@@ -32,7 +36,11 @@ pub struct PodDefaults {
 impl PodDefaults {
     /// Pods with this image and the user id of the images.
     pub fn of_image(node_image: impl Into<String>) -> Self {
-        Self { node_image: node_image.into(), user: Some(USER_DEFAULT) }
+        Self {
+            node_image: node_image.into(),
+            connect_image: CONNECT_IMAGE_DEFAULT.to_owned(),
+            user: Some(USER_DEFAULT),
+        }
     }
 }
 

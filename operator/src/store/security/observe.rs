@@ -208,7 +208,7 @@ async fn list_sinks(
 ) -> Result<BTreeMap<String, String>, Error> {
     let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
     let client = &context.client;
-    let has_sink = |it: &Subscription| it.spec.sink.is_some() && it.spec.store_ref.name == name;
+    let has_sink = |it: &Subscription| it.spec.has_sink() && it.spec.store_ref.name == name;
     let listed = context.subscriptions.find(client, &namespace, has_sink).await?;
     if listed.is_empty() {
         return Ok(BTreeMap::new());

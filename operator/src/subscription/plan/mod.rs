@@ -186,8 +186,17 @@ fn sink_standing(observed: &Observed, needs: &SinkNeeds, keep: bool) -> Standing
     let ready = sink.rolled_out && sink.replicas == wanted && sink.available >= wanted;
     match &sink.stuck {
         _ if ready && wanted == 0 => {
-            let message = "spec.sink.replicas is 0: no pod delivers events.";
+            let message = format!(
+                "spec.{}.replicas is 0: no pod delivers events.",
+                if needs.reports { "postgres" } else { "sink" }
+            );
             Standing::settled(reason::SINK_SCALED_TO_ZERO, message)
+        }
+        _ if ready
+            && needs.reports
+            && let Some(reported) = reported_standing(observed) =>
+        {
+            reported
         }
         _ if ready => {
             let message = format!("{wanted} of {wanted} sink pods are available.");
@@ -199,6 +208,28 @@ fn sink_standing(observed: &Observed, needs: &SinkNeeds, keep: bool) -> Standing
             Standing::working(reason::SINK_STARTING, message)
         }
     }
+}
+
+/// What the pods of the sink have reported to the store; `None`: they work, or the store does not answer.
+fn reported_standing(observed: &Observed) -> Option<Standing> {
+    let StoreView::With(registration) = &observed.store else { return None };
+    let health = registration.health.as_ref()?;
+    let Some(problem) = &health.reader_problem else {
+        let message = "The sink has not reported to the store that it writes.";
+        return (health.consumers == 0).then(|| Standing::working(reason::SINK_STARTING, message));
+    };
+    let find = |known: &[&'static str]| known.iter().copied().find(|it| *it == problem.reason);
+    Some(match find(&reason::SINK_OUTAGES) {
+        _ if problem.is_warning => Standing::settled(
+            reason::SINK_READY,
+            format!("The sink works, but {}.", problem.message),
+        ),
+        Some(outage) => Standing::working(outage, format!("The sink waits: {}.", problem.message)),
+        None => {
+            let stop = find(&reason::SINK_STOPS).unwrap_or(reason::SINK_STUCK);
+            Standing::stalled(stop, format!("The sink reports: {}.", problem.message))
+        }
+    })
 }
 
 /// Plans the deletion: deletes the subscription from its store, if the policy says so and the store still exists, then

@@ -52,10 +52,12 @@ pub struct Desired {
 pub struct SinkNeeds {
     /// The number of pods: as specified, or 0 if the status records that the endpoint is gone.
     pub replicas: u32,
-    /// Missing Secrets and missing keys of Secrets, as text for messages.
+    /// Missing Secrets, `ConfigMap`s and keys of them, as text for messages.
     pub missing: Vec<String>,
     /// The endpoint answered `410 Gone`, and the specification has not changed since.
     pub gone: bool,
+    /// The pods report to the store whether they work.
+    pub reports: bool,
 }
 
 /// A store, and the subscription in it.

@@ -122,7 +122,11 @@ impl World {
                 store: "orders".to_owned(),
                 name: "billing".to_owned(),
                 definition: Ok(self.wanted()),
-                sink: self.sink.map(|replicas| SinkNeeds { replicas, missing, gone: false }),
+                sink: self.sink.map(|replicas| SinkNeeds {
+                    replicas,
+                    missing,
+                    ..SinkNeeds::default()
+                }),
                 deleting: self.deleting,
                 deleted_alone: false,
                 finalizer: self.finalizer,

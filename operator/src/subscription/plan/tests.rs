@@ -242,7 +242,7 @@ fn sink_is_ready_when_newest_pods_are_available() {
 fn sink_with_missing_secrets_is_not_changed() {
     let mut observed = delivering();
     let missing = vec!["key token of Secret billing".to_owned()];
-    observed.desired.sink = Some(SinkNeeds { replicas: 1, missing, gone: false });
+    observed.desired.sink = Some(SinkNeeds { replicas: 1, missing, ..SinkNeeds::default() });
     let plan = check(&observed, &[], Outcome::Working, reason::SECRET_NOT_FOUND);
     assert!(!plan.apply_sink);
     assert!(plan.verdict.summary().message.contains("key token of Secret billing"));
@@ -253,7 +253,7 @@ fn registration_decides_the_summary_unless_sink_stalls() {
     let mut observed = delivering();
     observed.store = StoreView::Unreachable("no answer".to_owned());
     let missing = vec!["Secret billing".to_owned()];
-    observed.desired.sink = Some(SinkNeeds { replicas: 1, missing, gone: false });
+    observed.desired.sink = Some(SinkNeeds { replicas: 1, missing, ..SinkNeeds::default() });
     check(&observed, &[], Outcome::Unknown, reason::STORE_UNREADY);
     observed.sink = Some(SinkView::default());
     check(&observed, &[], Outcome::Stalled, reason::SINK_NAME_TAKEN);
@@ -279,4 +279,29 @@ fn foreign_deployment_is_neither_changed_nor_deleted() {
     check(&deleted(observed.clone()), &actions, Outcome::Working, reason::DELETING);
     observed.desired.sink = None;
     check(&observed, &[], Outcome::Settled, reason::REGISTERED);
+}
+
+#[test]
+fn reported_problem_becomes_the_condition() {
+    for (consumers, problem, expected) in [
+        (0, None, (Outcome::Working, reason::SINK_STARTING)),
+        (1, None, (Outcome::Settled, reason::REGISTERED)),
+        (1, Some(("SetupChanged", true)), (Outcome::Settled, reason::REGISTERED)),
+        (1, Some(("DatabaseUnavailable", false)), (Outcome::Working, "DatabaseUnavailable")),
+        (1, Some(("HistoryChanged", false)), (Outcome::Stalled, "HistoryChanged")),
+        (1, Some(("no valid reason", false)), (Outcome::Stalled, reason::SINK_STUCK)),
+    ] {
+        let mut observed = delivering();
+        observed.desired.sink.as_mut().unwrap().reports = true;
+        let StoreView::With(registration) = &mut observed.store else { unreachable!() };
+        let reader_problem = problem.map(|(reason, is_warning)| v1::ReaderProblem {
+            reason: reason.to_owned(),
+            is_warning,
+            ..Default::default()
+        });
+        registration.health =
+            Some(v1::SubscriptionHealth { consumers, reader_problem, ..Default::default() });
+        let verdict = plan(&observed).verdict;
+        assert_eq!((verdict.summary().outcome, verdict.summary().reason), expected);
+    }
 }

@@ -30,6 +30,21 @@ pub mod reason {
     pub const SINK_STUCK: &str = "SinkStuck";
     /// The sink answered `410 Gone`. No pod runs until the specification changes.
     pub const SINK_GONE: &str = "SinkGone";
+    /// Problems that a sink reports, and that can end without a person.
+    pub const SINK_OUTAGES: [&str; 2] = ["DatabaseUnavailable", "StoreUnavailable"];
+    /// The other problems that a sink reports.
+    pub const SINK_STOPS: [&str; 10] = [
+        "InvalidSetting",
+        "DatabaseRefused",
+        "MissingRight",
+        "SetupFailed",
+        "TriggerFailed",
+        "ErasureIncomplete",
+        "HistoryChanged",
+        "SelectorChanged",
+        "EventsMissing",
+        "StoreRefused",
+    ];
     /// A deployment with the name of the sink belongs to another owner.
     pub const SINK_NAME_TAKEN: &str = "SinkNameTaken";
     /// A secret that the sink needs does not exist.

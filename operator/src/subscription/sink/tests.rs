@@ -38,8 +38,7 @@ fn build(subscription: &Subscription, secrets_digest: &str) -> Value {
     let defined = definition::definition(subscription).unwrap().sink.unwrap();
     let deployment = deployment(Inputs {
         subscription,
-        sink: subscription.spec.sink.as_ref().unwrap(),
-        defined: &defined,
+        destination: Destination::Http(subscription.spec.sink.as_ref().unwrap(), &defined),
         replicas: subscription.spec.sink.as_ref().unwrap().replicas,
         store: Some(&store()),
         node_image: "reckon.dev/node:running",
@@ -197,8 +196,7 @@ fn sink_of_secured_store_has_own_token() {
         store.status = serde_json::from_value(status).unwrap();
         let inputs = Inputs {
             subscription: &subscription,
-            sink: subscription.spec.sink.as_ref().unwrap(),
-            defined: &defined,
+            destination: Destination::Http(subscription.spec.sink.as_ref().unwrap(), &defined),
             replicas: 1,
             store: Some(&store),
             node_image: "node",

@@ -77,7 +77,7 @@ impl Sidecar {
         #[cfg(target_os = "linux")]
         let _ = rustix::thread::disable_transparent_huge_pages(true);
         let stop = termination_signal()?;
-        logging::init(output.format(), self.log_level);
+        logging::init(output.is_json(), self.log_level);
         let (name, open): (_, Box<dyn Fn() -> _ + Send + Sync>) = if let Some(store) = self.store {
             (store.to_string(), Box::new(move || store.upstream()))
         } else {

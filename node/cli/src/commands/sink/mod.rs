@@ -2,7 +2,7 @@
 
 mod batch;
 mod cloud_event;
-mod probe;
+mod metrics;
 mod request;
 mod span;
 
@@ -12,9 +12,10 @@ use std::time::Duration;
 
 use batch::Batches;
 use cloud_event::Mode;
-use probe::{Metrics, Probe};
+use metrics::Metrics;
 use reckon_api::client::{ConsumerOptions, Progress};
 use reckon_api::{Client, v1};
+use reckon_program::probe::Probe;
 use reckon_telemetry::Identity;
 use request::{Requests, Target};
 use tracing::Level;
@@ -88,11 +89,13 @@ pub struct Sink {
 impl Sink {
     pub async fn run(self, client: &Client, output: &Output) -> Result<(), Failure> {
         let termination_signal = termination_signal()?;
-        logging::init(output.format(), self.log_level);
+        logging::init(output.is_json(), self.log_level);
         let metrics = Metrics::default();
         // Start the probe port first, so that it also answers while the store is unavailable.
         let _probe = match self.probe_listen {
-            Some(address) => Some(Probe::start(address, &metrics)?),
+            Some(address) => {
+                Some(Probe::start(address, metrics.registry.clone()).map_err(Failure::Runtime)?)
+            }
             None => None,
         };
         let sink = self.definition(client).await?;

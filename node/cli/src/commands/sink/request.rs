@@ -17,7 +17,7 @@ use reckon_api::{text, v1};
 use tokio::sync::watch;
 
 use super::cloud_event::{CloudEvent, Mode};
-use super::probe::{Class, Metrics};
+use super::metrics::{Class, Metrics};
 use super::span;
 use crate::arguments::header::{Header, basic_authorization};
 use crate::failure::{Failure, innermost_cause};

@@ -40,8 +40,8 @@ impl StateReader {
     }
 }
 
-/// The streams that a notice is about.
-fn streams_of_notice(event: &RecordedEvent) -> Vec<StreamSummary> {
+/// The streams that an event of [`NOTICES_STREAM`] is about, directly after their removal.
+pub fn streams_of_notice(event: &RecordedEvent) -> Vec<StreamSummary> {
     match StreamNotice::of_event(event) {
         Some(notice) => vec![notice.stream],
         None => ScavengeNotice::of_event(event).map_or_else(Vec::new, |notice| notice.streams),

@@ -222,6 +222,7 @@ impl Emitter {
                 reason: failure.reason.clone(),
             }),
             counters,
+            reader_problem: None,
             filter_failures: self.source.selector().failures(),
             progress: self.dispatch.progress(),
         }

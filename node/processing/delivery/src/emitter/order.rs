@@ -109,6 +109,7 @@ pub struct Running {
     pub settled_ms_ago: Option<u64>,
     /// The same without retries, or else the time since the start of the emitter.
     pub processed_ms_ago: u64,
+    pub reader_problem: Option<v1::ReaderProblem>,
     pub failing: Option<v1::FailingEvent>,
     pub failing_events: u64,
     /// The longest time since the first failure of such an event.

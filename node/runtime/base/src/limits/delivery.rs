@@ -103,6 +103,21 @@ pub const DELIVERIES_BYTES: usize = 256 << 10;
 /// Most requests of a subscription's consumers that wait in its queue.
 pub const CONSUMER_ORDERS_MAX: usize = 1_024;
 
+/// Time after which a silent call of `Changes.Follow` looks for removals and erasures, or else sends an empty batch.
+pub const CHANGES_TICK: Duration = Duration::from_secs(1);
+/// Most pages of keys that one listing of erasures reads.
+pub const ERASURE_PAGES_MAX: usize = 10;
+/// Time for which a reader of changes counts as a consumer after its report. It sends none while it processes a batch.
+pub const READER_SILENCE_MAX: Duration = Duration::from_secs(15);
+/// The same for a reader that has reported a problem. Its process may have been replaced.
+pub const READER_PROBLEM_AGE_MAX: Duration = Duration::from_secs(5);
+/// Most readers of changes that the health of one subscription counts.
+pub const SUBSCRIPTION_READERS_MAX: usize = 16;
+/// Longest name of a reader, and longest reason of its problem, in bytes.
+pub const READER_NAME_BYTES_MAX: usize = 256;
+/// Longest message of a reader's problem, in bytes.
+pub const READER_MESSAGE_BYTES_MAX: usize = 4_096;
+
 /// Idle timeout after which a subscription without consumers is stopped.
 pub const SUBSCRIPTION_IDLE: Duration = Duration::from_secs(5);
 

@@ -17,7 +17,7 @@ use super::on_leader::Leading;
 impl SubscriptionsService {
     /// Sends the ack to the subscription's emitter, which is the only owner of the subscription's progress. This also
     /// works without consumers.
-    pub(super) async fn ack_here(
+    pub(crate) async fn ack_here(
         &self,
         leading: Leading,
         request: v1::AckRequest,

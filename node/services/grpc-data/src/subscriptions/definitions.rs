@@ -21,7 +21,7 @@ use crate::gaps::{left_out, subscription_gaps};
 
 /// A subscription and its state.
 #[derive(Debug, Clone)]
-pub(super) struct FoundSubscription {
+pub(crate) struct FoundSubscription {
     pub name: String,
     pub state: Arc<SubscriptionState>,
 }
@@ -38,7 +38,7 @@ impl FoundSubscription {
 }
 
 /// Finds a subscription by its name or its key.
-pub(super) fn find(
+pub(crate) fn find(
     reader: &StateReader,
     asked: Option<&v1::SubscriptionRef>,
 ) -> Result<FoundSubscription, Status> {
@@ -331,7 +331,7 @@ pub(super) fn page_size(asked: u32) -> Result<usize, Status> {
     }
 }
 
-fn start_of(to: &v1::StartFrom) -> Start {
+pub(crate) fn start_of(to: &v1::StartFrom) -> Start {
     use v1::start_from::Kind;
     match to.kind {
         None | Some(Kind::Beginning(_)) => Start::Beginning,

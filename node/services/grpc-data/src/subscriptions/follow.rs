@@ -296,7 +296,7 @@ impl Follower {
 }
 
 /// Waits while memory is critical. Only events in files wait: new ones are in memory already.
-async fn wait_for_memory(node: &Node, member: &Member) -> Result<(), Status> {
+pub(crate) async fn wait_for_memory(node: &Node, member: &Member) -> Result<(), Status> {
     tokio::select! {
         biased;
         () = member.intake().memory().wait_for_relief() => Ok(()),

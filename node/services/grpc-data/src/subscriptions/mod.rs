@@ -28,6 +28,9 @@ use reckon_requests::pipeline::Pipeline;
 use reckon_requests::upcast::Upcasts;
 use reckon_requests::{leader_handlers, serve};
 
+pub(crate) use self::definitions::{find, start_of};
+pub(crate) use self::follow::wait_for_memory;
+
 /// The subscriptions service of one node.
 #[derive(Debug, Clone)]
 pub struct SubscriptionsService {
@@ -35,7 +38,7 @@ pub struct SubscriptionsService {
     router: Arc<Router>,
     upcasts: Upcasts,
     interests: Interests,
-    followers: InFlight,
+    pub(crate) followers: InFlight,
     consumers: InFlight,
     emitters: Arc<OnceLock<Emitters>>,
 }
@@ -83,7 +86,7 @@ impl SubscriptionsService {
 
     /// Returns the emitters of the member on this node. A process runs at most one member, so they are created only
     /// once.
-    fn emitters(&self, member: &Arc<Member>) -> &Emitters {
+    pub(crate) fn emitters(&self, member: &Arc<Member>) -> &Emitters {
         self.emitters.get_or_init(|| {
             let node = self.admission.node().clone();
             let metrics = self.admission.metrics().clone();

@@ -132,7 +132,8 @@ demands! {
         holder.require_selected(StreamSubscribe, definition.selector.as_ref(), None, false)
     };
     GetSubscriptionRequest, ExistsSubscriptionRequest, SubscriptionHealthRequest, ListParkedRequest,
-    DeleteSubscriptionRequest, ResetSubscriptionRequest, ReplayParkedRequest, DiscardParkedRequest
+    DeleteSubscriptionRequest, ResetSubscriptionRequest, ReplayParkedRequest, DiscardParkedRequest,
+    FollowChangesRequest, ListErasedKeysRequest, ReportReaderRequest
         => |request, holder| holder.require_subscription(Self::ACTION, request.subscription.as_ref());
     OpenConsumer
         => |request, holder| holder.require_subscription(v1::ConsumeRequest::ACTION, request.subscription.as_ref());

@@ -27,6 +27,7 @@ fn all_fields_of_an_event_are_stored() {
         erased: false,
         encryption_key: String::new(),
         upcast_error: String::new(),
+        key_id: String::new(),
         traceparent: String::new(),
         event_id: "67e55044-10b1-426f-9247-bb680e5fe0c8".into(),
         stream_id: "orders-1".into(),

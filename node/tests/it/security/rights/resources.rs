@@ -156,6 +156,7 @@ async fn hidden_answers(store: &SecureStore) -> Vec<String> {
         ("Causation", "Effects Cause Chain Graph", of_event.encode_to_vec()),
         ("Subscriptions", "Get Exists Delete Reset Ack Health", of_subscription.encode_to_vec()),
         ("Subscriptions", "ListParked ReplayParked DiscardParked", of_subscription.encode_to_vec()),
+        ("Changes", "Follow ListErasedKeys Report", of_subscription.encode_to_vec()),
         ("Subscriptions", "Consume", open_consumer("payroll").encode_to_vec()),
     ];
     let (channel, token) = (store.channel(0), store.token(CHECKOUT));

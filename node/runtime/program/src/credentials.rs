@@ -5,9 +5,6 @@ use std::path::PathBuf;
 use reckon_api::client::{Credentials, Token};
 use reckon_api::connect::tls::{Tls, TlsError};
 
-use crate::contexts::Context;
-use crate::failure::Failure;
-
 /// A token has no option, because other users of a machine can see the arguments of a process.
 const TOKEN_VARIABLE: &str = "RECKON_TOKEN";
 
@@ -17,43 +14,48 @@ const HEADING: &str = "TLS and credentials";
 pub struct CredentialArgs {
     /// Connect with TLS. A token and each of the following options imply it.
     #[arg(long, global = true, help_heading = HEADING)]
-    tls: bool,
+    pub tls: bool,
 
     /// The trusted CA certificates, as PEM. Default: those of the system; for `kubectl reckon`, those of the store.
     #[arg(long, global = true, value_name = "FILE", env = "RECKON_CA_FILE", help_heading = HEADING)]
-    ca_file: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
 
     /// The name in the certificates of the nodes. Default: the host of the endpoint.
     #[arg(long, global = true, value_name = "NAME", env = "RECKON_SERVER_NAME", help_heading = HEADING)]
-    server_name: Option<String>,
+    pub server_name: Option<String>,
 
     /// The client certificate, as PEM.
     #[arg(long, global = true, value_name = "FILE", env = "RECKON_CERTIFICATE_FILE", help_heading = HEADING)]
-    certificate_file: Option<PathBuf>,
+    pub certificate_file: Option<PathBuf>,
 
     /// The private key of the client certificate, as PEM. Default: the key in the certificate's file.
     #[arg(long, global = true, value_name = "FILE", env = "RECKON_KEY_FILE", help_heading = HEADING)]
-    key_file: Option<PathBuf>,
+    pub key_file: Option<PathBuf>,
 
     /// A file with the caller's token, which may be replaced at any time. Default: the token in `RECKON_TOKEN`.
     #[arg(long, global = true, value_name = "FILE", env = "RECKON_TOKEN_FILE", help_heading = HEADING)]
-    token_file: Option<PathBuf>,
+    pub token_file: Option<PathBuf>,
 
     /// A token that the command has read, for a caller without other credentials.
     #[arg(skip)]
     pub token: Option<Token>,
 }
 
+/// The options contradict each other, or name a file that cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidCredentials(String);
+
 impl CredentialArgs {
     /// Reads the files. Without `--ca-file`, the client trusts the authorities of `trusted`, or else those of the system.
-    pub fn load(&self, trusted: Option<Tls>) -> Result<Credentials, Failure> {
+    pub fn load(&self, trusted: Option<Tls>) -> Result<Credentials, InvalidCredentials> {
         if self.key_file.is_some() && self.certificate_file.is_none() {
-            return Err(Failure::usage("--key-file needs --certificate-file"));
+            return Err(InvalidCredentials("--key-file needs --certificate-file".to_owned()));
         }
         if trusted.is_none() && !self.needs_tls() {
             return Ok(Credentials::default());
         }
-        let tls = self.load_tls(trusted).map_err(|error| Failure::usage(error.to_string()))?;
+        let tls = self.load_tls(trusted).map_err(|error| InvalidCredentials(error.to_string()))?;
         let credentials = Credentials::default().with_tls(tls);
         let token = match (&self.token_file, token_in_variable()) {
             (Some(file), _) => Token::file(file).map_err(|error| error.to_string()),
@@ -65,7 +67,7 @@ impl CredentialArgs {
                 None => return Ok(credentials),
             },
         };
-        Ok(credentials.with_token(token.map_err(Failure::usage)?))
+        Ok(credentials.with_token(token.map_err(InvalidCredentials)?))
     }
 
     /// Whether an option or a token requires TLS.
@@ -83,31 +85,6 @@ impl CredentialArgs {
         self.certificate_file.is_some()
             || self.token_file.is_some()
             || token_in_variable().is_some()
-    }
-
-    /// Takes missing values from a context. A token or certificate of the caller replaces both of the context.
-    pub fn fill_from(&mut self, context: Context) {
-        self.tls |= context.tls;
-        self.ca_file = self.ca_file.take().or(context.ca_file);
-        self.server_name = self.server_name.take().or(context.server_name);
-        if !self.has_identity() {
-            self.token_file = context.token_file;
-            self.certificate_file = context.certificate_file;
-            self.key_file = self.key_file.take().or(context.key_file);
-        }
-    }
-
-    /// These options as a context without endpoints.
-    pub fn to_context(&self) -> Context {
-        Context {
-            tls: self.needs_tls(),
-            server_name: self.server_name.clone(),
-            ca_file: self.ca_file.clone(),
-            certificate_file: self.certificate_file.clone(),
-            key_file: self.key_file.clone(),
-            token_file: self.token_file.clone(),
-            ..Context::default()
-        }
     }
 
     fn load_tls(&self, trusted: Option<Tls>) -> Result<Tls, TlsError> {

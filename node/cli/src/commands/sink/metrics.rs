@@ -1,13 +1,6 @@
-//! The metrics of a sink, and the port that serves them and the health probe.
+//! The metrics of a sink.
 
-use std::net::SocketAddr;
-
-use axum::Router;
-use axum::routing::get;
-use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry, TEXT_FORMAT, TextEncoder};
-use tokio::task::JoinHandle;
-
-use crate::failure::Failure;
+use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
 /// Why a request did not deliver its events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +33,7 @@ impl Class {
 /// The metrics of a sink. Clones share their values.
 #[derive(Debug, Clone)]
 pub struct Metrics {
-    registry: Registry,
+    pub registry: Registry,
     delivered: IntCounter,
     failed: IntCounterVec,
     in_flight: IntGauge,
@@ -92,40 +85,6 @@ impl Metrics {
         self.in_flight.inc();
         InFlight(self.in_flight.clone())
     }
-
-    /// All metrics in the text format of Prometheus, [`TEXT_FORMAT`].
-    fn text(&self) -> String {
-        let metrics = self.registry.gather();
-        TextEncoder::new().encode_to_string(&metrics).expect("writing to a string does not fail")
-    }
-}
-
-/// Serves the probe port until it is dropped.
-#[derive(Debug)]
-pub struct Probe {
-    serving: JoinHandle<()>,
-}
-
-impl Drop for Probe {
-    fn drop(&mut self) {
-        self.serving.abort();
-    }
-}
-
-impl Probe {
-    pub fn start(address: SocketAddr, metrics: &Metrics) -> Result<Self, Failure> {
-        let listener = reckon_api::listen(address).map_err(Failure::Runtime)?;
-        let metrics = metrics.clone();
-        let metrics = move || std::future::ready(([("content-type", TEXT_FORMAT)], metrics.text()));
-        let router = Router::new()
-            .route("/healthz", get(|| async { "ok\n" }))
-            .route("/metrics", get(metrics));
-        let serving = tokio::spawn(async move {
-            // The server runs until the process ends.
-            let _ = axum::serve(listener, router).await;
-        });
-        Ok(Self { serving })
-    }
 }
 
 #[cfg(test)]
@@ -138,7 +97,7 @@ mod tests {
         metrics.delivered(3);
         metrics.failed(Class::Timeout);
         let under_way = metrics.in_flight();
-        let text = metrics.text();
+        let text = reckon_program::probe::to_text(&metrics.registry);
         for line in [
             "# HELP reckon_sink_delivered_total Events that the sink accepted.",
             "# TYPE reckon_sink_delivered_total counter",

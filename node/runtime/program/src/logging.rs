@@ -10,21 +10,18 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, fmt};
 
-use crate::format::Format;
-
 /// Initialises logging for the process. Further calls have no effect.
-pub fn init(format: Format, level: Level) {
+pub fn init(is_json: bool, level: Level) {
     let lines = fmt::layer()
         .with_target(false)
         .with_writer(|| Hiding(io::stderr()))
         .with_ansi(io::stderr().is_terminal());
-    let lines = match format {
-        Format::Json => lines.json().flatten_event(true).boxed(),
-        Format::Text | Format::Dot | Format::Mermaid => lines.boxed(),
-    };
-    // The library of OTLP reports each start and end at `info`.
-    let levels =
-        Targets::new().with_default(level).with_target("opentelemetry", level.min(Level::WARN));
+    let lines = if is_json { lines.json().flatten_event(true).boxed() } else { lines.boxed() };
+    // The library of OTLP reports each start and end at `info`, and that of PostgreSQL notices with data of events.
+    let levels = Targets::new()
+        .with_default(level)
+        .with_target("opentelemetry", level.min(Level::WARN))
+        .with_target("tokio_postgres", level.min(Level::WARN));
     // Fails only if logging is initialised already.
     let _ = tracing_subscriber::registry().with(levels).with(lines).with(LogExport).try_init();
 }

@@ -1,0 +1,48 @@
+//! The limits and intervals of a sink.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// Memory for changes that are received ahead, and the same again for those of the next transaction.
+pub const BACKLOG_BYTES_MAX: usize = 8 << 20;
+/// Memory of a change in addition to its encoded size.
+pub const CHANGE_OVERHEAD_BYTES: usize = 500;
+
+/// Changes in one transaction, as far as atomic appends allow it.
+pub const TRANSACTION_CHANGES: RangeInclusive<usize> = 8..=10_000;
+/// Intended time for these changes. A trigger that updates one row slows down with each update in a transaction.
+pub const TRANSACTION_TIME: RangeInclusive<Duration> =
+    Duration::from_millis(80)..=Duration::from_millis(500);
+/// Within that range, a transaction takes this many times as long as its begin and commit.
+pub const TRANSACTION_OVERHEAD_FACTOR: u32 = 20;
+/// Bytes of one message of `COPY`. The server parses it while the next one is encoded.
+pub const COPY_CHUNK_BYTES: usize = 32 << 10;
+
+/// Time after which a connection attempt, or a read of the checkpoint, has failed.
+pub const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Wait for the lock of the schema, before the sink examines its holder.
+pub const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// A holder of the lock that sends nothing for this time is disconnected.
+pub const HOLDER_SILENCE_MAX: Duration = Duration::from_secs(5);
+/// A second sink takes over when the checkpoint has not changed for this time.
+pub const STANDBY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause after a failure. It doubles with each further one.
+pub const RETRY_PAUSE: RangeInclusive<Duration> =
+    Duration::from_millis(100)..=Duration::from_secs(3);
+/// Time between two reports to the store.
+pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest message of a problem. The store accepts 4,096 bytes.
+pub const MESSAGE_BYTES_MAX: usize = 2_000;
+
+/// Time between two requests for erasures.
+pub const ERASURE_INTERVAL: Duration = Duration::from_millis(500);
+/// Erased keys whose failed triggers are retried in one transaction.
+pub const ERASURE_RETRIES_MAX: usize = 20;
+
+/// Longest name in PostgreSQL. It would cut a longer one off.
+pub const NAME_BYTES_MAX: usize = 63;
+/// Deepest JSON that is stored as `jsonb`. The server's own limit depends on `max_stack_depth`.
+pub const JSON_DEPTH_MAX: usize = 1_000;
+/// Most digits of a `numeric` before and after the decimal point.
+pub const NUMERIC_DIGITS_MAX: (i64, i64) = (131_072, 16_383);

@@ -1,0 +1,151 @@
+//! A connection to the database, and the lock of the sink's schema.
+//!
+//! No setting, lock or prepared statement outlasts its transaction, so a pooler may be in between.
+
+use tokio::time::timeout;
+use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::url::Target;
+use crate::limits::{DATABASE_TIMEOUT, HOLDER_SILENCE_MAX, LOCK_TIMEOUT};
+use crate::options::PostgresOptions;
+use crate::problem::{Cause, Problem};
+
+/// The first key of the advisory lock: "RECK".
+const LOCK_CLASS: i32 = 0x5245_434B;
+
+/// Dropping it ends the connection, and rolls its transaction back.
+#[derive(Debug)]
+pub struct Database {
+    pub client: Client,
+    /// With quotes.
+    pub schema: String,
+    _connection: AbortOnDropHandle<Result<(), tokio_postgres::Error>>,
+}
+
+/// The purpose of a transaction. It shows in `application_name`.
+#[derive(Debug, Clone, Copy)]
+pub enum Role {
+    Writer,
+    Eraser,
+}
+
+impl Database {
+    pub async fn connect(options: &PostgresOptions) -> Result<Self, Problem> {
+        let target = Target::load(options)?;
+        let connecting = timeout(DATABASE_TIMEOUT, target.config.connect(target.tls.connector()?));
+        let connected = connecting.await.map_err(|_elapsed| silent()).and_then(|it| Ok(it?));
+        let (client, connection) = connected.map_err(|Problem { cause, message }| {
+            let hint = match &message {
+                it if it.contains("does not support TLS") => {
+                    "; to connect without it, add ?sslmode=disable to the URL"
+                }
+                it if it.contains("UnknownIssuer") => {
+                    "; name its CA in trustedCertificates or --postgres-ca-file"
+                }
+                _ => "",
+            };
+            cause.with(format!(
+                "cannot connect to PostgreSQL at {}: {message}{hint}",
+                target.address()
+            ))
+        })?;
+        if let Some(encoding) = connection.parameter("server_encoding").filter(|it| *it != "UTF8") {
+            return Err(Cause::InvalidSetting
+                .with(format!("the database has the encoding {encoding}, must have UTF8")));
+        }
+        let schema = format!("\"{}\"", options.schema);
+        Ok(Self { client, schema, _connection: AbortOnDropHandle::new(tokio::spawn(connection)) })
+    }
+
+    /// Begins a transaction with the lock. Returns false, without a transaction, if another one keeps it.
+    ///
+    /// An advisory lock is granted in the order of the requests, and needs no table.
+    pub async fn try_begin(&self, role: Role) -> Result<bool, Problem> {
+        let (schema, timeout_ms) = (&self.schema, LOCK_TIMEOUT.as_millis());
+        let statements = format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED;
+             SET LOCAL application_name = 'reckon-connect {role:?}';
+             SET LOCAL lock_timeout = {timeout_ms};
+             SELECT pg_advisory_xact_lock({LOCK_CLASS}, hashtext('{schema}')),
+                    set_config('search_path', concat_ws(',', '{schema}', nullif(current_setting('search_path'), '')), true);
+             SET LOCAL lock_timeout TO DEFAULT"
+        );
+        match self.client.batch_execute(&statements).await {
+            Err(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => {
+                self.client.batch_execute("ROLLBACK").await?;
+                let silence_s = HOLDER_SILENCE_MAX.as_secs();
+                self.disconnect(&format!(
+                    "wait_event_type = 'Client' AND state_change < now() - interval '{silence_s} s'"
+                ))
+                .await?;
+                Ok(false)
+            }
+            begun => Ok(begun.map(|()| true)?),
+        }
+    }
+
+    /// Ends the transactions of all writers of this schema. They repeat them.
+    pub async fn disconnect_writers(&self) -> Result<(), Problem> {
+        self.disconnect(&format!("application_name = 'reckon-connect {:?}'", Role::Writer)).await
+    }
+
+    /// Reads a text of the table `checkpoint`.
+    pub async fn read_checkpoint(&self, column: &str) -> Result<String, Problem> {
+        let schema = &self.schema;
+        let row = self
+            .client
+            .query_typed_opt(&format!("SELECT {column} FROM {schema}.checkpoint"), &[])
+            .await?;
+        let empty = || {
+            Cause::DatabaseRefused
+                .with(format!("{schema}.checkpoint is empty; drop the schema to fill it again"))
+        };
+        Ok(row.ok_or_else(empty)?.try_get(0)?)
+    }
+
+    pub async fn has_tables(&self) -> Result<bool, Problem> {
+        self.is_true("to_regclass($1) IS NOT NULL", &format!("{}.checkpoint", self.schema)).await
+    }
+
+    pub async fn is_true(&self, condition: &str, parameter: &str) -> Result<bool, Problem> {
+        let statement = format!("SELECT {condition}");
+        Ok(self
+            .client
+            .query_typed_one(&statement, &[(&parameter, Type::TEXT)])
+            .await?
+            .try_get(0)?)
+    }
+
+    /// Runs a statement with ids of keys as `$1`, and returns the texts of its first column.
+    pub async fn for_keys(
+        &self,
+        statement: &str,
+        key_ids: &[String],
+    ) -> Result<Vec<String>, tokio_postgres::Error> {
+        let rows = self.client.query_typed(statement, &[(&key_ids, Type::TEXT_ARRAY)]).await?;
+        rows.iter().map(|row| row.try_get(0)).collect()
+    }
+
+    /// Ends the sessions of this user that hold or await the lock, and meet a condition.
+    async fn disconnect(&self, condition: &str) -> Result<(), Problem> {
+        let statement = format!(
+            "SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
+             WHERE locktype = 'advisory' AND classid = {LOCK_CLASS} AND objid = hashtext($1)::oid AND objsubid = 2
+               AND datname = current_database() AND usename = session_user AND {condition}"
+        );
+        if self.client.execute_typed(&statement, &[(&self.schema, Type::TEXT)]).await? > 0 {
+            tracing::info!(
+                "a transaction of a sink was rolled back, because it kept the lock of the schema"
+            );
+        }
+        Ok(())
+    }
+}
+
+pub fn silent() -> Problem {
+    Cause::DatabaseUnavailable
+        .with(format!("PostgreSQL has not answered within {} s", DATABASE_TIMEOUT.as_secs()))
+}

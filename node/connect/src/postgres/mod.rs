@@ -1,0 +1,76 @@
+//! `reckon-connect postgres`. The writer and the eraser each have a connection, and take turns by a lock in the database.
+
+mod database;
+mod eraser;
+mod errors;
+mod jsonb;
+mod rows;
+mod setup;
+mod tls;
+mod url;
+mod writer;
+
+use prometheus::Registry;
+use reckon_api::Client;
+use reckon_program::probe::Probe;
+use reckon_program::process::termination_signal;
+use tokio::sync::Notify;
+
+use self::eraser::Eraser;
+use self::url::Target;
+use self::writer::Writer;
+use crate::limits::REPORT_INTERVAL;
+use crate::options::{PostgresOptions, ProcessOptions, StoreOptions};
+use crate::problem::{Cause, Problem};
+use crate::status::Status;
+
+/// What the writer and the eraser share.
+#[derive(Debug)]
+struct Sink<'a> {
+    options: &'a PostgresOptions,
+    store: Client,
+    status: Status,
+    /// The database has not answered a short statement. The writer cannot tell that from a slow trigger.
+    silence: Notify,
+}
+
+pub async fn run(
+    options: &PostgresOptions,
+    store: &StoreOptions,
+    process: &ProcessOptions,
+) -> Result<(), Problem> {
+    let terminated = termination_signal().expect("the runtime handles signals");
+    if options.url_file.is_none() {
+        // A variable cannot change, so a retry would not help.
+        Target::load(options)?;
+    }
+    let registry = Registry::new();
+    let status = Status::new(&registry).expect("the names of the metrics are valid and unique");
+    let probe = process.probe_listen.map(|address| {
+        Probe::start(address, registry).map_err(|error| {
+            Cause::InvalidSetting.with(format!("--probe-listen {address}: {error}"))
+        })
+    });
+    let _probe = probe.transpose()?;
+    let sink = Sink { options, store: store.client()?, status, silence: Notify::new() };
+    tracing::info!(subscription = options.subscription, schema = options.schema, "starting");
+    let working = async {
+        let written = tokio::select! {
+            written = Writer::new(&sink).run() => written,
+            never = Eraser::new(&sink).run() => match never {},
+        };
+        written.and(Eraser::new(&sink).catch_up().await)
+    };
+    let ended = tokio::select! {
+        () = terminated => Ok(()),
+        ended = working => ended,
+        refusal = sink.status.keep_reporting(&sink.store, &options.subscription) => Err(refusal),
+    };
+    // The next start acknowledges the same.
+    let _ = tokio::time::timeout(
+        REPORT_INTERVAL,
+        sink.status.report(&sink.store, &options.subscription),
+    )
+    .await;
+    ended
+}

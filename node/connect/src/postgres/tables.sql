@@ -1,0 +1,48 @@
+-- The tables of a sink. `{schema}` is replaced by the name of their schema.
+
+CREATE TABLE {schema}.events (
+    position bigint PRIMARY KEY,
+    version bigint NOT NULL,
+    epoch_us bigint NOT NULL,
+    recorded_at timestamptz NOT NULL,
+    occurred_at_us bigint,
+    schema_version bigint NOT NULL,
+    event_id uuid NOT NULL,
+    erased boolean NOT NULL,
+    stream text NOT NULL,
+    type text NOT NULL,
+    tags text[] NOT NULL,
+    data jsonb,
+    data_bytes bytea,
+    data_content_type text NOT NULL,
+    metadata jsonb,
+    metadata_bytes bytea,
+    metadata_content_type text NOT NULL,
+    causation_id text,
+    correlation_id text,
+    actor_id text,
+    encryption_key text,
+    key_id text,
+    traceparent text,
+    upcast_error text,
+    UNIQUE (stream, version)
+);
+CREATE INDEX ON {schema}.events (key_id) WHERE key_id IS NOT NULL;
+
+CREATE TABLE {schema}.checkpoint (
+    -- Logical replication needs a key.
+    id boolean PRIMARY KEY DEFAULT true CHECK (id),
+    next_position bigint NOT NULL DEFAULT 0,
+    caught_up boolean NOT NULL DEFAULT false,
+    -- The checkpoints of the writer and of the eraser.
+    changes text NOT NULL DEFAULT '',
+    erasures text NOT NULL DEFAULT '',
+    setup_digest text NOT NULL
+);
+
+CREATE TABLE {schema}.erased_keys (
+    key_id text PRIMARY KEY,
+    -- The rows were cleared without their triggers, which have yet to succeed.
+    pending boolean NOT NULL DEFAULT false
+);
+CREATE INDEX ON {schema}.erased_keys (key_id) WHERE pending;

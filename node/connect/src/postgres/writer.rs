@@ -1,0 +1,278 @@
+//! Writes events and removals, each time in one transaction with the checkpoint.
+//!
+//! Only the table decides where to continue. After any failure the writer reads it again, which also settles a commit
+//! whose answer was lost. Each transaction first compares the checkpoint, which fences a second sink.
+
+use std::time::Duration;
+
+use reckon_api::v1;
+use tokio::time::{Instant, sleep};
+use tokio_postgres::types::Type;
+
+use super::database::{Database, Role, silent};
+use super::errors::without_data;
+use super::{Sink, rows, setup};
+use crate::backlog::{Backlog, Checkpoint};
+use crate::inbox::Inbox;
+use crate::limits::{
+    RETRY_PAUSE, STANDBY_INTERVAL, TRANSACTION_CHANGES, TRANSACTION_OVERHEAD_FACTOR,
+    TRANSACTION_TIME,
+};
+use crate::problem::{Cause, Problem};
+use crate::status::Part;
+
+pub struct Writer<'a> {
+    sink: &'a Sink<'a>,
+    /// The checkpoint in the table, as this writer last saw it.
+    saved: String,
+    changes_max: usize,
+    /// These positions halve the changes of the last failed statement.
+    cuts: [u64; 3],
+    /// `None`: there was no failure since the last commit.
+    pause: Option<Duration>,
+}
+
+/// Why a call of the store ends.
+enum Interruption {
+    /// The next call can begin at once.
+    Again,
+    /// Another sink has changed the checkpoint.
+    Fenced,
+    Failed(Problem),
+}
+
+impl<E: Into<Problem>> From<E> for Interruption {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl<'a> Writer<'a> {
+    pub const fn new(sink: &'a Sink<'a>) -> Self {
+        Self {
+            sink,
+            saved: String::new(),
+            changes_max: *TRANSACTION_CHANGES.start(),
+            cuts: [0; 3],
+            pause: None,
+        }
+    }
+
+    /// Returns only with `--until-caught-up`.
+    pub async fn run(mut self) -> Result<(), Problem> {
+        let sink = self.sink;
+        loop {
+            let ended = tokio::select! {
+                ended = self.use_connection() => ended,
+                () = sink.silence.notified() => Err(silent()),
+            };
+            let Err(problem) = ended else { return Ok(()) };
+            // A single failure is no alarm: the eraser may have ended the transaction, or another sink overtaken this one.
+            match self.pause {
+                None => tracing::info!(%problem, "retrying"),
+                Some(_) if sink.options.until_caught_up => return Err(problem),
+                Some(_) => sink.status.set_problem(Part::Events, Some(problem)),
+            }
+            let pause =
+                self.pause.map_or(*RETRY_PAUSE.start(), |it| (2 * it).min(*RETRY_PAUSE.end()));
+            (self.pause, self.changes_max) = (Some(pause), *TRANSACTION_CHANGES.start());
+            sleep(pause).await;
+        }
+    }
+
+    async fn use_connection(&mut self) -> Result<(), Problem> {
+        let Sink { options, status, .. } = self.sink;
+        let database = Database::connect(options).await?;
+        if !database.has_tables().await? {
+            // A misspelt subscription or a missing right must leave no schema behind.
+            self.saved.clear();
+            self.open_inbox().next().await?;
+        }
+        status.set_problem(
+            Part::Setup,
+            setup::ensure_tables(&database, options.setup.as_deref()).await?,
+        );
+        loop {
+            self.saved = database.read_checkpoint("changes").await?;
+            let is_fenced = match self.follow(&database).await {
+                Ok(()) => return Ok(()),
+                Err(Interruption::Failed(problem)) => return Err(problem),
+                Err(interruption) => matches!(interruption, Interruption::Fenced),
+            };
+            database.client.batch_execute("ROLLBACK").await?;
+            if is_fenced {
+                self.stand_by(&database).await?;
+            }
+        }
+    }
+
+    /// Waits while another sink advances.
+    async fn stand_by(&mut self, database: &Database) -> Result<(), Problem> {
+        tracing::debug!("another sink writes to this schema");
+        self.pause = None;
+        self.sink.status.note_saved(Checkpoint::default(), 0);
+        loop {
+            let saved = database.read_checkpoint("changes").await?;
+            if saved == self.saved || self.sink.options.until_caught_up {
+                return Ok(());
+            }
+            self.saved = saved;
+            sleep(STANDBY_INTERVAL).await;
+        }
+    }
+
+    fn open_inbox(&self) -> Inbox {
+        let Sink { options, store, .. } = self.sink;
+        Inbox::open(store.follow_changes(v1::FollowChangesRequest {
+            subscription: Some(options.subscription.as_str().into()),
+            checkpoint: self.saved.clone(),
+            upcast: options.upcast,
+            accept_incomplete: options.accept_incomplete,
+        }))
+    }
+
+    async fn follow(&mut self, database: &Database) -> Result<(), Interruption> {
+        let Sink { options, status, .. } = self.sink;
+        let mut inbox = self.open_inbox();
+        let mut backlog = Backlog::default();
+        backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
+        if let Some(first) = backlog.take(0, &[]).end.filter(|it| it.text != self.saved) {
+            // The eraser starts at the very first checkpoint, so it must not be merged with later ones.
+            self.begin(database).await?;
+            self.commit(database, &first).await?;
+        }
+        loop {
+            if backlog.is_empty() {
+                backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
+            }
+            if backlog.is_empty() {
+                self.compare_checkpoint(database).await?;
+                continue;
+            }
+            let (checkpoint, events) = self.write(database, &mut inbox, &mut backlog).await?;
+            let is_done = checkpoint.caught_up && options.until_caught_up;
+            status.note_saved(checkpoint, events);
+            self.pause = None;
+            if is_done {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Runs one transaction. Returns its checkpoint and its number of events.
+    async fn write(
+        &mut self,
+        database: &Database,
+        inbox: &mut Inbox,
+        backlog: &mut Backlog,
+    ) -> Result<(Checkpoint, usize), Interruption> {
+        let started = Instant::now();
+        self.begin(database).await?;
+        let (begun, mut changes, mut events, mut positions) = (Instant::now(), 0, 0, None);
+        let end = loop {
+            while backlog.is_empty() {
+                backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
+            }
+            inbox.fill(backlog);
+            // A large append has to be completed anyway.
+            let chunk = backlog.take(self.changes_max.max(changes), &self.cuts);
+            (changes, positions) = (changes + chunk.changes.len(), chunk.positions().or(positions));
+            let applied =
+                rows::apply(database, &chunk.changes, self.sink.options.keep_removed).await;
+            events += applied.map_err(|error| self.locate(without_data(error), positions))?;
+            if let Some(end) = chunk.end {
+                break end;
+            }
+        };
+        let work = begun.elapsed();
+        // Deferred triggers run now.
+        self.commit(database, &end).await.map_err(|problem| self.locate(problem, positions))?;
+        self.changes_max =
+            adapt_size(self.changes_max, changes, work, started.elapsed().saturating_sub(work));
+        Ok((end, events))
+    }
+
+    async fn begin(&self, database: &Database) -> Result<(), Interruption> {
+        while !database.try_begin(Role::Writer).await? {}
+        self.compare_checkpoint(database).await
+    }
+
+    async fn compare_checkpoint(&self, database: &Database) -> Result<(), Interruption> {
+        if database.read_checkpoint("changes").await? == self.saved {
+            Ok(())
+        } else {
+            Err(Interruption::Fenced)
+        }
+    }
+
+    async fn commit(
+        &mut self,
+        database: &Database,
+        checkpoint: &Checkpoint,
+    ) -> Result<(), Problem> {
+        let Database { client, schema, .. } = database;
+        let statement = format!(
+            "UPDATE {schema}.checkpoint
+             SET changes = $1, next_position = $2, caught_up = $3, erasures = coalesce(nullif(erasures, ''), $1)"
+        );
+        let Checkpoint { text, next_position, caught_up } = checkpoint;
+        let next_position = rows::to_bigint(*next_position);
+        client
+            .execute_typed(
+                &statement,
+                &[(text, Type::TEXT), (&next_position, Type::INT8), (caught_up, Type::BOOL)],
+            )
+            .await
+            .map_err(without_data)?;
+        client.batch_execute("COMMIT").await.map_err(without_data)?;
+        self.saved.clone_from(text);
+        Ok(())
+    }
+
+    /// Halves the failed changes for the next attempt, until one position remains.
+    fn locate(&mut self, problem: Problem, positions: Option<(u64, u64)>) -> Interruption {
+        let Some((first, last)) = positions.filter(|_| problem.cause != Cause::DatabaseUnavailable)
+        else {
+            return problem.into();
+        };
+        self.cuts = [first, first.midpoint(last) + 1, last + 1];
+        if first < last {
+            return Interruption::Again;
+        }
+        problem
+            .cause
+            .with(format!(
+                "PostgreSQL refuses the event or removal at position {first}: {}",
+                problem.message
+            ))
+            .into()
+    }
+}
+
+/// The size of the next transaction, after one whose changes took the time `work`.
+fn adapt_size(current: usize, changes: usize, work: Duration, overhead: Duration) -> usize {
+    let intended = (overhead * TRANSACTION_OVERHEAD_FACTOR)
+        .clamp(*TRANSACTION_TIME.start(), *TRANSACTION_TIME.end());
+    let fitting = (changes as u128 * intended.as_micros() / work.as_micros().max(1)) as usize;
+    let size = if work > intended { fitting } else { fitting.clamp(current, 4 * current) };
+    size.clamp(*TRANSACTION_CHANGES.start(), *TRANSACTION_CHANGES.end())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_triggers_shrink_transactions_but_distance_does_not() {
+        for (changes, work_ms, overhead_ms, expected) in [
+            (1_000, 8, 1, 4_000),
+            (1_000, 800, 1, 100),
+            (1_000, 250, 200, 2_000),
+            (1, 1, 1, 1_000),
+            (1, 9_000, 1, 8),
+        ] {
+            let [work, overhead] = [work_ms, overhead_ms].map(Duration::from_millis);
+            assert_eq!(adapt_size(1_000, changes, work, overhead), expected);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The state of a sink, for its log, its metrics and the health of its subscription.
+//!
+//! A stopped sink must keep applying erasures, so it does not exit. It reports its problem to the store instead.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use prometheus::{IntCounter, IntGaugeVec, Opts, Registry};
+use reckon_api::{Client, Reason, client, v1};
+use reckon_program::process::consumer_name;
+
+use crate::backlog::Checkpoint;
+use crate::limits::REPORT_INTERVAL;
+use crate::problem::{Cause, Problem};
+
+/// The parts of a sink that can have a problem. The first problem is reported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Part {
+    Events,
+    Erasures,
+    Setup,
+}
+
+#[derive(Debug)]
+pub struct Status {
+    /// `None` until the sink has written once, or is on standby.
+    saved: RefCell<Option<Checkpoint>>,
+    problems: RefCell<BTreeMap<Part, Problem>>,
+    delivered: IntCounter,
+    problem_gauges: IntGaugeVec,
+}
+
+impl Status {
+    pub fn new(registry: &Registry) -> prometheus::Result<Self> {
+        let delivered =
+            IntCounter::new("reckon_sink_delivered_total", "Events that the sink accepted.")?;
+        let problems =
+            Opts::new("reckon_sink_problem", "1 for each current problem of the sink, by reason.");
+        let problem_gauges = IntGaugeVec::new(problems, &["reason"])?;
+        registry.register(Box::new(delivered.clone()))?;
+        registry.register(Box::new(problem_gauges.clone()))?;
+        Ok(Self {
+            saved: RefCell::default(),
+            problems: RefCell::default(),
+            delivered,
+            problem_gauges,
+        })
+    }
+
+    /// Records a commit with this number of events.
+    pub fn note_saved(&self, checkpoint: Checkpoint, events: usize) {
+        self.delivered.inc_by(events as u64);
+        self.saved.replace(Some(checkpoint));
+        self.set_problem(Part::Events, None);
+    }
+
+    pub fn set_problem(&self, part: Part, problem: Option<Problem>) {
+        let mut problems = self.problems.borrow_mut();
+        match problem {
+            _ if problems.get(&part) == problem.as_ref() => return,
+            Some(problem) => {
+                if !problems.values().any(|known| *known == problem) {
+                    tracing::warn!(reason = ?problem.cause, "{}", problem.message);
+                }
+                problems.insert(part, problem);
+            }
+            None => {
+                if let Some(Problem { cause, .. }) = problems.remove(&part) {
+                    tracing::info!(reason = ?cause, ?part, "the problem is resolved");
+                }
+            }
+        }
+        self.problem_gauges.reset();
+        for Problem { cause, .. } in problems.values() {
+            self.problem_gauges.with_label_values(&[format!("{cause:?}")]).set(1);
+        }
+    }
+
+    /// Returns when the store refuses the sink permanently: then it delivers no erasures either.
+    pub async fn keep_reporting(&self, store: &Client, subscription: &str) -> Problem {
+        loop {
+            tokio::time::sleep(REPORT_INTERVAL).await;
+            match self.report(store, subscription).await {
+                // The file of the token can be replaced late.
+                Err(error) if !error.retryable() && error.reason() != Some(Reason::Expired) => {
+                    return error.into();
+                }
+                Ok(()) | Err(_) => {}
+            }
+        }
+    }
+
+    pub async fn report(&self, store: &Client, subscription: &str) -> Result<(), client::Error> {
+        let problem = self.problems.borrow().values().next().map(|problem| v1::ReaderProblem {
+            reason: format!("{:?}", problem.cause),
+            message: problem.message.clone(),
+            is_warning: problem.cause == Cause::SetupChanged,
+        });
+        let saved = self.saved.borrow().clone();
+        if saved.is_none() && problem.as_ref().is_none_or(|it| it.is_warning) {
+            return Ok(());
+        }
+        let Checkpoint { text: checkpoint, caught_up, .. } = saved.unwrap_or_default();
+        let (subscription, reader) = (Some(subscription.into()), consumer_name());
+        store
+            .report_reader(v1::ReportReaderRequest {
+                subscription,
+                reader,
+                checkpoint,
+                caught_up,
+                problem,
+            })
+            .await
+            .map(drop)
+    }
+}

@@ -1,0 +1,84 @@
+//! The readers of a subscription's changes. They read on any node, so the leader knows them only by their reports.
+
+use std::collections::BTreeMap;
+
+use reckon_api::v1;
+use reckon_base::limits::{READER_PROBLEM_AGE_MAX, READER_SILENCE_MAX, SUBSCRIPTION_READERS_MAX};
+use tokio::time::Instant;
+
+use crate::emitter::Running;
+
+#[derive(Debug, Clone, Default)]
+pub struct Readers {
+    by_name: BTreeMap<String, Reader>,
+    /// When a reader last reported another position, or else the time of the first report.
+    advanced_at: Option<Instant>,
+}
+
+#[derive(Debug, Clone)]
+struct Reader {
+    expires_at: Instant,
+    position: Option<u64>,
+    caught_up: bool,
+    problem: Option<v1::ReaderProblem>,
+}
+
+impl Readers {
+    pub fn note(&mut self, report: v1::ReportReaderRequest, now: Instant) {
+        self.expire(now);
+        let position = v1::ReaderCheckpoint::parse(&report.checkpoint).map(|it| it.next_position);
+        let has_advanced =
+            self.by_name.get(&report.reader).is_none_or(|it| it.position != position)
+                && position.is_some();
+        self.advanced_at = self.advanced_at.filter(|_| !has_advanced).or(Some(now));
+        let v1::ReportReaderRequest { reader, caught_up, problem, .. } = report;
+        let expires_at =
+            now + if problem.is_some() { READER_PROBLEM_AGE_MAX } else { READER_SILENCE_MAX };
+        if self.by_name.len() < SUBSCRIPTION_READERS_MAX || self.by_name.contains_key(&reader) {
+            self.by_name.insert(reader, Reader { expires_at, position, caught_up, problem });
+        }
+    }
+
+    /// Removes the silent readers. Returns whether any reader remains.
+    pub fn expire(&mut self, now: Instant) -> bool {
+        self.by_name.retain(|_, reader| reader.expires_at > now);
+        !self.by_name.is_empty()
+    }
+
+    /// The state of the emitter with these readers as further consumers.
+    pub fn add_to(&self, emitter: Running, now: Instant) -> Running {
+        let problems = self.by_name.values().filter_map(|reader| reader.problem.as_ref());
+        let advanced_ms_ago = self.advanced_at.map_or(0, |at| (now - at).as_millis() as u64);
+        Running {
+            served: emitter.served + self.by_name.len() as u32,
+            caught_up: emitter.caught_up || self.by_name.values().any(|reader| reader.caught_up),
+            processed_ms_ago: emitter.processed_ms_ago.min(advanced_ms_ago),
+            reader_problem: problems.min_by_key(|problem| problem.is_warning).cloned(),
+            ..emitter
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn problem_of_replaced_process_expires_first() {
+        let (mut readers, start) = (Readers::default(), Instant::now());
+        for (name, problem) in [("old", Some(v1::ReaderProblem::default())), ("new", None)] {
+            let report =
+                v1::ReportReaderRequest { reader: name.to_owned(), problem, ..Default::default() };
+            readers.note(report, start);
+        }
+        for (now, expected) in [
+            (start, (2, true)),
+            (start + READER_PROBLEM_AGE_MAX, (1, false)),
+            (start + READER_SILENCE_MAX, (0, false)),
+        ] {
+            readers.expire(now);
+            let running = readers.add_to(Running::default(), now);
+            assert_eq!((running.served, running.reader_problem.is_some()), expected);
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Merges the erasures, events and removals of one reader into batches with checkpoints.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use reckon_api::v1::change_item::Kind;
+use reckon_api::{Reason, v1};
+use reckon_delivery::definition::Definition;
+use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, SubscriptionState};
+use reckon_engine::filter::selector::Selector;
+use reckon_raft::Member;
+use reckon_requests::upcast::{Upcasting, upcast_message};
+use reckon_requests::wire;
+use tonic::Status;
+
+use super::events::{Bound, EventQueue};
+use super::{checkpoint, erasures, removals};
+use crate::gaps::Gap;
+
+/// The changes of one call. [`Self::open`] and [`Self::next_batch`] may read files.
+pub struct Feed {
+    member: Arc<Member>,
+    pub selector: Arc<Selector>,
+    upcasts: Option<Upcasting>,
+    accepts_incomplete: bool,
+    /// It is valid once `events` and `removals` are sent, if `is_between_appends`.
+    checkpoint: v1::ReaderCheckpoint,
+    is_between_appends: bool,
+    queue: EventQueue,
+    bound: Bound,
+    /// Upcast events can need several batches.
+    events: Vec<RecordedEvent>,
+    removals: VecDeque<v1::Removal>,
+    /// While the checkpoint lacks removals: the last stream that was examined.
+    examined: Option<String>,
+}
+
+impl Feed {
+    /// Also returns the first batch.
+    pub fn open(
+        member: Arc<Member>,
+        state: &SubscriptionState,
+        request: &v1::FollowChangesRequest,
+        upcasts: Option<Upcasting>,
+    ) -> Result<(Self, v1::ChangeBatch), Status> {
+        let selector = Definition::of(state)
+            .map_err(|error| Reason::Internal.plain(error.to_string()))?
+            .selector;
+        let mut checkpoint = match checkpoint::parse(&request.checkpoint)? {
+            None => checkpoint::first(&member, state),
+            Some(saved) => checkpoint::resume(&member, state, saved)?,
+        };
+        let opened = EventQueue::open(&member.reader(), Arc::clone(&selector), state, &checkpoint);
+        let (queue, gap) = opened.map_err(wire::read_failed)?;
+        checkpoint.next_position = queue.source.next_position();
+        let feed = Self {
+            member,
+            selector,
+            upcasts,
+            accepts_incomplete: request.accept_incomplete,
+            checkpoint,
+            is_between_appends: true,
+            queue,
+            bound: Bound {
+                position: checkpoint.next_position,
+                is_between_appends: true,
+                is_end: false,
+            },
+            events: Vec::new(),
+            removals: VecDeque::new(),
+            examined: None,
+        };
+        let first = feed.finish(Vec::new(), gap)?;
+        Ok((feed, first))
+    }
+
+    /// After a batch that has caught up: whether the next one would have another checkpoint.
+    pub fn has_news(&self) -> bool {
+        let (reader, cursor) = (self.member.reader(), self.checkpoint.erasures.unwrap_or_default());
+        reader.next_position() > self.checkpoint.next_position
+            || reader.keys().revision() != cursor.revision
+            || self.lacks_erasures()
+    }
+
+    pub fn is_in_memory(&self) -> bool {
+        self.queue.source.is_in_memory(&self.member.reader())
+    }
+
+    pub fn next_batch(&mut self) -> Result<v1::ChangeBatch, Status> {
+        let (changes, gap) = self.read(&self.member.reader()).map_err(wire::read_failed)?;
+        self.finish(changes, gap)
+    }
+
+    fn read(&mut self, reader: &StateReader) -> Result<(Vec<Kind>, Gap), ReadError> {
+        let history = checkpoint::history(&self.member);
+        // An event loses its data if its key is erased when it is converted. So none follows its erasure with data.
+        let erased =
+            erasures::list(reader, history, self.checkpoint.erasures.get_or_insert_default())?;
+        let mut changes: Vec<_> = erased.into_iter().map(Kind::ErasedKeyId).collect();
+        let gap = if self.events.is_empty() { self.advance(reader)? } else { Gap::default() };
+        for event in self.convert_events() {
+            let earlier = self.removals.partition_point(|it| it.position < event.position);
+            changes.extend(self.removals.drain(..earlier).map(Kind::Removal));
+            changes.push(Kind::Event(event));
+        }
+        if self.events.is_empty() {
+            changes.extend(self.removals.drain(..).map(Kind::Removal));
+        }
+        let newest = checkpoint::newest(reader)?;
+        if matches!(changes.last(), Some(Kind::Removal(removal)) if removal.position == 0) {
+            self.checkpoint.last_listing = newest.or(self.checkpoint.last_listing);
+        }
+        let last_change = changes.last().and_then(v1::HistoryMark::of_change);
+        self.checkpoint = v1::ReaderCheckpoint {
+            history,
+            newest,
+            last_change: last_change.or(self.checkpoint.last_change),
+            ..self.checkpoint
+        };
+        Ok((changes, gap))
+    }
+
+    /// Reads the next events and removals, and moves the checkpoint behind them.
+    fn advance(&mut self, reader: &StateReader) -> Result<Gap, ReadError> {
+        let (checkpoint, mut gap) = (&mut self.checkpoint, Gap::default());
+        if checkpoint.lacks_removals {
+            self.removals =
+                removals::after_name(reader, &self.selector, &mut self.examined)?.into();
+            checkpoint.lacks_removals = self.examined.is_some();
+            return Ok(gap);
+        }
+        if checkpoint.next_position >= self.bound.position {
+            (self.bound, gap) = self.queue.read(reader)?;
+        }
+        let from = checkpoint.next_position.max(checkpoint.removals_from);
+        let page = removals::within(reader, &self.selector, from..self.bound.position)?;
+        checkpoint.next_position = page.ends_at.unwrap_or(self.bound.position);
+        checkpoint.lacks_removals = page.lacks_removals;
+        self.is_between_appends = page.ends_at.is_some() || self.bound.is_between_appends;
+        self.events = self.queue.take_below(checkpoint.next_position).collect();
+        self.removals = page.removals.into();
+        Ok(gap)
+    }
+
+    fn convert_events(&mut self) -> Vec<v1::Event> {
+        let converted: Vec<_> = match self.upcasts.as_ref().filter(|_| !self.events.is_empty()) {
+            Some(upcasts) => upcasts
+                .current()
+                .upcast_first(&self.events)
+                .into_iter()
+                .map(upcast_message)
+                .collect(),
+            None => self.events.iter().map(wire::event).collect(),
+        };
+        self.events.drain(..converted.len());
+        converted
+    }
+
+    fn finish(&self, changes: Vec<Kind>, gap: Gap) -> Result<v1::ChangeBatch, Status> {
+        if let Some(removed) = gap.removed.filter(|_| !self.accepts_incomplete) {
+            return Err(events_missing(removed));
+        }
+        let mut batch = v1::ChangeBatch {
+            changes: changes.into_iter().map(|kind| v1::ChangeItem { kind: Some(kind) }).collect(),
+            incomplete: gap.removed.is_some(),
+            doubt: gap.doubt,
+            filter_failures: self.selector.take_failures(),
+            ..v1::ChangeBatch::default()
+        };
+        if self.is_between_appends && self.events.is_empty() {
+            batch.checkpoint = self.checkpoint.to_text();
+            batch.next_position = self.checkpoint.next_position;
+            batch.caught_up = self.bound.is_end
+                && batch.next_position == self.bound.position
+                && !self.checkpoint.lacks_removals
+                && !self.lacks_erasures();
+        }
+        Ok(batch)
+    }
+
+    fn lacks_erasures(&self) -> bool {
+        let cursor = self.checkpoint.erasures.unwrap_or_default();
+        erasures::are_due(&self.member.reader(), checkpoint::history(&self.member), &cursor)
+    }
+}
+
+fn events_missing(removed: v1::RemovedEvents) -> Status {
+    let (which, name, value) = match removed.position {
+        Some(position) => ("among them that at position", "position", position),
+        None => ("and the stream begins with version", "first_version", removed.first_version),
+    };
+    Reason::EventsMissing.status(
+        format!(
+            "selected events were removed before this reader got them, {which} {value}; accept an incomplete read \
+             model, or use a subscription that starts later"
+        ),
+        [(name, value.to_string())],
+    )
+}

@@ -1,0 +1,146 @@
+//! Reads the removals that concern a selector: from their notices, or else from the first versions of the streams.
+
+use std::ops::Range;
+
+use reckon_api::v1;
+use reckon_engine::engine::{
+    AllRead, Listing, LossWatch, Missing, NOTICES_STREAM, ReadError, Select as _, StateReader,
+    StreamRead, StreamStatus, StreamSummary, streams_of_notice,
+};
+use reckon_engine::filter::selector::Selector;
+
+use crate::gaps::{EVERYWHERE, first_version};
+
+#[derive(Debug, Default)]
+pub struct RemovalPage {
+    pub removals: Vec<v1::Removal>,
+    /// The position after the last notice, if the page ends there.
+    pub ends_at: Option<u64>,
+    /// Notices before this page may have expired.
+    pub lacks_removals: bool,
+}
+
+/// The first removals within some positions. May read files.
+pub fn within(
+    reader: &StateReader,
+    selector: &Selector,
+    positions: Range<u64>,
+) -> Result<RemovalPage, ReadError> {
+    if positions.is_empty() || !reader.may_have_events_from(NOTICES_STREAM, positions.start) {
+        return Ok(RemovalPage::default());
+    }
+    let from = reader.first_version_from(NOTICES_STREAM, positions.start)?;
+    let end = reader.first_version_from(NOTICES_STREAM, positions.end)?;
+    if from >= end {
+        return Ok(RemovalPage::default());
+    }
+    let all = StreamRead::of(NOTICES_STREAM);
+    let read = StreamRead { from, events_max: all.events_max.min((end - from) as usize), ..all };
+    let mut notices = reader.read_stream(&read)?.events;
+    // After the read, because notices can expire during it. The oldest remaining notice stands for all expired ones.
+    let lacks_removals = first_version(reader, NOTICES_STREAM)? >= from.max(1);
+    notices.retain(|notice| {
+        notice.position < positions.end && (notice.version == from || !lacks_removals)
+    });
+    let ends_at = notices
+        .last()
+        .filter(|it| lacks_removals || it.version + 1 < end)
+        .map(|it| it.position + 1);
+    let mut removals = Vec::new();
+    for notice in &notices {
+        let (position, epoch_us) = (notice.position, notice.epoch_us);
+        let found = of_streams(reader, streams_of_notice(notice), selector)?.into_iter();
+        removals.extend(found.map(|removal| v1::Removal { position, epoch_us, ..removal }));
+    }
+    Ok(RemovalPage { removals, ends_at, lacks_removals })
+}
+
+/// One removal for each stream after a name that has removed events. Advances the name; to `None` at the end.
+pub fn after_name(
+    reader: &StateReader,
+    selector: &Selector,
+    name: &mut Option<String>,
+) -> Result<Vec<v1::Removal>, ReadError> {
+    if let Some(stream_id) = selector.stream() {
+        return of_streams(reader, reader.stream(stream_id)?.summary().cloned(), selector);
+    }
+    let page = reader.list_streams(&Listing {
+        after: name.as_deref(),
+        prefix: selector.stream_prefix(),
+        include_system: selector.includes_system(),
+        include_deleted: true,
+        ..Listing::default()
+    })?;
+    *name = page.next_after;
+    of_streams(reader, page.streams, selector)
+}
+
+fn of_streams(
+    reader: &StateReader,
+    streams: impl IntoIterator<Item = StreamSummary>,
+    selector: &Selector,
+) -> Result<Vec<v1::Removal>, ReadError> {
+    let mut removals = Vec::new();
+    for StreamSummary { stream_id, first_version, status, .. } in streams {
+        if first_version > 0 && may_concern(reader, &stream_id, selector)? {
+            removals.push(v1::Removal {
+                stream_id,
+                first_version,
+                deleted: status != StreamStatus::Live,
+                ..Default::default()
+            });
+        }
+    }
+    Ok(removals)
+}
+
+/// False only if no removed event of the stream is selected. The reader may have no right to know other streams.
+fn may_concern(
+    reader: &StateReader,
+    stream_id: &str,
+    selector: &Selector,
+) -> Result<bool, ReadError> {
+    if let Some(is_selected) = selector.selects_stream(stream_id) {
+        return Ok(is_selected);
+    }
+    let watch = LossWatch::new(EVERYWHERE, 0);
+    let read = AllRead { include_system: true, select: Some(selector), ..AllRead::default() };
+    reader.with_watch(&watch).find_in_stream(stream_id, &read)?;
+    Ok(watch.take() != Missing::default())
+}
+
+#[cfg(test)]
+mod tests {
+    use reckon_engine::engine::{Command, Expectation};
+
+    use super::*;
+    use crate::streams::tests::Tested;
+
+    #[test]
+    fn first_versions_replace_expired_notices() {
+        let (mut tested, all) = (Tested::new(), Selector::compile("", None, None, None).unwrap());
+        for stream_id in ["a", "b", "c", "d"] {
+            tested.append(10, stream_id);
+        }
+        // The notices get the positions 4 to 7, and the last removal is that of the first notice.
+        for stream_id in ["a", "b", "c", NOTICES_STREAM].map(str::to_owned) {
+            tested.apply(
+                20,
+                &Command::Truncate { stream_id, before_version: 1, expectation: Expectation::Any },
+            );
+        }
+        let names = |removals: Vec<v1::Removal>| {
+            removals.into_iter().map(|it| it.stream_id).collect::<String>()
+        };
+        for (positions, expected) in
+            [(0..5, ("", None, false)), (5..8, ("b", Some(6), true)), (6..8, ("c", None, false))]
+        {
+            let page = within(&tested.reader, &all, positions).unwrap();
+            assert_eq!(
+                (names(page.removals).as_str(), page.ends_at, page.lacks_removals),
+                expected
+            );
+        }
+        assert_eq!(names(after_name(&tested.reader, &all, &mut None).unwrap()), "abc");
+    }
+}

@@ -1,0 +1,106 @@
+//! A stopped sink names the cause, skips nothing, and still erases.
+
+use reckon_api::v1;
+
+use super::{Fixture, append, assert_fails, event, trigger};
+
+const ROWS: &str = "SELECT string_agg(stream || '=' || coalesce(data::text, erased::text), ' ' ORDER BY position) FROM model.events";
+
+#[tokio::test]
+async fn failing_triggers_stop_events_but_no_erasure() {
+    let setup = format!(
+        "CREATE TABLE copies (stream text, value int NOT NULL); {} {}",
+        trigger("copy", "INSERT", "INSERT INTO copies VALUES (NEW.stream, NEW.data::text::int)"),
+        trigger(
+            "clear",
+            "UPDATE",
+            "UPDATE copies SET value = NULL WHERE stream = NEW.stream AND NOT OLD.erased"
+        )
+    );
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    let (client, database) = (fixture.store.connect(), &fixture.database);
+    append(&client, &["user-1"], &[event("1")]).await;
+    let mut events = vec![event("2"); 50];
+    events[37] = event(r#""secret""#);
+    append(&client, &["order-1"], &events).await;
+    let _sink = fixture.start_sink();
+    let health = fixture.wait_for_health("the sink stops", |it| it.reader_problem.is_some()).await;
+    let position = database.query("SELECT position + 38 FROM model.events").await;
+    assert!(health.stalled && !health.reason.contains("secret"), "{health:?}");
+    assert_fails(
+        Err(health.reason),
+        &["TriggerFailed", &format!("position {position}:"), "22P02", "copy()"],
+    );
+
+    fixture.reckon("erase --stream user-1 --yes");
+    database.wait_for(ROWS, "user-1=true").await;
+    database.query("DROP TRIGGER copy ON model.events").await;
+    fixture
+        .wait_for_health("only the update fails", |it| it.reason.starts_with("ErasureIncomplete"))
+        .await;
+    database.query("ALTER TABLE model.copies ALTER value DROP NOT NULL").await;
+    database.wait_for("TABLE model.copies", "user-1|").await;
+    let health =
+        fixture.wait_for_health("the sink works", |it| !it.stalled && it.lag_events == 0).await;
+    assert_eq!((health.mode(), health.consumers), (v1::SubscriptionMode::Live, 1));
+    fixture.assert_equals_export(&fixture.store).await;
+}
+
+#[tokio::test]
+async fn erasure_overtakes_hanging_transaction_and_received_events() {
+    let wait = "WHILE NEW.stream = 'slow' AND NOT EXISTS (TABLE proceed) LOOP PERFORM pg_sleep(0.05); END LOOP";
+    let setup = format!("CREATE TABLE proceed (); {}", trigger("wait", "INSERT", wait));
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    let (client, database) = (fixture.store.connect(), &fixture.database);
+    let sleeping = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    let _sink = fixture.start_sink();
+    append(&client, &["user-1"], &[event("1")]).await;
+    database.wait_for(ROWS, "user-1=1").await;
+    append(&client, &["slow", "user-2"], &[event("2")]).await;
+    database.wait_for(sleeping, "1").await;
+    fixture.reckon("erase --stream user-1 --yes");
+    database.wait_for(ROWS, "user-1=true").await;
+
+    // One row of this key is in the open transaction, and one waits in the sink.
+    database.wait_for(sleeping, "1").await;
+    append(&client, &["user-2"], &[event("3")]).await;
+    fixture.reckon("erase --stream user-2 --yes");
+    fixture.reckon("key renew user-2");
+    append(&client, &["user-2"], &[event("4")]).await;
+    database.wait_for("SELECT count(*) FROM pg_locks WHERE NOT granted", "1").await;
+    database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
+    database.wait_for(ROWS, "user-1=true slow=2 user-2=true user-2=true user-2=4").await;
+}
+
+#[tokio::test]
+async fn wrong_settings_name_their_cause() {
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    let (url, ca) = (fixture.database.url(), fixture.database.ca_file());
+    let with_ca = format!("{url}?sslrootcert={}", ca.display());
+    for (url, setup, expected) in [
+        (
+            url.replace("secret", "secret2"),
+            ";",
+            ["DatabaseRefused", "password authentication failed"],
+        ),
+        (format!("{url}s"), ";", ["DatabaseRefused", "\"apps\" does not exist"]),
+        (format!("{url}?dbname=postgres"), ";", ["MissingRight", "database postgres"]),
+        (format!("{url}?sslmode=verify-full"), ";", ["UnknownIssuer", "--postgres-ca-file"]),
+        (with_ca.clone(), ";", ["DatabaseUnavailable", "not valid for name"]),
+        (String::new(), ";", ["InvalidSetting", "must have the form"]),
+        (url.clone(), "", ["InvalidSetting", "is empty"]),
+        (url.clone(), "CREATE TABLE a ();\nCREATE TABEL b ()", ["SetupFailed", "in line 2"]),
+        (url.clone(), "CREATE TABLE a (); COMMIT", ["SetupFailed", "remove BEGIN and COMMIT"]),
+    ] {
+        fixture.write("url", &url);
+        fixture.write("setup.sql", setup);
+        assert_fails(fixture.catch_up("all").await, &expected);
+    }
+    fixture.write("url", &format!("\u{feff}{}\r\n", with_ca.replace("127.0.0.1", "localhost")));
+    fixture.write("setup.sql", "\u{feff}CREATE TABLE a ();\r\n");
+    assert_fails(fixture.catch_up("misspelt").await, &["StoreRefused", "misspelt"]);
+    assert_eq!(fixture.database.query("SELECT to_regnamespace('model')").await, "");
+    fixture.catch_up("all").await.unwrap();
+    fixture.reckon("subscription create other --event-type Other");
+    assert_fails(fixture.catch_up("other").await, &["SelectorChanged"]);
+}

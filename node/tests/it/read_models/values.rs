@@ -1,0 +1,76 @@
+//! No event stops the sink by its content.
+
+use reckon_api::v1;
+
+use super::{Fixture, append, event};
+
+#[tokio::test]
+async fn texts_stay_values_and_odd_json_becomes_bytes() {
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    let (client, database) = (fixture.store.connect(), &fixture.database);
+    let text = r#"'); DROP TABLE events; -- "\N,{ü} $1"#;
+    let full = v1::NewEvent {
+        event_type: text.to_owned(),
+        metadata: r#"{"a":"😀"}"#.into(),
+        tags: vec![text.to_owned(), "NULL".to_owned()],
+        causation_id: Some("a".to_owned()),
+        correlation_id: Some("b".to_owned()),
+        actor_id: Some(text.to_owned()),
+        schema_version: Some(u32::MAX),
+        occurred_at_us: Some(i64::MIN),
+        ..event("[18446744073709551615]")
+    };
+    append(&client, &[text, "user-1"], &[full, event("")]).await;
+    client
+        .truncate(v1::TruncateRequest {
+            stream_id: text.to_owned(),
+            before_version: 1,
+            ..Default::default()
+        })
+        .await
+        .unwrap();
+    fixture.catch_up("all").await.unwrap();
+    fixture.assert_equals_export(&fixture.store).await;
+    assert_eq!(database.query("SELECT bool_and(extract(epoch FROM recorded_at) * 1e6 = epoch_us) FROM model.events").await, "t");
+
+    let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
+    let accepted = [
+        r#""\\u0000 \ud83d\ude00 \"ü1e999999""#,
+        "-9e131071",
+        "1E-16383",
+        "null",
+        "\u{feff}{}",
+        &nested(1_000),
+    ];
+    let refused = [
+        r#"{"\u0000":1}"#,
+        r#""\ud83d""#,
+        r#""\ude00""#,
+        r#""\ud83dü\ude00""#,
+        "1e131072",
+        "0.0e-16383",
+        "1e99999999999",
+        "{",
+        "\"\n\"",
+        "\0",
+        &nested(100_000),
+    ];
+    let mut events: Vec<_> = accepted.iter().chain(&refused).map(|it| event(*it)).collect();
+    events.extend([
+        event(*b"\"\xff\""),
+        v1::NewEvent { data_content_type: "text/plain".to_owned(), ..event("1") },
+    ]);
+    for event in &mut events {
+        (event.metadata, event.metadata_content_type) =
+            (event.data.clone(), event.data_content_type.clone());
+    }
+    append(&client, &["user-2"], &events).await;
+    fixture.catch_up("all").await.unwrap();
+    let forms = "SELECT count(data), count(metadata), sum(length(data_bytes)), count(metadata_bytes) FROM model.events WHERE stream = 'user-2'";
+    assert_eq!(database.query(forms).await, format!("6|6|{}|13", refused.concat().len() + 4));
+
+    fixture.reckon("stream delete user-2 --yes");
+    fixture.reckon("erase --stream user-2 --yes");
+    fixture.catch_up("all --keep-removed").await.unwrap();
+    assert_eq!(database.query(forms).await, "0|6||13");
+}
