@@ -24,19 +24,30 @@ pub const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// A holder of the lock that sends nothing for this time is disconnected.
 pub const HOLDER_SILENCE_MAX: Duration = Duration::from_secs(5);
+/// The same for a whole `COPY`: the server does not show when it has received the last row.
+pub const HOLDER_COPY_TIME_MAX: Duration = Duration::from_secs(15);
 /// A second sink takes over when the checkpoint has not changed for this time.
 pub const STANDBY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Pause after a failure. It doubles with each further one.
 pub const RETRY_PAUSE: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(3);
+/// Failed statements without a commit, after which the search for the failing event ends.
+pub const HALVINGS_MAX: u32 = 64;
 /// Time between two reports to the store.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest message of a problem. The store accepts 4,096 bytes.
-pub const MESSAGE_BYTES_MAX: usize = 2_000;
+/// Longest message of a problem. The store accepts 4,096 bytes for all three.
+pub const MESSAGE_BYTES_MAX: usize = 1_300;
 
 /// Time between two requests for erasures.
 pub const ERASURE_INTERVAL: Duration = Duration::from_millis(500);
+/// Time for the update triggers of new erasures, and further time for each row. Then the rows are cleared without them.
+pub const ERASURE_TIME_MAX: Duration = Duration::from_secs(2);
+pub const ERASURE_TIME_PER_ROW: Duration = Duration::from_millis(1);
+/// Time for an erasure beside a slow transaction of a writer. Then that transaction is rolled back.
+pub const ERASURE_BESIDE_TIME_MAX: Duration = Duration::from_millis(500);
+/// Wait of an erasure for a row or table. Autovacuum gives way after `deadlock_timeout`, by default a second.
+pub const ERASURE_LOCK_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Erased keys whose failed triggers are retried in one transaction.
 pub const ERASURE_RETRIES_MAX: usize = 20;
 

@@ -13,7 +13,7 @@ use crate::backlog::Checkpoint;
 use crate::limits::REPORT_INTERVAL;
 use crate::problem::{Cause, Problem};
 
-/// The parts of a sink that can have a problem. The first problem is reported.
+/// The parts of a sink that can have a problem. The first problem is the reason of the report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
     Events,
@@ -91,9 +91,13 @@ impl Status {
     }
 
     pub async fn report(&self, store: &Client, subscription: &str) -> Result<(), client::Error> {
-        let problem = self.problems.borrow().values().next().map(|problem| v1::ReaderProblem {
+        let mut problems: Vec<Problem> = self.problems.borrow().values().cloned().collect();
+        problems.dedup_by_key(|problem| problem.cause);
+        let problem = problems.split_first().map(|(problem, others)| v1::ReaderProblem {
             reason: format!("{:?}", problem.cause),
-            message: problem.message.clone(),
+            message: others
+                .iter()
+                .fold(problem.message.clone(), |text, other| format!("{text}. Also {other}")),
             is_warning: problem.cause == Cause::SetupChanged,
         });
         let saved = self.saved.borrow().clone();

@@ -23,6 +23,9 @@ const OTHER_PROGRAMS: &[(&str, &str)] = &[
     ("RECKON_OUTPUT", "the output format of the command line"),
     ("RECKON_TIMEOUT", "the deadline of the command line"),
     ("RECKON_LOG", "the log level of the command line and the operator"),
+    ("RECKON_POSTGRES_*", "the database of `reckon-connect`"),
+    ("RECKON_PROBE_LISTEN", "the probe port of a sink"),
+    ("RECKON_STORE", "the name of the store in the events of an HTTP sink"),
     ("RECKON_E2E*", "the end-to-end tests"),
     ("RECKON_OPERATOR_*", "the operator"),
 ];

@@ -126,6 +126,7 @@ fn variables_of_other_programs_are_ignored() {
         ("RECKON_CONTEXT", "prod"),
         ("RECKON_CONTEXTS_FILE", "contexts.yaml"),
         ("RECKON_GATEWAY_STORE", "orders"),
+        ("RECKON_POSTGRES_URL", "postgresql://localhost/app"),
         ("RECKON_E2E", "require"),
         ("RECKON_E2E_CACHE", "/cache"),
         ("RECKON_CONFIG", "/etc/reckon.yaml"),

@@ -66,7 +66,7 @@ pub async fn observe_with(
     let store = &subscription.spec.store_ref.name;
     let (located, secrets) = tokio::try_join!(
         context.stores.locate(operator, &namespace, store, context.store_age_max),
-        read_secrets(context, &subscription),
+        read_secrets(context, &subscription, deployment.is_some()),
     )?;
     let store = located.store.clone();
     let mut desired = desired(&subscription, &secrets);

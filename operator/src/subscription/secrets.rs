@@ -37,6 +37,7 @@ struct Object {
 pub async fn read_secrets(
     context: &Context,
     subscription: &Subscription,
+    is_deployed: bool,
 ) -> Result<Secrets, Error> {
     let needed = needed_keys(&subscription.spec);
     if needed.is_empty() || subscription.metadata.deletion_timestamp.is_some() {
@@ -45,6 +46,7 @@ pub async fn read_secrets(
     let namespace = subscription.namespace().unwrap_or_default();
     let (mut objects, mut missing) = (BTreeMap::new(), Vec::new());
     let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
+    let setup = subscription.spec.postgres.as_ref().and_then(|it| it.setup_from.as_ref());
     for (kind, name, key) in needed {
         let object = match objects.entry((kind, name)) {
             Entry::Occupied(known) => known.into_mut(),
@@ -60,6 +62,10 @@ pub async fn read_secrets(
                 );
                 digest.update(hmac::sign(&keyed, &value.0).as_ref());
             }
+            // The setup may have run. If not, the sink reports its absence.
+            _ if is_deployed
+                && kind == Kind::ConfigMap
+                && setup.is_some_and(|it| (&it.name, &it.key) == (name, key)) => {}
             Some(_) => missing.push(format!("key {key} of {kind:?} {name}")),
             None => missing.push(format!("{kind:?} {name}")),
         }

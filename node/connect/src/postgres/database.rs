@@ -9,7 +9,7 @@ use tokio_postgres::types::Type;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::url::Target;
-use crate::limits::{DATABASE_TIMEOUT, HOLDER_SILENCE_MAX, LOCK_TIMEOUT};
+use crate::limits::{DATABASE_TIMEOUT, HOLDER_COPY_TIME_MAX, HOLDER_SILENCE_MAX, LOCK_TIMEOUT};
 use crate::options::PostgresOptions;
 use crate::problem::{Cause, Problem};
 
@@ -45,6 +45,9 @@ impl Database {
                 it if it.contains("UnknownIssuer") => {
                     "; name its CA in trustedCertificates or --postgres-ca-file"
                 }
+                it if it.contains("UnsupportedCertVersion") => {
+                    "; give it an X.509 v3 certificate with a subjectAltName"
+                }
                 _ => "",
             };
             cause.with(format!(
@@ -66,25 +69,38 @@ impl Database {
     pub async fn try_begin(&self, role: Role) -> Result<bool, Problem> {
         let (schema, timeout_ms) = (&self.schema, LOCK_TIMEOUT.as_millis());
         let statements = format!(
-            "BEGIN ISOLATION LEVEL READ COMMITTED;
-             SET LOCAL application_name = 'reckon-connect {role:?}';
+            "{};
              SET LOCAL lock_timeout = {timeout_ms};
-             SELECT pg_advisory_xact_lock({LOCK_CLASS}, hashtext('{schema}')),
-                    set_config('search_path', concat_ws(',', '{schema}', nullif(current_setting('search_path'), '')), true);
-             SET LOCAL lock_timeout TO DEFAULT"
+             SELECT pg_advisory_xact_lock({LOCK_CLASS}, hashtext('{schema}'));
+             SET LOCAL lock_timeout TO DEFAULT",
+            self.begin_statements(role)
         );
         match self.client.batch_execute(&statements).await {
             Err(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => {
                 self.client.batch_execute("ROLLBACK").await?;
-                let silence_s = HOLDER_SILENCE_MAX.as_secs();
+                let (copy_s, silence_s) =
+                    (HOLDER_COPY_TIME_MAX.as_secs(), HOLDER_SILENCE_MAX.as_secs());
+                let limit = format!(
+                    "CASE state WHEN 'active' THEN {copy_s} ELSE {silence_s} END * interval '1 s'"
+                );
                 self.disconnect(&format!(
-                    "wait_event_type = 'Client' AND state_change < now() - interval '{silence_s} s'"
+                    "wait_event_type = 'Client' AND state_change < now() - {limit}"
                 ))
                 .await?;
                 Ok(false)
             }
             begun => Ok(begun.map(|()| true)?),
         }
+    }
+
+    /// Begins a transaction without the lock.
+    pub fn begin_statements(&self, role: Role) -> String {
+        format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED;
+             SET LOCAL application_name = 'reckon-connect {role:?}';
+             SELECT set_config('search_path', concat_ws(',', '{}', nullif(current_setting('search_path'), '')), true)",
+            self.schema
+        )
     }
 
     /// Ends the transactions of all writers of this schema. They repeat them.

@@ -3,17 +3,15 @@
 use std::convert::Infallible;
 
 use reckon_api::v1;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tokio_postgres::types::Type;
 
-use super::Sink;
 use super::database::{Database, Role, silent};
 use super::errors::without_data;
-use crate::limits::{DATABASE_TIMEOUT, ERASURE_INTERVAL, ERASURE_RETRIES_MAX, RETRY_PAUSE};
+use super::{Sink, clearing};
+use crate::limits::{DATABASE_TIMEOUT, ERASURE_INTERVAL, RETRY_PAUSE};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
-
-const CLEAR: &str = "data = NULL, data_bytes = NULL, erased = true";
 
 pub struct Eraser<'a> {
     sink: &'a Sink<'a>,
@@ -21,13 +19,11 @@ pub struct Eraser<'a> {
     /// The checkpoint in the table, and a later one without erasures in between.
     saved: String,
     listed: String,
-    /// The last failure of an update trigger, and its time.
-    failure: Option<(Problem, Instant)>,
 }
 
 impl<'a> Eraser<'a> {
     pub const fn new(sink: &'a Sink<'a>) -> Self {
-        Self { sink, database: None, saved: String::new(), listed: String::new(), failure: None }
+        Self { sink, database: None, saved: String::new(), listed: String::new() }
     }
 
     pub async fn run(mut self) -> Infallible {
@@ -48,13 +44,21 @@ impl<'a> Eraser<'a> {
             None => Database::connect(self.sink.options).await?,
         };
         while self.apply_page(&database).await? {}
-        if self.saved.is_empty() {
-            self.failure = None;
-        } else if self.failure.as_ref().is_none_or(|(_, at)| at.elapsed() > *RETRY_PAUSE.end()) {
-            self.retry_triggers(&database).await?;
-        }
+        // Rows that still have their data come first.
+        let statement = format!(
+            "SELECT 'the rows of the erased key ' || key_id || ' ' || failure FROM {}.erased_keys
+             WHERE failure IS NOT NULL ORDER BY failure DESC, key_id LIMIT 1",
+            database.schema
+        );
+        let failure = if self.saved.is_empty() {
+            None
+        } else {
+            database.for_keys(&statement, &[]).await?.pop()
+        };
         self.database = Some(database);
-        self.failure.as_ref().map_or(Ok(()), |(problem, _)| Err(problem.clone()))
+        let Some(failure) = failure else { return Ok(()) };
+        self.sink.failed_erasure.notify_one();
+        Err(Cause::ErasureIncomplete.with(failure))
     }
 
     /// Returns whether more is to be done.
@@ -73,7 +77,8 @@ impl<'a> Eraser<'a> {
             return Ok(more);
         }
         if !database.try_begin(Role::Eraser).await? {
-            if more || !find_readable(database, &key_ids).await?.is_empty() {
+            if more || !clearing::clear_beside_writer(database, &key_ids).await? {
+                self.sink.is_preempted.set(true);
                 database.disconnect_writers().await?;
             }
             return Ok(true);
@@ -84,7 +89,7 @@ impl<'a> Eraser<'a> {
             .await?
             > 0;
         if is_first {
-            erase(database, &key_ids).await?;
+            clearing::erase(database, &key_ids).await?;
         }
         client.batch_execute("COMMIT").await.map_err(without_data)?;
         Ok(more || !is_first)
@@ -108,129 +113,24 @@ impl<'a> Eraser<'a> {
         }
         Ok(())
     }
-
-    /// Repeats the update of keys whose rows were cleared without triggers. One failing key does not hold up the others.
-    async fn retry_triggers(&mut self, database: &Database) -> Result<(), Problem> {
-        let Database { client, schema, .. } = database;
-        let pending = format!(
-            "SELECT key_id FROM {schema}.erased_keys WHERE pending ORDER BY random() LIMIT {ERASURE_RETRIES_MAX}"
-        );
-        if database.for_keys(&pending, &[]).await?.is_empty() {
-            self.failure = None;
-            return Ok(());
-        }
-        if !database.try_begin(Role::Eraser).await? {
-            return Ok(());
-        }
-        self.failure = None;
-        for key in database.for_keys(&pending, &[]).await?.chunks(1) {
-            client.batch_execute("SAVEPOINT attempt").await?;
-            // A trigger may test that `erased` changes.
-            update_without_triggers(database, "erased = false", key).await?;
-            if let Some(message) = try_clear(database, key).await? {
-                let message = format!(
-                    "the rows of the erased key {} are cleared, but their update trigger fails: {message}",
-                    key[0]
-                );
-                self.failure = Some((Cause::ErasureIncomplete.with(message), Instant::now()));
-            } else {
-                set_pending(database, false, key).await?;
-            }
-        }
-        client.batch_execute("COMMIT").await.map_err(without_data)
-    }
 }
 
-/// Records the keys and clears their rows. Keys whose triggers fail become pending.
-async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Problem> {
-    let record = format!(
-        "INSERT INTO {}.erased_keys SELECT unnest($1) ON CONFLICT DO NOTHING",
-        database.schema
-    );
-    database.for_keys(&record, key_ids).await?;
-    let (readable, mut failed) = (find_readable(database, key_ids).await?, Vec::new());
-    let mut parts = vec![readable.as_slice()];
-    while let Some(keys) = parts.pop().filter(|it| !it.is_empty()) {
-        database.client.batch_execute("SAVEPOINT attempt").await?;
-        match (try_clear(database, keys).await?, keys) {
-            (None, _) => {}
-            (Some(_), [key]) => failed.push(key.clone()),
-            (Some(_), _) => parts.extend(keys.chunks(1)),
+/// Repeats failed updates whenever the eraser has found one. It counts as a writer, so new erasures have precedence.
+pub async fn keep_retrying(sink: &Sink<'_>) -> Infallible {
+    loop {
+        sink.failed_erasure.notified().await;
+        // The eraser reports a failure as long as the table has it.
+        if retry_failures(sink).await != Ok(true) {
+            sleep(*RETRY_PAUSE.end()).await;
         }
     }
-    if !failed.is_empty() {
-        update_without_triggers(database, CLEAR, &failed).await?;
-        set_pending(database, true, &failed).await?;
-    }
-    Ok(())
 }
 
-/// Clears rows with their triggers, and ends the savepoint `attempt`. Returns the cause if it has rolled back to it.
-async fn try_clear(database: &Database, key_ids: &[String]) -> Result<Option<String>, Problem> {
-    let Database { client, schema, .. } = database;
-    let clear = format!("UPDATE {schema}.events SET {CLEAR} WHERE key_id = ANY($1) AND NOT erased");
-    let attempt = async {
-        database.for_keys(&clear, key_ids).await?;
-        client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED").await
-    };
-    let failure = match attempt.await.map_err(without_data) {
-        Err(problem) if problem.cause == Cause::DatabaseUnavailable => return Err(problem),
-        Err(problem) => Some(problem.message),
-        Ok(()) if find_readable(database, key_ids).await?.is_empty() => None,
-        Ok(()) => Some("it skips the update".to_owned()),
-    };
-    client
-        .batch_execute(if failure.is_some() {
-            "ROLLBACK TO attempt; RELEASE attempt"
-        } else {
-            "RELEASE attempt"
-        })
-        .await?;
-    Ok(failure)
-}
-
-/// The keys among these that have rows with data.
-async fn find_readable(database: &Database, key_ids: &[String]) -> Result<Vec<String>, Problem> {
-    let statement = format!(
-        "SELECT DISTINCT key_id FROM {}.events
-         WHERE key_id = ANY($1) AND (NOT erased OR data IS NOT NULL OR data_bytes IS NOT NULL)",
-        database.schema
-    );
-    Ok(database.for_keys(&statement, key_ids).await?)
-}
-
-/// Other transactions never see the triggers disabled.
-async fn update_without_triggers(
-    database: &Database,
-    assignments: &str,
-    key_ids: &[String],
-) -> Result<(), Problem> {
-    let Database { client, schema, .. } = database;
-    let enabling = format!(
-        "SELECT format('ALTER TABLE {schema}.events ENABLE %s TRIGGER %I',
-                       CASE tgenabled WHEN 'A' THEN 'ALWAYS' WHEN 'R' THEN 'REPLICA' END, tgname)
-         FROM pg_trigger WHERE tgrelid = '{schema}.events'::regclass AND NOT tgisinternal AND tgenabled <> 'D'"
-    );
-    let enabling = database.for_keys(&enabling, &[]).await?.join(";");
-    client.batch_execute(&format!("ALTER TABLE {schema}.events DISABLE TRIGGER USER")).await?;
-    let update = format!("UPDATE {schema}.events SET {assignments} WHERE key_id = ANY($1)");
-    database.for_keys(&update, key_ids).await.map_err(|error| {
-        Cause::ErasureIncomplete.with(format!(
-            "rows of an erased key still have their data: {}",
-            without_data(error).message
-        ))
-    })?;
-    Ok(client.batch_execute(&enabling).await?)
-}
-
-async fn set_pending(
-    database: &Database,
-    is_pending: bool,
-    key_ids: &[String],
-) -> Result<(), Problem> {
-    let statement = format!(
-        "UPDATE {}.erased_keys SET pending = {is_pending} WHERE key_id = ANY($1)",
-        database.schema
-    );
-    Ok(database.for_keys(&statement, key_ids).await.map(drop)?)
+/// Returns whether all of these retries have succeeded.
+pub async fn retry_failures(sink: &Sink<'_>) -> Result<bool, Problem> {
+    let database = Database::connect(sink.options).await?;
+    while !database.try_begin(Role::Writer).await? {}
+    let has_succeeded = clearing::retry(&database).await?;
+    database.client.batch_execute("COMMIT").await.map_err(without_data)?;
+    Ok(has_succeeded)
 }

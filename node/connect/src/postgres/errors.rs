@@ -6,7 +6,7 @@ use tokio_postgres::error::DbError;
 use crate::problem::{Cause, Problem};
 
 /// Frequent codes and classes, from appendix A of the manual of PostgreSQL. The first match applies.
-const MEANINGS: [(&str, &str); 19] = [
+const MEANINGS: [(&str, &str); 20] = [
     ("22003", "number out of range"),
     ("22012", "division by zero"),
     ("22P02", "invalid text for a type"),
@@ -23,6 +23,7 @@ const MEANINGS: [(&str, &str); 19] = [
     ("42P01", "unknown table"),
     ("42", "invalid statement"),
     ("53", "out of disk space, memory or connections"),
+    ("55P03", "another transaction keeps a lock"),
     ("57014", "statement cancelled or timed out"),
     ("57", "the server has ended the connection"),
     ("P0", "raised exception"),
@@ -37,6 +38,9 @@ impl From<Error> for Problem {
                 refusal.message(),
                 refusal.code().code()
             )),
+            None if error.to_string() == "invalid configuration" => {
+                Cause::InvalidSetting.with(with_sources(&error))
+            }
             None => Cause::DatabaseUnavailable.with(with_sources(&error)),
         }
     }

@@ -1,5 +1,6 @@
 //! `reckon-connect postgres`. The writer and the eraser each have a connection, and take turns by a lock in the database.
 
+mod clearing;
 mod database;
 mod eraser;
 mod errors;
@@ -9,6 +10,8 @@ mod setup;
 mod tls;
 mod url;
 mod writer;
+
+use std::cell::Cell;
 
 use prometheus::Registry;
 use reckon_api::Client;
@@ -32,6 +35,9 @@ struct Sink<'a> {
     status: Status,
     /// The database has not answered a short statement. The writer cannot tell that from a slow trigger.
     silence: Notify,
+    /// The eraser has ended the transaction of the writer.
+    is_preempted: Cell<bool>,
+    failed_erasure: Notify,
 }
 
 pub async fn run(
@@ -52,14 +58,28 @@ pub async fn run(
         })
     });
     let _probe = probe.transpose()?;
-    let sink = Sink { options, store: store.client()?, status, silence: Notify::new() };
+    let sink = Sink {
+        options,
+        store: store.client()?,
+        status,
+        silence: Notify::new(),
+        is_preempted: Cell::new(false),
+        failed_erasure: Notify::new(),
+    };
     tracing::info!(subscription = options.subscription, schema = options.schema, "starting");
     let working = async {
         let written = tokio::select! {
             written = Writer::new(&sink).run() => written,
             never = Eraser::new(&sink).run() => match never {},
+            never = eraser::keep_retrying(&sink) => match never {},
         };
-        written.and(Eraser::new(&sink).catch_up().await)
+        let mut erased = Eraser::new(&sink).catch_up().await;
+        while erased.as_ref().is_err_and(|it| it.cause == Cause::ErasureIncomplete)
+            && eraser::retry_failures(&sink).await?
+        {
+            erased = Eraser::new(&sink).catch_up().await;
+        }
+        written.and(erased)
     };
     let ended = tokio::select! {
         () = terminated => Ok(()),

@@ -13,8 +13,10 @@ use tokio_postgres::types::Type;
 use uuid::Uuid;
 
 use super::database::Database;
+use super::errors::without_data;
 use super::jsonb;
 use crate::limits::COPY_CHUNK_BYTES;
+use crate::problem::{Cause, Problem};
 
 /// In the order of [`Encoder::put_row`]. Users may add further columns.
 const COLUMNS: &str = "position, version, epoch_us, recorded_at, occurred_at_us, schema_version, event_id, erased, \
@@ -33,12 +35,12 @@ pub async fn apply(
     database: &Database,
     changes: &[Kind],
     keeps_removed: bool,
-) -> Result<usize, Error> {
+) -> Result<usize, Problem> {
     let (mut events, mut removals, mut count) = (Vec::new(), Vec::new(), 0);
     for change in changes {
         match change {
             Kind::Event(event) => {
-                delete(database, std::mem::take(&mut removals)).await?;
+                delete(database, std::mem::take(&mut removals)).await.map_err(without_data)?;
                 events.push(event);
                 count += 1;
             }
@@ -50,10 +52,10 @@ pub async fn apply(
         }
     }
     insert(database, events).await?;
-    delete(database, removals).await.map(|()| count)
+    delete(database, removals).await.map(|()| count).map_err(without_data)
 }
 
-async fn insert(database: &Database, events: Vec<&v1::Event>) -> Result<(), Error> {
+async fn insert(database: &Database, events: Vec<&v1::Event>) -> Result<(), Problem> {
     if events.is_empty() {
         return Ok(());
     }
@@ -62,7 +64,7 @@ async fn insert(database: &Database, events: Vec<&v1::Event>) -> Result<(), Erro
         format!("COPY {}.events ({COLUMNS}) FROM STDIN (FORMAT binary)", database.schema);
     let mut copy = pin!(database.client.copy_in::<_, Bytes>(&statement).await?);
     let mut encoder = Encoder(COPY_HEADER.to_vec());
-    for event in events {
+    for event in &events {
         encoder.put_row(event, event.erased || erased.contains(&event.key_id));
         if encoder.0.len() >= COPY_CHUNK_BYTES {
             copy.send(
@@ -73,7 +75,12 @@ async fn insert(database: &Database, events: Vec<&v1::Event>) -> Result<(), Erro
     }
     encoder.0.put_i16(-1);
     copy.feed(encoder.0.into()).await?;
-    copy.finish().await.map(drop)
+    if copy.finish().await.map_err(without_data)? < events.len() as u64 {
+        return Err(
+            Cause::TriggerFailed.with("a BEFORE trigger skips its row, and must return NEW")
+        );
+    }
+    Ok(())
 }
 
 /// The keys that were erased after the store had sent these events.

@@ -42,7 +42,7 @@ CREATE TABLE {schema}.checkpoint (
 
 CREATE TABLE {schema}.erased_keys (
     key_id text PRIMARY KEY,
-    -- The rows were cleared without their triggers, which have yet to succeed.
-    pending boolean NOT NULL DEFAULT false
+    -- Why the update of its rows has yet to succeed.
+    failure text
 );
-CREATE INDEX ON {schema}.erased_keys (key_id) WHERE pending;
+CREATE INDEX ON {schema}.erased_keys (key_id) WHERE failure IS NOT NULL;

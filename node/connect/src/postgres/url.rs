@@ -33,7 +33,11 @@ impl Target {
             None => std::env::var(URL_VARIABLE)
                 .map_err(|_| invalid(format!("is missing: set {URL_VARIABLE} or --url-file")))?,
         };
-        Self::parse(text::trimmed(&url), options.postgres_ca_file.clone())
+        let mut target = Self::parse(text::trimmed(&url), options.postgres_ca_file.clone())?;
+        if let (None, Ok(password)) = (target.config.get_password(), std::env::var("PGPASSWORD")) {
+            target.config.password(password);
+        }
+        Ok(target)
     }
 
     /// The hosts and ports, for messages.
@@ -70,6 +74,9 @@ impl Target {
                 "sslrootcert" => drop(tls.authorities.get_or_insert(value.into())),
                 "sslcert" => tls.certificate = Some(value.into()),
                 "sslkey" => tls.key = Some(value.into()),
+                // The sink sets these itself.
+                "client_encoding" | "keepalives_count" => {}
+                "gssencmode" if value != "require" => {}
                 _ => others.push(parameter),
             }
         }
@@ -154,7 +161,7 @@ mod tests {
             ("shop-db-rw.shop:5432/app", false, (Require, Name)),
             ("localhost/app", false, (Prefer, None)),
             ("localhost/app", true, (Require, Name)),
-            ("db/app?sslmode=require&connect_timeout=1", false, (Require, None)),
+            ("db/app?sslmode=require&connect_timeout=1&gssencmode=disable", false, (Require, None)),
             ("db/app?sslmode=require&sslrootcert=system", false, (Require, Name)),
             ("db/app?sslmode=prefer&sslrootcert=ca.crt", false, (Require, Chain)),
             ("db/app?sslmode=verify-ca", false, (Require, Name)),

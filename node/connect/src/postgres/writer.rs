@@ -15,7 +15,7 @@ use super::{Sink, rows, setup};
 use crate::backlog::{Backlog, Checkpoint};
 use crate::inbox::Inbox;
 use crate::limits::{
-    RETRY_PAUSE, STANDBY_INTERVAL, TRANSACTION_CHANGES, TRANSACTION_OVERHEAD_FACTOR,
+    HALVINGS_MAX, RETRY_PAUSE, STANDBY_INTERVAL, TRANSACTION_CHANGES, TRANSACTION_OVERHEAD_FACTOR,
     TRANSACTION_TIME,
 };
 use crate::problem::{Cause, Problem};
@@ -28,6 +28,9 @@ pub struct Writer<'a> {
     changes_max: usize,
     /// These positions halve the changes of the last failed statement.
     cuts: [u64; 3],
+    halvings: u32,
+    /// The time for begin and commit of the last transaction.
+    overhead: Duration,
     /// `None`: there was no failure since the last commit.
     pause: Option<Duration>,
 }
@@ -54,6 +57,8 @@ impl<'a> Writer<'a> {
             saved: String::new(),
             changes_max: *TRANSACTION_CHANGES.start(),
             cuts: [0; 3],
+            halvings: 0,
+            overhead: Duration::ZERO,
             pause: None,
         }
     }
@@ -67,7 +72,11 @@ impl<'a> Writer<'a> {
                 () = sink.silence.notified() => Err(silent()),
             };
             let Err(problem) = ended else { return Ok(()) };
-            // A single failure is no alarm: the eraser may have ended the transaction, or another sink overtaken this one.
+            self.changes_max = *TRANSACTION_CHANGES.start();
+            if sink.is_preempted.take() {
+                continue;
+            }
+            // A single failure is no alarm: another sink may have overtaken this one, or ended its transaction.
             match self.pause {
                 None => tracing::info!(%problem, "retrying"),
                 Some(_) if sink.options.until_caught_up => return Err(problem),
@@ -75,7 +84,7 @@ impl<'a> Writer<'a> {
             }
             let pause =
                 self.pause.map_or(*RETRY_PAUSE.start(), |it| (2 * it).min(*RETRY_PAUSE.end()));
-            (self.pause, self.changes_max) = (Some(pause), *TRANSACTION_CHANGES.start());
+            self.pause = Some(pause);
             sleep(pause).await;
         }
     }
@@ -152,7 +161,7 @@ impl<'a> Writer<'a> {
             let (checkpoint, events) = self.write(database, &mut inbox, &mut backlog).await?;
             let is_done = checkpoint.caught_up && options.until_caught_up;
             status.note_saved(checkpoint, events);
-            self.pause = None;
+            (self.pause, self.halvings) = (None, 0);
             if is_done {
                 return Ok(());
             }
@@ -168,27 +177,27 @@ impl<'a> Writer<'a> {
     ) -> Result<(Checkpoint, usize), Interruption> {
         let started = Instant::now();
         self.begin(database).await?;
-        let (begun, mut changes, mut events, mut positions) = (Instant::now(), 0, 0, None);
+        let (begin, mut events, mut positions) = (started.elapsed(), 0, None);
         let end = loop {
             while backlog.is_empty() {
                 backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
             }
             inbox.fill(backlog);
-            // A large append has to be completed anyway.
-            let chunk = backlog.take(self.changes_max.max(changes), &self.cuts);
-            (changes, positions) = (changes + chunk.changes.len(), chunk.positions().or(positions));
+            let (chunk, started) = (backlog.take(self.changes_max, &self.cuts), Instant::now());
+            positions = chunk.positions().or(positions);
             let applied =
                 rows::apply(database, &chunk.changes, self.sink.options.keep_removed).await;
-            events += applied.map_err(|error| self.locate(without_data(error), positions))?;
+            events += applied.map_err(|problem| self.locate(problem, positions))?;
+            self.changes_max =
+                adapt_size(self.changes_max, chunk.changes.len(), started.elapsed(), self.overhead);
             if let Some(end) = chunk.end {
                 break end;
             }
         };
-        let work = begun.elapsed();
+        let started = Instant::now();
         // Deferred triggers run now.
         self.commit(database, &end).await.map_err(|problem| self.locate(problem, positions))?;
-        self.changes_max =
-            adapt_size(self.changes_max, changes, work, started.elapsed().saturating_sub(work));
+        self.overhead = begin + started.elapsed();
         Ok((end, events))
     }
 
@@ -231,25 +240,29 @@ impl<'a> Writer<'a> {
 
     /// Halves the failed changes for the next attempt, until one position remains.
     fn locate(&mut self, problem: Problem, positions: Option<(u64, u64)>) -> Interruption {
-        let Some((first, last)) = positions.filter(|_| problem.cause != Cause::DatabaseUnavailable)
+        let Some((first, last)) = positions.filter(|_| problem.cause == Cause::TriggerFailed)
         else {
             return problem.into();
         };
         self.cuts = [first, first.midpoint(last) + 1, last + 1];
-        if first < last {
+        // A timeout depends on the size, and not on an event.
+        (self.changes_max, self.overhead) = (*TRANSACTION_CHANGES.start(), Duration::ZERO);
+        self.halvings = self.halvings.saturating_add(1);
+        if first < last && self.halvings < HALVINGS_MAX {
             return Interruption::Again;
         }
+        let place = if first < last { format!("{first} to {last}") } else { first.to_string() };
         problem
             .cause
             .with(format!(
-                "PostgreSQL refuses the event or removal at position {first}: {}",
+                "PostgreSQL refuses the event or removal at position {place}: {}",
                 problem.message
             ))
             .into()
     }
 }
 
-/// The size of the next transaction, after one whose changes took the time `work`.
+/// The size of the next chunk, after one whose changes took the time `work`.
 fn adapt_size(current: usize, changes: usize, work: Duration, overhead: Duration) -> usize {
     let intended = (overhead * TRANSACTION_OVERHEAD_FACTOR)
         .clamp(*TRANSACTION_TIME.start(), *TRANSACTION_TIME.end());

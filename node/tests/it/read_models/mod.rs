@@ -52,7 +52,7 @@ impl Fixture {
             .args("postgres --schema model --url-file url --setup setup.sql".split(' '))
             .args(arguments.split(' '));
         command.args(store.nodes.iter().map(|node| format!("--endpoint={}", node.endpoint())));
-        command.current_dir(&self.folder).kill_on_drop(true);
+        command.current_dir(&self.folder).env_remove("PGPASSWORD").kill_on_drop(true);
         command
     }
 

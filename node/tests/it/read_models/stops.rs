@@ -49,17 +49,25 @@ async fn failing_triggers_stop_events_but_no_erasure() {
 #[tokio::test]
 async fn erasure_overtakes_hanging_transaction_and_received_events() {
     let wait = "WHILE NEW.stream = 'slow' AND NOT EXISTS (TABLE proceed) LOOP PERFORM pg_sleep(0.05); END LOOP";
-    let setup = format!("CREATE TABLE proceed (); {}", trigger("wait", "INSERT", wait));
+    let lock = "IF NEW.stream IN ('slow', 'user-1') THEN LOCK shared; END IF";
+    let setup = format!(
+        "CREATE TABLE proceed (); CREATE TABLE shared (); {}",
+        trigger("wait", "INSERT OR UPDATE", &format!("{lock}; {wait}"))
+    );
     let Some(fixture) = Fixture::start(1, &setup).await else { return };
     let (client, database) = (fixture.store.connect(), &fixture.database);
     let sleeping = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
     let _sink = fixture.start_sink();
-    append(&client, &["user-1"], &[event("1")]).await;
-    database.wait_for(ROWS, "user-1=1").await;
+    append(&client, &["user-0", "user-1"], &[event("1")]).await;
+    database.wait_for(ROWS, "user-0=1 user-1=1").await;
     append(&client, &["slow", "user-2"], &[event("2")]).await;
     database.wait_for(sleeping, "1").await;
+    let writer = database.query("SELECT pid FROM pg_stat_activity WHERE query ^@ 'COPY'").await;
+    fixture.reckon("erase --stream user-0 --yes");
+    database.wait_for(ROWS, "user-0=true user-1=1").await;
+    database.wait_for(&format!("{sleeping} AND pid = {writer}"), "1").await;
     fixture.reckon("erase --stream user-1 --yes");
-    database.wait_for(ROWS, "user-1=true").await;
+    database.wait_for(ROWS, "user-0=true user-1=true").await;
 
     // One row of this key is in the open transaction, and one waits in the sink.
     database.wait_for(sleeping, "1").await;
@@ -69,7 +77,35 @@ async fn erasure_overtakes_hanging_transaction_and_received_events() {
     append(&client, &["user-2"], &[event("4")]).await;
     database.wait_for("SELECT count(*) FROM pg_locks WHERE NOT granted", "1").await;
     database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
-    database.wait_for(ROWS, "user-1=true slow=2 user-2=true user-2=true user-2=4").await;
+    database
+        .wait_for(ROWS, "user-0=true user-1=true slow=2 user-2=true user-2=true user-2=4")
+        .await;
+}
+
+#[tokio::test]
+async fn key_that_resists_holds_up_no_other() {
+    let wait = "WHILE NEW.stream = 'user-2' AND NOT EXISTS (TABLE proceed) LOOP PERFORM pg_sleep(0.05); END LOOP";
+    let setup = format!(
+        "CREATE TABLE proceed (); ALTER TABLE events ADD CONSTRAINT kept CHECK (stream <> 'user-1' OR data IS NOT NULL); {}",
+        trigger("wait", "UPDATE", wait)
+    );
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    let _sink = fixture.start_sink();
+    append(&fixture.store.connect(), &["user-1", "user-2", "user-3"], &[event("1")]).await;
+    fixture.database.wait_for(ROWS, "user-1=1 user-2=1 user-3=1").await;
+    for number in 1..=3 {
+        fixture.reckon(&format!("erase --stream user-{number} --yes"));
+    }
+    fixture.database.wait_for(ROWS, "user-1=1 user-2=true user-3=true").await;
+    fixture
+        .wait_for_health("the constraint is named", |it| {
+            it.reason.contains("still have their data") && it.reason.contains("constraint kept")
+        })
+        .await;
+    fixture.database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
+    fixture.database.query("ALTER TABLE model.events DROP CONSTRAINT kept").await;
+    fixture.catch_up("all").await.unwrap();
+    fixture.assert_equals_export(&fixture.store).await;
 }
 
 #[tokio::test]
@@ -87,6 +123,7 @@ async fn wrong_settings_name_their_cause() {
         (format!("{url}?dbname=postgres"), ";", ["MissingRight", "database postgres"]),
         (format!("{url}?sslmode=verify-full"), ";", ["UnknownIssuer", "--postgres-ca-file"]),
         (with_ca.clone(), ";", ["DatabaseUnavailable", "not valid for name"]),
+        (url.replace(":secret", ""), ";", ["InvalidSetting", "password missing"]),
         (String::new(), ";", ["InvalidSetting", "must have the form"]),
         (url.clone(), "", ["InvalidSetting", "is empty"]),
         (url.clone(), "CREATE TABLE a ();\nCREATE TABEL b ()", ["SetupFailed", "in line 2"]),
@@ -101,6 +138,11 @@ async fn wrong_settings_name_their_cause() {
     assert_fails(fixture.catch_up("misspelt").await, &["StoreRefused", "misspelt"]);
     assert_eq!(fixture.database.query("SELECT to_regnamespace('model')").await, "");
     fixture.catch_up("all").await.unwrap();
+    fixture.reckon("append a --type A");
+    fixture.database.query(&trigger("skip", "INSERT", "NULL").replace("AFTER", "BEFORE")).await;
+    assert_fails(fixture.catch_up("all").await, &["TriggerFailed", "must return NEW"]);
+    fixture.database.query("REVOKE INSERT ON model.events FROM app").await;
+    assert_fails(fixture.catch_up("all").await, &["MissingRight", "for table events"]);
     fixture.reckon("subscription create other --event-type Other");
     assert_fails(fixture.catch_up("other").await, &["SelectorChanged"]);
 }
