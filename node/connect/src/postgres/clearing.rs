@@ -31,7 +31,7 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
         match attempt(database, clear(database, keys, Some(deadline))).await? {
             None => {}
             Some(_) if keys.len() > 1 && Instant::now() < deadline => {
-                parts.extend(keys.chunks(keys.len().div_ceil(2)))
+                parts.extend(keys.chunks(keys.len().div_ceil(2)));
             }
             Some(message) => {
                 failed.extend_from_slice(keys);
@@ -152,10 +152,11 @@ async fn clear_by_force(
         match attempt(database, update_without_triggers(database, CLEAR, keys)).await? {
             None => {}
             Some(_) if keys.len() > 1 && started.elapsed() < ERASURE_TIME_MAX => {
-                parts.extend(keys.chunks(keys.len().div_ceil(2)))
+                parts.extend(keys.chunks(keys.len().div_ceil(2)));
             }
             Some(cause) => {
-                set_failure(database, keys, Some(format!("still have their data: {cause}"))).await?
+                set_failure(database, keys, Some(format!("still have their data: {cause}")))
+                    .await?;
             }
         }
     }
