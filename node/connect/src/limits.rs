@@ -12,11 +12,11 @@ pub const CHANGE_OVERHEAD_BYTES: usize = 500;
 pub const TRANSACTION_CHANGES: RangeInclusive<usize> = 8..=10_000;
 /// Intended time for these changes. A trigger that updates one row slows down with each update in a transaction.
 pub const TRANSACTION_TIME: RangeInclusive<Duration> =
-    Duration::from_millis(80)..=Duration::from_millis(500);
+    Duration::from_millis(150)..=Duration::from_millis(500);
 /// Within that range, a transaction takes this many times as long as its begin and commit.
 pub const TRANSACTION_OVERHEAD_FACTOR: u32 = 20;
-/// Bytes of one message of `COPY`. The server parses it while the next one is encoded.
-pub const COPY_CHUNK_BYTES: usize = 32 << 10;
+/// Bytes of one message of `COPY`. The server must be busy with it while the sink decodes a batch of the store.
+pub const COPY_CHUNK_BYTES: usize = 256 << 10;
 
 /// Time after which a connection attempt, or a read of the checkpoint, has failed.
 pub const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -279,7 +279,7 @@ mod tests {
     fn slow_triggers_shrink_transactions_but_distance_does_not() {
         for (changes, work_ms, overhead_ms, expected) in [
             (1_000, 8, 1, 4_000),
-            (1_000, 800, 1, 100),
+            (1_000, 1_500, 1, 100),
             (1_000, 250, 200, 2_000),
             (1, 1, 1, 1_000),
             (1, 9_000, 1, 8),
