@@ -253,8 +253,12 @@ fn documented_docker_commands_are_valid() {
             let file = file.split(' ').next().unwrap();
             assert!(root().join(file).exists(), "`{line}`: {file} does not exist");
             let (folder, _) = file.split_once('/').unwrap();
+            let target = command.split(' ').skip_while(|word| *word != "--target").nth(1);
             let builds = command.starts_with("buildx build ");
-            assert!(!builds || command.contains(&image(folder)), "`{line}`: another image");
+            assert!(
+                !builds || command.contains(&image(target.unwrap_or(folder))),
+                "`{line}`: another image"
+            );
         }
         checked += 1;
     }
