@@ -48,6 +48,8 @@ pub const ERASURE_TIME_PER_ROW: Duration = Duration::from_millis(1);
 pub const ERASURE_BESIDE_TIME_MAX: Duration = Duration::from_millis(500);
 /// Wait of an erasure for a row or table. Autovacuum gives way after `deadlock_timeout`, by default a second.
 pub const ERASURE_LOCK_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// A shorter `statement_timeout` could also cancel the rollback, and PostgreSQL refuses a longer one.
+pub const STATEMENT_TIMEOUT_MS: RangeInclusive<u128> = 100..=i32::MAX as u128;
 /// Erased keys whose failed triggers are retried in one transaction.
 pub const ERASURE_RETRIES_MAX: usize = 20;
 

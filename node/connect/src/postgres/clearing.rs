@@ -11,7 +11,7 @@ use super::database::{Database, Role};
 use super::errors::without_data;
 use crate::limits::{
     ERASURE_BESIDE_TIME_MAX, ERASURE_LOCK_TIMEOUT, ERASURE_RETRIES_MAX, ERASURE_TIME_MAX,
-    ERASURE_TIME_PER_ROW,
+    ERASURE_TIME_PER_ROW, STATEMENT_TIMEOUT_MS,
 };
 use crate::problem::Problem;
 
@@ -120,9 +120,8 @@ async fn clear(
     deadline: Option<Instant>,
 ) -> Result<bool, Error> {
     let Database { client, schema, .. } = database;
-    // A shorter timeout could also cancel the rollback.
-    let timeout_ms =
-        deadline.map_or(0, |it| (it - Instant::now()).as_millis().clamp(100, i32::MAX as u128));
+    let (least, most) = STATEMENT_TIMEOUT_MS.into_inner();
+    let timeout_ms = deadline.map_or(0, |it| (it - Instant::now()).as_millis().clamp(least, most));
     client.batch_execute(&format!("SET LOCAL statement_timeout = {timeout_ms}")).await?;
     database
         .for_keys(
