@@ -1,4 +1,4 @@
-//! A certificate authority that issues the certificates of one store. All keys are ECDSA P-256.
+//! A certificate authority that issues the certificates of one store.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -64,14 +64,17 @@ pub enum AuthorityError {
 impl Authority {
     /// Creates an authority with a new key.
     pub fn generate(name: &str, validity: Validity) -> Result<Self, AuthorityError> {
-        let key = KeyPair::generate()?;
+        Self::with_key(&generate_key()?, name, validity)
+    }
+
+    fn with_key(key: &KeyPair, name: &str, validity: Validity) -> Result<Self, AuthorityError> {
         let mut params = parameters(name, validity)?;
         // Some clients find an authority by its subject alone, so two authorities of one store must differ in it.
         let id = hexadecimal(&digest(&SHA256, key.public_key_raw()).as_ref()[..8]);
         params.distinguished_name.push(DnType::OrganizationalUnitName, id);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        Self::from_pem(&params.self_signed(&key)?.pem(), &key.serialize_pem())
+        Self::from_pem(&params.self_signed(key)?.pem(), &key.serialize_pem())
     }
 
     /// Reads an authority, and checks that the key belongs to the certificate.
@@ -121,7 +124,7 @@ impl Authority {
         if usage == Usage::Member {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         let certificate_pem = params.signed_by(&key, &*self.issuer)?.pem();
         Ok(Issued { key_pem: key.serialize_pem(), certificate_pem })
     }
@@ -148,6 +151,11 @@ impl fmt::Debug for Issued {
 
 /// The length of a common name that RFC 5280 permits, in characters.
 const COMMON_NAME_LENGTH: usize = 64;
+
+/// The default of `rcgen` is P-384, which makes each handshake several times as expensive.
+fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
 
 fn parameters(common_name: &str, validity: Validity) -> Result<CertificateParams, AuthorityError> {
     let common_name: String = common_name.chars().take(COMMON_NAME_LENGTH).collect();
@@ -243,6 +251,17 @@ mod tests {
         assert_ne!(leaf.subject().as_raw(), root.subject().as_raw());
         let purposes = leaf.extended_key_usage().unwrap().unwrap().value;
         assert!(purposes.server_auth && purposes.client_auth);
+    }
+
+    #[test]
+    fn new_keys_are_p256_also_under_p384_authority() {
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap();
+        let earlier = Authority::with_key(&key, "orders", VALIDITY).unwrap();
+        let issued = issue(&earlier, "orders").unwrap();
+        assert!(is_issued_by(issued.pem(), earlier.certificate_pem()));
+        for pem in [&issued.key_pem, authority().key_pem()] {
+            assert_eq!(KeyPair::from_pem(pem).unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+        }
     }
 
     #[test]
