@@ -36,7 +36,8 @@ pub struct Backlog {
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "most entries are events")]
 enum Entry {
-    Change(Kind),
+    /// With its memory.
+    Change(Kind, usize),
     End(Checkpoint),
 }
 
@@ -54,8 +55,9 @@ impl Backlog {
         let ChangeBatch { changes, checkpoint: text, next_position, caught_up, .. } = batch;
         for change in changes.into_iter().filter_map(|it| it.kind) {
             if !matches!(change, Kind::ErasedKeyId(_)) {
-                self.bytes += memory_of(&change);
-                self.entries.push_back(Entry::Change(change));
+                let bytes = memory_of(&change);
+                self.bytes += bytes;
+                self.entries.push_back(Entry::Change(change, bytes));
             }
         }
         if !text.is_empty() {
@@ -71,8 +73,8 @@ impl Backlog {
             (Chunk { changes: Vec::with_capacity(length), end: None }, None);
         for entry in self.entries.drain(..length) {
             match entry {
-                Entry::Change(change) => {
-                    self.bytes -= memory_of(&change);
+                Entry::Change(change, bytes) => {
+                    self.bytes -= bytes;
                     chunk.changes.push(change);
                 }
                 Entry::End(checkpoint) => ended = Some((checkpoint, chunk.changes.len())),
@@ -95,7 +97,7 @@ impl Backlog {
         let (mut open_us, mut whole, mut changes) = (self.open.map(|it| it.epoch_us), None, 0);
         let mut cut = None;
         for (index, entry) in self.entries.iter().enumerate() {
-            let Entry::Change(change) = entry else {
+            let Entry::Change(change, _) = entry else {
                 (open_us, whole) = (None, Some(index + 1));
                 continue;
             };

@@ -31,12 +31,15 @@ const JSONB_VERSION: u8 = 1;
 const TIME_ORIGIN_US: i64 = 946_684_800_000_000;
 
 /// Applies changes in their order. The caller has the lock. Returns the number of events.
+///
+/// `meanwhile` runs while the server inserts rows. Work between two statements would leave the server idle.
 pub async fn apply(
     database: &Database,
-    changes: &[Kind],
+    changes: Vec<Kind>,
     keeps_removed: bool,
+    mut meanwhile: impl FnMut(),
 ) -> Result<usize, Problem> {
-    let (mut events, mut removals, mut count) = (Vec::new(), Vec::new(), 0);
+    let (mut events, mut removals, mut count) = (Vec::with_capacity(changes.len()), Vec::new(), 0);
     for change in changes {
         match change {
             Kind::Event(event) => {
@@ -45,17 +48,21 @@ pub async fn apply(
                 count += 1;
             }
             Kind::Removal(removal) if !keeps_removed => {
-                insert(database, std::mem::take(&mut events)).await?;
+                insert(database, std::mem::take(&mut events), &mut meanwhile).await?;
                 removals.push(removal);
             }
             Kind::Removal(_) | Kind::ErasedKeyId(_) => {}
         }
     }
-    insert(database, events).await?;
+    insert(database, events, meanwhile).await?;
     delete(database, removals).await.map(|()| count).map_err(without_data)
 }
 
-async fn insert(database: &Database, events: Vec<&v1::Event>) -> Result<(), Problem> {
+async fn insert(
+    database: &Database,
+    events: Vec<v1::Event>,
+    meanwhile: impl FnOnce(),
+) -> Result<(), Problem> {
     if events.is_empty() {
         return Ok(());
     }
@@ -64,8 +71,9 @@ async fn insert(database: &Database, events: Vec<&v1::Event>) -> Result<(), Prob
         format!("COPY {}.events ({COLUMNS}) FROM STDIN (FORMAT binary)", database.schema);
     let mut copy = pin!(database.client.copy_in::<_, Bytes>(&statement).await?);
     let mut encoder = Encoder(COPY_HEADER.to_vec());
-    for event in &events {
-        encoder.put_row(event, event.erased || erased.contains(&event.key_id));
+    let count = events.len() as u64;
+    for event in events {
+        encoder.put_row(&event, event.erased || erased.contains(&event.key_id));
         if encoder.0.len() >= COPY_CHUNK_BYTES {
             copy.send(
                 std::mem::replace(&mut encoder.0, Vec::with_capacity(2 * COPY_CHUNK_BYTES)).into(),
@@ -75,7 +83,8 @@ async fn insert(database: &Database, events: Vec<&v1::Event>) -> Result<(), Prob
     }
     encoder.0.put_i16(-1);
     copy.feed(encoder.0.into()).await?;
-    if copy.finish().await.map_err(without_data)? < events.len() as u64 {
+    meanwhile();
+    if copy.finish().await.map_err(without_data)? < count {
         return Err(
             Cause::TriggerFailed.with("a BEFORE trigger skips its row, and must return NEW")
         );
@@ -84,7 +93,7 @@ async fn insert(database: &Database, events: Vec<&v1::Event>) -> Result<(), Prob
 }
 
 /// The keys that were erased after the store had sent these events.
-async fn find_erased(database: &Database, events: &[&v1::Event]) -> Result<HashSet<String>, Error> {
+async fn find_erased(database: &Database, events: &[v1::Event]) -> Result<HashSet<String>, Error> {
     let keys: HashSet<&String> =
         events.iter().map(|it| &it.key_id).filter(|id| !id.is_empty()).collect();
     if keys.is_empty() {
@@ -96,7 +105,7 @@ async fn find_erased(database: &Database, events: &[&v1::Event]) -> Result<HashS
     Ok(database.for_keys(&statement, &keys).await?.into_iter().collect())
 }
 
-async fn delete(database: &Database, removals: Vec<&v1::Removal>) -> Result<(), Error> {
+async fn delete(database: &Database, removals: Vec<v1::Removal>) -> Result<(), Error> {
     if removals.is_empty() {
         return Ok(());
     }

@@ -185,11 +185,11 @@ impl<'a> Writer<'a> {
             inbox.fill(backlog);
             let (chunk, started) = (backlog.take(self.changes_max, &self.cuts), Instant::now());
             positions = chunk.positions().or(positions);
+            let (size, keeps_removed) = (chunk.changes.len(), self.sink.options.keep_removed);
             let applied =
-                rows::apply(database, &chunk.changes, self.sink.options.keep_removed).await;
+                rows::apply(database, chunk.changes, keeps_removed, || inbox.fill(backlog)).await;
             events += applied.map_err(|problem| self.locate(problem, positions))?;
-            self.changes_max =
-                adapt_size(self.changes_max, chunk.changes.len(), started.elapsed(), self.overhead);
+            self.changes_max = adapt_size(self.changes_max, size, started.elapsed(), self.overhead);
             if let Some(end) = chunk.end {
                 break end;
             }
