@@ -41,15 +41,20 @@ pub const MESSAGE_BYTES_MAX: usize = 1_300;
 
 /// Time between two requests for erasures.
 pub const ERASURE_INTERVAL: Duration = Duration::from_millis(500);
-/// Time for the update triggers of new erasures, and further time for each row. Then the rows are cleared without them.
+/// Time for the update triggers of new erasures, and further time after each row. Then rows are cleared without them.
 pub const ERASURE_TIME_MAX: Duration = Duration::from_secs(2);
 pub const ERASURE_TIME_PER_ROW: Duration = Duration::from_millis(1);
 /// Time for an erasure beside a slow transaction of a writer. Then that transaction is rolled back.
 pub const ERASURE_BESIDE_TIME_MAX: Duration = Duration::from_millis(500);
 /// Wait of an erasure for a row or table. Autovacuum gives way after `deadlock_timeout`, by default a second.
 pub const ERASURE_LOCK_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// A shorter `statement_timeout` could also cancel the rollback, and PostgreSQL refuses a longer one.
-pub const STATEMENT_TIMEOUT_MS: RangeInclusive<u128> = 100..=i32::MAX as u128;
+/// A shorter `statement_timeout` could also cancel the rollback.
+pub const STATEMENT_TIMEOUT_MIN: Duration = Duration::from_millis(100);
+/// Rows of one update with triggers.
+pub const ERASURE_ROWS_MAX: usize = 1_000;
+/// Time for the retry of such an update. Events wait meanwhile, so it is only twice the duration of the last retry.
+pub const ERASURE_RETRY_TIMEOUT: RangeInclusive<Duration> =
+    Duration::from_secs(4)..=Duration::from_mins(1);
 /// Erased keys whose failed triggers are retried in one transaction.
 pub const ERASURE_RETRIES_MAX: usize = 20;
 

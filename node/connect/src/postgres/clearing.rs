@@ -3,6 +3,8 @@
 //! A key whose update fails or waits holds up no other key. Its rows are cleared without triggers, and its failure is
 //! recorded for a later retry.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 use tokio_postgres::Error;
 use tokio_postgres::types::Type;
@@ -10,12 +12,33 @@ use tokio_postgres::types::Type;
 use super::database::{Database, Role};
 use super::errors::without_data;
 use crate::limits::{
-    ERASURE_BESIDE_TIME_MAX, ERASURE_LOCK_TIMEOUT, ERASURE_RETRIES_MAX, ERASURE_TIME_MAX,
-    ERASURE_TIME_PER_ROW, STATEMENT_TIMEOUT_MS,
+    ERASURE_BESIDE_TIME_MAX, ERASURE_LOCK_TIMEOUT, ERASURE_RETRIES_MAX, ERASURE_ROWS_MAX,
+    ERASURE_TIME_MAX, ERASURE_TIME_PER_ROW, STATEMENT_TIMEOUT_MIN,
 };
 use crate::problem::Problem;
 
 const CLEAR: &str = "data = NULL, data_bytes = NULL, erased = true";
+/// The beginning of a failure after which the rows are readable.
+const DATA_KEPT: &str = "still have their data";
+
+/// How long update triggers may run.
+#[derive(Debug, Clone, Copy)]
+enum TimeLimit {
+    /// Each cleared row postpones it, so a large key gets more time, and a hanging trigger does not.
+    Deadline(Instant),
+    PerStatement(Duration),
+}
+
+impl TimeLimit {
+    fn timeout(self) -> Duration {
+        match self {
+            Self::Deadline(deadline) => {
+                (deadline - Instant::now()).clamp(STATEMENT_TIMEOUT_MIN, ERASURE_TIME_MAX)
+            }
+            Self::PerStatement(timeout) => timeout,
+        }
+    }
+}
 
 /// Records the keys and clears their rows. The caller has the lock, as for [`retry`].
 pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Problem> {
@@ -23,36 +46,24 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
         "INSERT INTO {}.erased_keys SELECT unnest($1) ON CONFLICT DO NOTHING",
         database.schema
     );
-    database.for_keys(&record, key_ids).await?;
-    let (readable, rows) = find_readable(database, key_ids).await?;
-    let deadline = Instant::now() + ERASURE_TIME_MAX + ERASURE_TIME_PER_ROW * rows;
-    let (mut parts, mut failed, mut cause) = (vec![readable.as_slice()], Vec::new(), String::new());
-    while let Some(keys) = parts.pop().filter(|it| !it.is_empty()) {
-        match attempt(database, clear(database, keys, Some(deadline))).await? {
-            None => {}
-            Some(_) if keys.len() > 1 && Instant::now() < deadline => {
-                parts.extend(keys.chunks(keys.len().div_ceil(2)));
-            }
-            Some(message) => {
-                failed.extend_from_slice(keys);
-                cause = message;
-            }
-        }
-    }
+    database.for_keys(&record, key_ids).await.map_err(without_data)?;
+    let deadline = Instant::now() + ERASURE_TIME_MAX;
+    let update = async |keys: &[String]| clear(database, keys, TimeLimit::Deadline(deadline)).await;
+    let (failed, cause) = attempt_by_halves(database, key_ids, deadline, update).await?;
     clear_by_force(database, &failed, &cause).await
 }
 
 /// Clears the committed rows while a writer keeps the lock. Returns false if that fails, or has to wait for the writer.
 pub async fn clear_beside_writer(database: &Database, key_ids: &[String]) -> Result<bool, Problem> {
     database.client.batch_execute(&database.begin_statements(Role::Eraser)).await?;
-    let deadline = Instant::now() + ERASURE_BESIDE_TIME_MAX;
-    let cause = attempt(database, clear(database, key_ids, Some(deadline))).await?;
+    let limit = TimeLimit::Deadline(Instant::now() + ERASURE_BESIDE_TIME_MAX);
+    let cause = attempt(database, clear(database, key_ids, limit)).await?;
     database.client.batch_execute("COMMIT").await.map_err(without_data)?;
     Ok(cause.is_none())
 }
 
-/// Repeats the update of some keys with a failure, without a time limit. Returns whether all of them have succeeded.
-pub async fn retry(database: &Database) -> Result<bool, Problem> {
+/// Repeats the update of some keys with a failure. Returns whether all of them have succeeded.
+pub async fn retry(database: &Database, timeout: Duration) -> Result<bool, Problem> {
     let schema = &database.schema;
     let failed = format!(
         "SELECT key_id FROM {schema}.erased_keys WHERE failure IS NOT NULL ORDER BY random() LIMIT {ERASURE_RETRIES_MAX}"
@@ -67,7 +78,7 @@ pub async fn retry(database: &Database) -> Result<bool, Problem> {
         let again = async {
             // A trigger may test that `erased` changes.
             update_without_triggers(database, "erased = false", key).await?;
-            clear(database, key, None).await
+            clear(database, key, TimeLimit::PerStatement(timeout)).await
         };
         if let Some(cause) = attempt(database, again).await? {
             has_succeeded = false;
@@ -79,18 +90,49 @@ pub async fn retry(database: &Database) -> Result<bool, Problem> {
     Ok(has_succeeded)
 }
 
-/// The keys among these that have rows with data, and the number of these rows.
-async fn find_readable(
-    database: &Database,
-    key_ids: &[String],
-) -> Result<(Vec<String>, u32), Error> {
+/// Describes a recorded failure. Rows that still have their data come first.
+pub async fn find_failure(database: &Database) -> Result<Option<String>, Error> {
     let statement = format!(
-        "SELECT coalesce(array_agg(DISTINCT key_id), '{{}}'), count(*) FROM {}.events
+        "SELECT 'the rows of the erased key ' || key_id || ' ' || failure FROM {}.erased_keys
+         WHERE failure IS NOT NULL ORDER BY starts_with(failure, '{DATA_KEPT}') DESC, key_id LIMIT 1",
+        database.schema
+    );
+    Ok(database.for_keys(&statement, &[]).await?.pop())
+}
+
+/// The keys among these that have rows with data.
+async fn find_readable(database: &Database, key_ids: &[String]) -> Result<Vec<String>, Error> {
+    let statement = format!(
+        "SELECT DISTINCT key_id FROM {}.events
          WHERE key_id = ANY($1) AND (NOT erased OR data IS NOT NULL OR data_bytes IS NOT NULL)",
         database.schema
     );
-    let row = database.client.query_typed_one(&statement, &[(&key_ids, Type::TEXT_ARRAY)]).await?;
-    Ok((row.try_get(0)?, row.try_get::<_, i64>(1)?.try_into().unwrap_or(u32::MAX)))
+    database.for_keys(&statement, key_ids).await
+}
+
+/// Runs an update for the keys with data, and until the deadline for the halves of a failed one. Returns the keys that
+/// remain, and the last cause.
+async fn attempt_by_halves(
+    database: &Database,
+    key_ids: &[String],
+    deadline: Instant,
+    update: impl AsyncFn(&[String]) -> Result<bool, Error>,
+) -> Result<(Vec<String>, String), Problem> {
+    let readable = find_readable(database, key_ids).await?;
+    let (mut parts, mut failed, mut cause) = (vec![readable.as_slice()], Vec::new(), String::new());
+    while let Some(keys) = parts.pop().filter(|it| !it.is_empty()) {
+        match attempt(database, update(keys)).await? {
+            None => {}
+            Some(_) if keys.len() > 1 && Instant::now() < deadline => {
+                parts.extend(keys.chunks(keys.len().div_ceil(2)));
+            }
+            Some(message) => {
+                failed.extend_from_slice(keys);
+                cause = message;
+            }
+        }
+    }
+    Ok((failed, cause))
 }
 
 /// Runs an update, which returns whether it had its effect. Otherwise rolls it back, and returns the cause.
@@ -114,23 +156,39 @@ async fn attempt(
     Ok(cause)
 }
 
+/// Clears rows with their triggers. Returns whether all data is gone.
 async fn clear(
     database: &Database,
     key_ids: &[String],
-    deadline: Option<Instant>,
+    mut limit: TimeLimit,
 ) -> Result<bool, Error> {
     let Database { client, schema, .. } = database;
-    let (least, most) = STATEMENT_TIMEOUT_MS.into_inner();
-    let timeout_ms = deadline.map_or(0, |it| (it - Instant::now()).as_millis().clamp(least, most));
-    client.batch_execute(&format!("SET LOCAL statement_timeout = {timeout_ms}")).await?;
-    database
-        .for_keys(
-            &format!("UPDATE {schema}.events SET {CLEAR} WHERE key_id = ANY($1) AND NOT erased"),
-            key_ids,
-        )
-        .await?;
-    client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED; SET LOCAL statement_timeout = 0").await?;
-    Ok(find_readable(database, key_ids).await?.0.is_empty())
+    // The aggregate keeps the planner from a scan of the table, which it would expect to find the first rows sooner.
+    let slices = format!(
+        "DECLARE slices CURSOR FOR SELECT array_agg(position) FROM (
+           SELECT position, row_number() OVER () / {ERASURE_ROWS_MAX} AS slice FROM {schema}.events
+           WHERE key_id = ANY($1) AND NOT erased
+         ) AS numbered GROUP BY slice ORDER BY slice"
+    );
+    database.for_keys(&slices, key_ids).await?;
+    let update =
+        format!("UPDATE {schema}.events SET {CLEAR} WHERE position = ANY($1) AND NOT erased");
+    while let Some(slice) = client.query_typed_opt("FETCH slices", &[]).await? {
+        let positions: Vec<i64> = slice.try_get(0)?;
+        client
+            .batch_execute(&format!(
+                "SET LOCAL statement_timeout = {}",
+                limit.timeout().as_millis()
+            ))
+            .await?;
+        client.execute_typed(&update, &[(&positions, Type::INT8_ARRAY)]).await?;
+        client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED; SET LOCAL statement_timeout = 0").await?;
+        if let TimeLimit::Deadline(deadline) = &mut limit {
+            *deadline += ERASURE_TIME_PER_ROW * positions.len() as u32;
+        }
+    }
+    client.batch_execute("CLOSE slices").await?;
+    Ok(find_readable(database, key_ids).await?.is_empty())
 }
 
 /// Clears rows without their triggers, and records why.
@@ -145,21 +203,10 @@ async fn clear_by_force(
         Some(format!("are cleared, but their update trigger fails: {cause}")),
     )
     .await?;
-    let (readable, _) = find_readable(database, key_ids).await?;
-    let (mut parts, started) = (vec![readable.as_slice()], Instant::now());
-    while let Some(keys) = parts.pop().filter(|it| !it.is_empty()) {
-        match attempt(database, update_without_triggers(database, CLEAR, keys)).await? {
-            None => {}
-            Some(_) if keys.len() > 1 && started.elapsed() < ERASURE_TIME_MAX => {
-                parts.extend(keys.chunks(keys.len().div_ceil(2)));
-            }
-            Some(cause) => {
-                set_failure(database, keys, Some(format!("still have their data: {cause}")))
-                    .await?;
-            }
-        }
-    }
-    Ok(())
+    let update = async |keys: &[String]| update_without_triggers(database, CLEAR, keys).await;
+    let (kept, cause) =
+        attempt_by_halves(database, key_ids, Instant::now() + ERASURE_TIME_MAX, update).await?;
+    Ok(set_failure(database, &kept, Some(format!("{DATA_KEPT}: {cause}"))).await?)
 }
 
 /// Other transactions never see the triggers disabled. Returns true, for [`attempt`].

@@ -1,15 +1,16 @@
 //! Clears the rows of erased keys. It waits neither for a backlog nor for a stopped or slow writer.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use reckon_api::v1;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::types::Type;
 
 use super::database::{Database, Role, silent};
 use super::errors::without_data;
 use super::{Sink, clearing};
-use crate::limits::{DATABASE_TIMEOUT, ERASURE_INTERVAL, RETRY_PAUSE};
+use crate::limits::{DATABASE_TIMEOUT, ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, RETRY_PAUSE};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
@@ -44,17 +45,8 @@ impl<'a> Eraser<'a> {
             None => Database::connect(self.sink.options).await?,
         };
         while self.apply_page(&database).await? {}
-        // Rows that still have their data come first.
-        let statement = format!(
-            "SELECT 'the rows of the erased key ' || key_id || ' ' || failure FROM {}.erased_keys
-             WHERE failure IS NOT NULL ORDER BY failure DESC, key_id LIMIT 1",
-            database.schema
-        );
-        let failure = if self.saved.is_empty() {
-            None
-        } else {
-            database.for_keys(&statement, &[]).await?.pop()
-        };
+        let failure =
+            if self.saved.is_empty() { None } else { clearing::find_failure(&database).await? };
         self.database = Some(database);
         let Some(failure) = failure else { return Ok(()) };
         self.sink.failed_erasure.notify_one();
@@ -63,7 +55,6 @@ impl<'a> Eraser<'a> {
 
     /// Returns whether more is to be done.
     async fn apply_page(&mut self, database: &Database) -> Result<bool, Problem> {
-        let Database { client, schema, .. } = database;
         self.read_checkpoint(database).await?;
         if self.saved.is_empty() {
             return Ok(false);
@@ -72,7 +63,10 @@ impl<'a> Eraser<'a> {
         let request = v1::ListErasedKeysRequest { subscription, checkpoint: self.listed.clone() };
         let v1::ListErasedKeysResponse { key_ids, checkpoint, more } =
             self.sink.store.list_erased_keys(request).await?;
-        if key_ids.is_empty() {
+        // The very first checkpoint names no event, so after a restart it would not reveal a rolled-back volume.
+        let names_event =
+            |text| v1::ReaderCheckpoint::parse(text).is_some_and(|it| it.newest.is_some());
+        if key_ids.is_empty() && (names_event(&self.saved) || !names_event(&checkpoint)) {
             self.listed = checkpoint;
             return Ok(more);
         }
@@ -83,16 +77,33 @@ impl<'a> Eraser<'a> {
             }
             return Ok(true);
         }
+        let applied = self.commit_erasures(database, &key_ids, &checkpoint).await;
+        if applied.is_err() {
+            // The cause may be a trigger on another table of the sink.
+            database.client.batch_execute("ROLLBACK").await?;
+            clearing::clear_beside_writer(database, &key_ids).await?;
+        }
+        Ok(!applied? || more)
+    }
+
+    /// The caller has the lock. Returns false if another sink has advanced the checkpoint.
+    async fn commit_erasures(
+        &self,
+        database: &Database,
+        key_ids: &[String],
+        checkpoint: &str,
+    ) -> Result<bool, Problem> {
+        let Database { client, schema, .. } = database;
         let advance = format!("UPDATE {schema}.checkpoint SET erasures = $1 WHERE erasures = $2");
-        let is_first = client
+        let advanced = client
             .execute_typed(&advance, &[(&checkpoint, Type::TEXT), (&self.saved, Type::TEXT)])
-            .await?
-            > 0;
+            .await;
+        let is_first = advanced.map_err(without_data)? > 0;
         if is_first {
-            clearing::erase(database, &key_ids).await?;
+            clearing::erase(database, key_ids).await?;
         }
         client.batch_execute("COMMIT").await.map_err(without_data)?;
-        Ok(more || !is_first)
+        Ok(is_first)
     }
 
     async fn read_checkpoint(&mut self, database: &Database) -> Result<(), Problem> {
@@ -117,20 +128,27 @@ impl<'a> Eraser<'a> {
 
 /// Repeats failed updates whenever the eraser has found one. It counts as a writer, so new erasures have precedence.
 pub async fn keep_retrying(sink: &Sink<'_>) -> Infallible {
+    let (shortest, longest) = ERASURE_RETRY_TIMEOUT.into_inner();
+    let mut timeout = shortest;
     loop {
-        sink.failed_erasure.notified().await;
         // The eraser reports a failure as long as the table has it.
-        if retry_failures(sink).await != Ok(true) {
-            sleep(*RETRY_PAUSE.end()).await;
+        sink.failed_erasure.notified().await;
+        let started = Instant::now();
+        let has_succeeded = retry_failures(sink, timeout).await == Ok(true);
+        let elapsed = started.elapsed().min(longest);
+        timeout = (2 * elapsed).clamp(shortest, longest);
+        if !has_succeeded {
+            // The writer gets at least half of the time.
+            sleep(elapsed.max(*RETRY_PAUSE.end())).await;
         }
     }
 }
 
 /// Returns whether all of these retries have succeeded.
-pub async fn retry_failures(sink: &Sink<'_>) -> Result<bool, Problem> {
+pub async fn retry_failures(sink: &Sink<'_>, timeout: Duration) -> Result<bool, Problem> {
     let database = Database::connect(sink.options).await?;
     while !database.try_begin(Role::Writer).await? {}
-    let has_succeeded = clearing::retry(&database).await?;
+    let has_succeeded = clearing::retry(&database, timeout).await?;
     database.client.batch_execute("COMMIT").await.map_err(without_data)?;
     Ok(has_succeeded)
 }

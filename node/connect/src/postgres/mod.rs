@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 use self::eraser::Eraser;
 use self::url::Target;
 use self::writer::Writer;
-use crate::limits::REPORT_INTERVAL;
+use crate::limits::{ERASURE_RETRY_TIMEOUT, REPORT_INTERVAL};
 use crate::options::{PostgresOptions, ProcessOptions, StoreOptions};
 use crate::problem::{Cause, Problem};
 use crate::status::Status;
@@ -75,7 +75,7 @@ pub async fn run(
         };
         let mut erased = Eraser::new(&sink).catch_up().await;
         while erased.as_ref().is_err_and(|it| it.cause == Cause::ErasureIncomplete)
-            && eraser::retry_failures(&sink).await?
+            && eraser::retry_failures(&sink, *ERASURE_RETRY_TIMEOUT.end()).await?
         {
             erased = Eraser::new(&sink).catch_up().await;
         }

@@ -1,6 +1,6 @@
 //! Restores of the store and of the database.
 
-use reckon_testkit::Store;
+use reckon_testkit::{Store, copy_folder};
 
 use super::{Fixture, assert_fails, run};
 
@@ -45,6 +45,38 @@ async fn restore_stops_sink_only_after_a_loss() {
     assert_eq!(
         fixture.database.query("SELECT count(*), count(data) FROM model.events").await,
         "2|0"
+    );
+}
+
+#[tokio::test]
+async fn rolled_back_volume_hides_no_erasure() {
+    let Some(mut fixture) = Fixture::start(1, "").await else { return };
+    let (data, saved) = (fixture.store.nodes[0].data.clone(), fixture.folder.path().join("saved"));
+    let create_keys = |fixture: &Fixture| {
+        for number in 2..6 {
+            fixture.reckon(&format!("append user-{number} --type A --data 1"));
+        }
+    };
+    fixture.reckon("append user-1 --type A --data 1");
+    assert!(fixture.store.nodes[0].terminate());
+    copy_folder(&data, &saved);
+    fixture.store.nodes[0].start();
+    fixture.store.ready().await;
+    create_keys(&fixture);
+    fixture.catch_up("all").await.unwrap();
+
+    fixture.store.nodes[0].kill();
+    std::fs::remove_dir_all(&data).unwrap();
+    copy_folder(&saved, &data);
+    fixture.store.nodes[0].start();
+    fixture.store.ready().await;
+    // The erasure gets a revision of the keys that the sink has passed.
+    fixture.reckon("erase --stream user-1 --yes");
+    create_keys(&fixture);
+    assert_fails(fixture.catch_up("all").await, &["HistoryChanged"]);
+    assert_eq!(
+        fixture.database.query("SELECT stream FROM model.events WHERE erased").await,
+        "user-1"
     );
 }
 

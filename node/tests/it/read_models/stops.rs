@@ -7,6 +7,7 @@ use super::{Fixture, append, assert_fails, event, trigger};
 const ROWS: &str =
     "SELECT string_agg(stream || '=' || coalesce(data::text, erased::text), ' ' ORDER BY position)
     FROM model.events WHERE stream !~ 'user-[a-z]'";
+const SLEEPING: &str = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
 
 #[tokio::test]
 async fn failing_triggers_stop_events_but_no_erasure() {
@@ -58,14 +59,13 @@ async fn erasure_overtakes_hanging_transaction_and_received_events() {
     );
     let Some(fixture) = Fixture::start(1, &setup).await else { return };
     let (client, database) = (fixture.store.connect(), &fixture.database);
-    let sleeping = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
     let _sink = fixture.start_sink();
     let spare = ["user-a", "user-b", "user-c", "user-d"];
     append(&client, &spare, &[event("0")]).await;
     append(&client, &["user-1"], &[event("1")]).await;
     database.wait_for(ROWS, "user-1=1").await;
     append(&client, &["slow", "user-2"], &[event("2")]).await;
-    database.wait_for(sleeping, "1").await;
+    database.wait_for(SLEEPING, "1").await;
     // These rows do not need the writer's lock. On a busy machine, a single erasure can still end its transaction.
     let mut writers = Vec::new();
     for stream in spare {
@@ -73,7 +73,7 @@ async fn erasure_overtakes_hanging_transaction_and_received_events() {
         database
             .wait_for(&format!("SELECT erased FROM model.events WHERE stream = '{stream}'"), "t")
             .await;
-        database.wait_for(sleeping, "1").await;
+        database.wait_for(SLEEPING, "1").await;
         writers
             .push(database.query("SELECT pid FROM pg_stat_activity WHERE query ^@ 'COPY'").await);
     }
@@ -82,7 +82,7 @@ async fn erasure_overtakes_hanging_transaction_and_received_events() {
     database.wait_for(ROWS, "user-1=true").await;
 
     // One row of this key is in the open transaction, and one waits in the sink.
-    database.wait_for(sleeping, "1").await;
+    database.wait_for(SLEEPING, "1").await;
     append(&client, &["user-2"], &[event("3")]).await;
     fixture.reckon("erase --stream user-2 --yes");
     fixture.reckon("key renew user-2");
@@ -112,10 +112,48 @@ async fn key_that_resists_holds_up_no_other() {
             it.reason.contains("still have their data") && it.reason.contains("constraint kept")
         })
         .await;
+    // The retry of the hanging trigger ends, and lets events pass.
+    fixture.database.wait_for(SLEEPING, "1").await;
+    fixture.reckon("append order-1 --type A --data 2");
+    fixture.database.wait_for(ROWS, "user-1=1 user-2=true user-3=true order-1=2").await;
     fixture.database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
     fixture.database.query("ALTER TABLE model.events DROP CONSTRAINT kept").await;
     fixture.catch_up("all").await.unwrap();
     fixture.assert_equals_export(&fixture.store).await;
+}
+
+#[tokio::test]
+async fn large_key_gives_no_statement_more_time() {
+    let note = "INSERT INTO timeouts VALUES (NEW.position, current_setting('statement_timeout')::interval)";
+    let setup = format!(
+        "CREATE TABLE timeouts (position int UNIQUE, timeout interval); {}",
+        trigger("note", "UPDATE", note)
+    );
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    for _ in 0..5 {
+        append(&fixture.store.connect(), &["user-1"], &vec![event("1"); 700]).await;
+    }
+    fixture.catch_up("all").await.unwrap();
+    fixture.reckon("erase --stream user-1 --yes");
+    fixture.catch_up("all").await.unwrap();
+    // On a busy machine, the timeout is that of a retry.
+    let limited = "SELECT count(*) FROM model.timeouts WHERE timeout BETWEEN '1 ms' AND '2 s' OR timeout IN ('4 s', '1 min')";
+    assert_eq!(fixture.database.query(limited).await, "3500");
+}
+
+#[tokio::test]
+async fn failing_trigger_on_erased_keys_keeps_no_data() {
+    let setup =
+        trigger("refuse", "INSERT", "RAISE 'secret'").replace("model.events", "erased_keys");
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    fixture.reckon("append user-1 --type A --data 1");
+    let _sink = fixture.start_sink();
+    fixture.database.wait_for(ROWS, "user-1=1").await;
+    fixture.reckon("erase --stream user-1 --yes");
+    fixture.database.wait_for(ROWS, "user-1=true").await;
+    assert_fails(fixture.catch_up("all").await, &["TriggerFailed", "refuse()"]);
+    fixture.database.query("DROP FUNCTION model.refuse CASCADE").await;
+    fixture.database.wait_for("SELECT count(*) FROM model.erased_keys", "1").await;
 }
 
 #[tokio::test]
