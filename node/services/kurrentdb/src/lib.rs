@@ -75,17 +75,20 @@ pub fn add_services(
         regexes: filter::Regexes::default(),
     }));
     macro_rules! add {
-        ($($server:ty),+) => {$(
-            let server = <$server>::new(store.clone());
-            let server = routes.guarded(server.max_decoding_message_size(KURRENTDB_MESSAGE_BYTES_MAX));
+        ($($server:expr),+) => {$(
+            let server = routes.guarded($server.max_decoding_message_size(KURRENTDB_MESSAGE_BYTES_MAX));
             routes.add_unchecked(Translated(server));
         )+};
     }
     add!(
-        api::streams::streams_server::StreamsServer<Store>,
-        api::groups::persistent_subscriptions_server::PersistentSubscriptionsServer<Store>,
-        api::sessions::streams_service_server::StreamsServiceServer<Store>,
-        api::projections::projections_server::ProjectionsServer<Store>
+        api::streams::streams_server::StreamsServer::new(store.clone()),
+        api::groups::persistent_subscriptions_server::PersistentSubscriptionsServer::new(
+            store.clone()
+        ),
+        api::sessions::streams_service_server::StreamsServiceServer::new(store.clone()),
+        api::projections::projections_server::ProjectionsServer::new(
+            projections::SystemProjections
+        )
     );
     discovery::add_services(routes, store, options);
 }

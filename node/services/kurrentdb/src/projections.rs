@@ -9,16 +9,17 @@ use reckon_kurrentdb_api::projections::{
 use reckon_requests::answer::Pages;
 use tonic::{Request, Response, Status};
 
-use crate::Store;
-
 const NAMES: [&str; 5] =
     ["$by_category", "$by_correlation_id", "$by_event_type", "$stream_by_category", "$streams"];
 
 type Done = Result<Response<api::Empty>, Status>;
 
 /// No call changes or shows anything of the store, so every known caller may use them.
+#[derive(Debug)]
+pub struct SystemProjections;
+
 #[tonic::async_trait]
-impl Projections for Store {
+impl Projections for SystemProjections {
     type StatisticsStream = Pages<StatisticsResponse>;
 
     async fn enable(&self, request: Request<NamedRequest>) -> Done {

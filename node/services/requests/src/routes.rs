@@ -98,6 +98,33 @@ impl ClientRoutes {
     }
 }
 
+/// The result of a method of a generated service.
+pub type MethodFuture<'a, T> =
+    futures::future::BoxFuture<'a, Result<tonic::Response<T>, tonic::Status>>;
+
+/// Implements methods of a generated service, each by a future.
+///
+/// Under the bounds of `async_trait`, the compiler cannot reuse its proofs of `Send` (rust-lang/rust#87012), which take
+/// long for the parts of a node. So a function without bounds creates the future.
+#[macro_export]
+macro_rules! service_methods {
+    ($service:ty, |$own:ident, $call:ident|; $($method:ident($request:ty) -> $response:ty => $future:expr;)+) => {$(
+        fn $method<'own, 'call>(
+            &'own self,
+            request: ::tonic::Request<$request>,
+        ) -> $crate::routes::MethodFuture<'call, $response>
+        where
+            'own: 'call,
+            Self: 'call,
+        {
+            fn execute($own: &$service, $call: ::tonic::Request<$request>) -> $crate::routes::MethodFuture<'_, $response> {
+                Box::pin($future)
+            }
+            execute(self, request)
+        }
+    )+};
+}
+
 /// The expansion of `serve!`.
 #[doc(hidden)]
 #[macro_export]
@@ -117,10 +144,6 @@ macro_rules! implement_service {
         $($kind:ident $path:literal $method:ident($request:ty) -> $response:ty $(as $stream:ident)?;)+
     ) => {
         const _: () = {
-            use ::tonic::{Request, Response, Status};
-
-            type Answer<'a, T> = ::futures::future::BoxFuture<'a, Result<Response<T>, Status>>;
-
             // Only this type implements the trait, so no call reaches a handler without the guard.
             struct Guarded {
                 guard: ::std::sync::Arc<$crate::guard::Guard>,
@@ -139,17 +162,9 @@ macro_rules! implement_service {
             impl ::reckon_api::v1::$module::$name for Guarded {$(
                 $(type $stream = $response;)?
 
-                // The signature that `async_trait` gives the trait. Under its bounds, the compiler cannot reuse its proofs
-                // of `Send` (rust-lang/rust#87012), so a function without bounds creates the future.
-                fn $method<'own, 'call>(&'own self, request: Request<$request>) -> Answer<'call, $response>
-                where
-                    'own: 'call,
-                    Self: 'call,
-                {
-                    fn execute(own: &Guarded, request: Request<$request>) -> Answer<'_, $response> {
-                        Box::pin(own.guard.$kind($path, request, |request| own.service.$method(request)))
-                    }
-                    execute(self, request)
+                $crate::service_methods! {
+                    Guarded, |own, request|;
+                    $method($request) -> $response => own.guard.$kind($path, request, |it| own.service.$method(it));
                 }
             )+}
         };

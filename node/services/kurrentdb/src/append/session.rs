@@ -1,5 +1,6 @@
 //! `AppendSession`: one atomic append to several streams.
 
+use futures::TryFutureExt as _;
 use prost_types::value::Kind;
 use reckon_api::v1;
 use reckon_base::limits;
@@ -8,6 +9,7 @@ use reckon_kurrentdb_api::sessions::streams_service_server::StreamsService;
 use reckon_kurrentdb_api::sessions::{
     Record, RecordsRequest, SessionRequest, SessionResponse, StreamResult,
 };
+use reckon_requests::service_methods;
 use serde_json::{Map, Value};
 use tonic::{Code, Request, Response, Status, Streaming};
 
@@ -25,24 +27,11 @@ const FORMATS: [&str; 4] = ["Json", "Protobuf", "Avro", "Bytes"];
 /// Doubles are exact integers up to this size.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
 
-#[tonic::async_trait]
 impl StreamsService for Store {
-    async fn append_session(
-        &self,
-        request: Request<Streaming<SessionRequest>>,
-    ) -> Result<Response<SessionResponse>, Status> {
-        let mut upload = Upload::admit(self, PATH, request).await?;
-        let proposals =
-            self.receive_session(&mut upload).await.map_err(|it| session_status(it.into()))?;
-        let appended = upload.append(self, &proposals).await.map_err(session_status)?;
-        Ok(response(proposals, appended))
-    }
-
-    async fn append_records(
-        &self,
-        request: Request<RecordsRequest>,
-    ) -> Result<Response<SessionResponse>, Status> {
-        self.answer_records(request).await.map_err(with_details)
+    service_methods! {
+        Store, |store, request|;
+        append_session(Streaming<SessionRequest>) -> SessionResponse => store.answer_session(request);
+        append_records(RecordsRequest) -> SessionResponse => store.answer_records(request).map_err(with_details);
     }
 }
 
@@ -76,6 +65,17 @@ pub fn check_totals(proposals: &[Proposal]) -> Result<(), Status> {
 }
 
 impl Store {
+    async fn answer_session(
+        &self,
+        request: Request<Streaming<SessionRequest>>,
+    ) -> Result<Response<SessionResponse>, Status> {
+        let mut upload = Upload::admit(self, PATH, request).await?;
+        let proposals =
+            self.receive_session(&mut upload).await.map_err(|it| session_status(it.into()))?;
+        let appended = upload.append(self, &proposals).await.map_err(session_status)?;
+        Ok(response(proposals, appended))
+    }
+
     async fn receive_session(
         &self,
         upload: &mut Upload<SessionRequest>,

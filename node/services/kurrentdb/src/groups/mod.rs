@@ -11,6 +11,7 @@ use reckon_engine::engine::FeatureLevel;
 use reckon_kurrentdb_api::groups::persistent_subscriptions_server::PersistentSubscriptions;
 use reckon_kurrentdb_api::{self as api, groups};
 use reckon_requests::answer::Pages;
+use reckon_requests::service_methods;
 use reckon_security::right::{Action, Scope};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -30,11 +31,25 @@ macro_rules! path {
 
 type Done = Result<Response<api::Empty>, Status>;
 
-#[tonic::async_trait]
 impl PersistentSubscriptions for Store {
     type ReadStream = Pages<api::ReadResponse>;
 
-    async fn create(&self, request: Request<groups::DefineRequest>) -> Done {
+    service_methods! {
+        Store, |store, request|;
+        create(groups::DefineRequest) -> api::Empty => store.answer_group_create(request);
+        update(groups::DefineRequest) -> api::Empty => store.answer_group_update(request);
+        delete(groups::DeleteRequest) -> api::Empty => store.answer_group_delete(request);
+        read(Streaming<groups::ConsumeRequest>) -> Pages<api::ReadResponse>
+            => consume::answer(store, path!("Read"), request);
+        get_info(groups::InfoRequest) -> groups::InfoResponse => store.answer_group_info(request);
+        replay_parked(groups::ReplayRequest) -> api::Empty => store.answer_group_replay(request);
+        list(groups::ListRequest) -> groups::ListResponse => store.answer_group_list(request);
+        restart_subsystem(api::Empty) -> api::Empty => store.answer_group_restart(request);
+    }
+}
+
+impl Store {
+    async fn answer_group_create(&self, request: Request<groups::DefineRequest>) -> Done {
         let group = Group::of(request.get_ref())?;
         let needs = group.name.needs(Action::SubscriptionCreate).and(group.source_needs()?);
         self.guard
@@ -42,7 +57,7 @@ impl PersistentSubscriptions for Store {
             .await
     }
 
-    async fn update(&self, request: Request<groups::DefineRequest>) -> Done {
+    async fn answer_group_update(&self, request: Request<groups::DefineRequest>) -> Done {
         let group = Group::of(request.get_ref())?;
         let request = request.map(|_| group.name.needs(Action::SubscriptionCreate));
         let update = |request: Request<Needs>| async move {
@@ -55,7 +70,7 @@ impl PersistentSubscriptions for Store {
         self.guard.audited(path!("Update"), request, update).await
     }
 
-    async fn delete(&self, request: Request<groups::DeleteRequest>) -> Done {
+    async fn answer_group_delete(&self, request: Request<groups::DeleteRequest>) -> Done {
         let options = request.get_ref().options.as_ref().ok_or_else(|| missing("the group"))?;
         let name = &GroupName::of(options.stream.as_ref(), options.all, &options.group)?;
         let delete = |_| async move {
@@ -76,14 +91,7 @@ impl PersistentSubscriptions for Store {
             .await
     }
 
-    async fn read(
-        &self,
-        request: Request<Streaming<groups::ConsumeRequest>>,
-    ) -> Result<Response<Self::ReadStream>, Status> {
-        consume::answer(self, path!("Read"), request).await
-    }
-
-    async fn get_info(
+    async fn answer_group_info(
         &self,
         request: Request<groups::InfoRequest>,
     ) -> Result<Response<groups::InfoResponse>, Status> {
@@ -103,7 +111,7 @@ impl PersistentSubscriptions for Store {
             .await
     }
 
-    async fn replay_parked(&self, request: Request<groups::ReplayRequest>) -> Done {
+    async fn answer_group_replay(&self, request: Request<groups::ReplayRequest>) -> Done {
         let options = request.get_ref().options.as_ref().ok_or_else(|| missing("the group"))?;
         let name = GroupName::of(options.stream.as_ref(), options.all, &options.group)?;
         let count = |it: i64| {
@@ -115,7 +123,7 @@ impl PersistentSubscriptions for Store {
         self.guard.audited(path!("ReplayParked"), request, |_| self.replay(&name, events_max)).await
     }
 
-    async fn list(
+    async fn answer_group_list(
         &self,
         request: Request<groups::ListRequest>,
     ) -> Result<Response<groups::ListResponse>, Status> {
@@ -129,13 +137,11 @@ impl PersistentSubscriptions for Store {
     }
 
     /// Reckon has no subsystem that could need a restart.
-    async fn restart_subsystem(&self, request: Request<api::Empty>) -> Done {
+    async fn answer_group_restart(&self, request: Request<api::Empty>) -> Done {
         let request = request.map(|_| Needs::of(Action::ClusterAdmin, Scope::Store));
         self.guard.unary(path!("RestartSubsystem"), request, |_| async { Ok(api::Empty {}) }).await
     }
-}
 
-impl Store {
     /// Other subscriptions of the store are not groups, whatever their names are.
     async fn find_group(&self, name: &GroupName) -> Result<(Group, v1::Subscription), Status> {
         let request = Request::new(v1::GetSubscriptionRequest { subscription: name.reference() });
