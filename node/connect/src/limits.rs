@@ -50,8 +50,9 @@ pub const ERASURE_BESIDE_TIME_MAX: Duration = Duration::from_millis(500);
 pub const ERASURE_LOCK_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A shorter `statement_timeout` could also cancel the rollback.
 pub const STATEMENT_TIMEOUT_MIN: Duration = Duration::from_millis(100);
-/// Rows of one update with triggers.
+/// Rows of one update with triggers, and of one in a retry.
 pub const ERASURE_ROWS_MAX: usize = 1_000;
+pub const ERASURE_RETRY_ROWS_MAX: usize = 100;
 /// Time for the retry of such an update. Events wait meanwhile, so it is only twice the duration of the last retry.
 pub const ERASURE_RETRY_TIMEOUT: RangeInclusive<Duration> =
     Duration::from_secs(4)..=Duration::from_mins(1);

@@ -9,36 +9,17 @@ use tokio::time::Instant;
 use tokio_postgres::Error;
 use tokio_postgres::types::Type;
 
+use super::budget::TimeBudget;
 use super::database::{Database, Role};
 use super::errors::without_data;
 use crate::limits::{
-    ERASURE_BESIDE_TIME_MAX, ERASURE_LOCK_TIMEOUT, ERASURE_RETRIES_MAX, ERASURE_ROWS_MAX,
-    ERASURE_TIME_MAX, ERASURE_TIME_PER_ROW, STATEMENT_TIMEOUT_MIN,
+    ERASURE_BESIDE_TIME_MAX, ERASURE_LOCK_TIMEOUT, ERASURE_RETRIES_MAX, ERASURE_TIME_MAX,
 };
 use crate::problem::Problem;
 
 const CLEAR: &str = "data = NULL, data_bytes = NULL, erased = true";
 /// The beginning of a failure after which the rows are readable.
 const DATA_KEPT: &str = "still have their data";
-
-/// How long update triggers may run.
-#[derive(Debug, Clone, Copy)]
-enum TimeLimit {
-    /// Each cleared row postpones it, so a large key gets more time, and a hanging trigger does not.
-    Deadline(Instant),
-    PerStatement(Duration),
-}
-
-impl TimeLimit {
-    fn timeout(self) -> Duration {
-        match self {
-            Self::Deadline(deadline) => {
-                (deadline - Instant::now()).clamp(STATEMENT_TIMEOUT_MIN, ERASURE_TIME_MAX)
-            }
-            Self::PerStatement(timeout) => timeout,
-        }
-    }
-}
 
 /// Records the keys and clears their rows. The caller has the lock, as for [`retry`].
 pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Problem> {
@@ -47,47 +28,31 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
         database.schema
     );
     database.for_keys(&record, key_ids).await.map_err(without_data)?;
-    let deadline = Instant::now() + ERASURE_TIME_MAX;
-    let update = async |keys: &[String]| clear(database, keys, TimeLimit::Deadline(deadline)).await;
-    let (failed, cause) = attempt_by_halves(database, key_ids, deadline, update).await?;
+    database.limit_statements(Duration::ZERO).await?;
+    let update = async |keys: &[String], budget: &TimeBudget| clear(database, keys, budget).await;
+    let (failed, cause) = attempt_by_halves(database, key_ids, update).await?;
     clear_by_force(database, &failed, &cause).await
 }
 
 /// Clears the committed rows while a writer keeps the lock. Returns false if that fails, or has to wait for the writer.
 pub async fn clear_beside_writer(database: &Database, key_ids: &[String]) -> Result<bool, Problem> {
     database.client.batch_execute(&database.begin_statements(Role::Eraser)).await?;
-    let limit = TimeLimit::Deadline(Instant::now() + ERASURE_BESIDE_TIME_MAX);
-    let cause = attempt(database, clear(database, key_ids, limit)).await?;
+    let budget = TimeBudget::new(Instant::now(), ERASURE_BESIDE_TIME_MAX);
+    let cause = attempt(database, clear(database, key_ids, &budget)).await?;
     database.client.batch_execute("COMMIT").await.map_err(without_data)?;
     Ok(cause.is_none())
 }
 
 /// Repeats the update of some keys with a failure. Returns whether all of them have succeeded.
 pub async fn retry(database: &Database, timeout: Duration) -> Result<bool, Problem> {
-    let schema = &database.schema;
-    let failed = format!(
-        "SELECT key_id FROM {schema}.erased_keys WHERE failure IS NOT NULL ORDER BY random() LIMIT {ERASURE_RETRIES_MAX}"
-    );
-    let (started, mut has_succeeded) = (Instant::now(), true);
-    for key in database
-        .for_keys(&failed, &[])
-        .await?
-        .chunks(1)
-        .take_while(|_| started.elapsed() < ERASURE_LOCK_TIMEOUT)
-    {
-        let again = async {
-            // A trigger may test that `erased` changes.
-            update_without_triggers(database, "erased = false", key).await?;
-            clear(database, key, TimeLimit::PerStatement(timeout)).await
-        };
-        if let Some(cause) = attempt(database, again).await? {
-            has_succeeded = false;
-            clear_by_force(database, key, &cause).await?;
-        } else {
-            set_failure(database, key, None).await?;
-        }
+    let kept = choose_failed(database, true).await?;
+    let has_succeeded = retry_keys(database, &kept, timeout).await?;
+    // The commit of cleared data must not wait for the hanging trigger of another key.
+    if find_readable(database, &kept).await?.len() < kept.len() {
+        return Ok(has_succeeded);
     }
-    Ok(has_succeeded)
+    Ok(retry_keys(database, &choose_failed(database, false).await?, timeout).await?
+        && has_succeeded)
 }
 
 /// Describes a recorded failure. Rows that still have their data come first.
@@ -100,6 +65,37 @@ pub async fn find_failure(database: &Database) -> Result<Option<String>, Error> 
     Ok(database.for_keys(&statement, &[]).await?.pop())
 }
 
+async fn choose_failed(database: &Database, have_data: bool) -> Result<Vec<String>, Error> {
+    let statement = format!(
+        "SELECT key_id FROM {}.erased_keys WHERE failure IS NOT NULL AND starts_with(failure, '{DATA_KEPT}') = {have_data}
+         ORDER BY random() LIMIT {ERASURE_RETRIES_MAX}",
+        database.schema
+    );
+    database.for_keys(&statement, &[]).await
+}
+
+async fn retry_keys(
+    database: &Database,
+    key_ids: &[String],
+    timeout: Duration,
+) -> Result<bool, Problem> {
+    let (started, mut has_succeeded) = (Instant::now(), true);
+    for key in key_ids.chunks(1).take_while(|_| started.elapsed() < ERASURE_LOCK_TIMEOUT) {
+        let again = async {
+            // A trigger may test that `erased` changes.
+            update_without_triggers(database, "erased = false", key).await?;
+            clear(database, key, &TimeBudget::for_retry(Instant::now(), timeout)).await
+        };
+        if let Some(cause) = attempt(database, again).await? {
+            has_succeeded = false;
+            clear_by_force(database, key, &cause).await?;
+        } else {
+            set_failure(database, key, None).await?;
+        }
+    }
+    Ok(has_succeeded)
+}
+
 /// The keys among these that have rows with data.
 async fn find_readable(database: &Database, key_ids: &[String]) -> Result<Vec<String>, Error> {
     let statement = format!(
@@ -110,20 +106,20 @@ async fn find_readable(database: &Database, key_ids: &[String]) -> Result<Vec<St
     database.for_keys(&statement, key_ids).await
 }
 
-/// Runs an update for the keys with data, and until the deadline for the halves of a failed one. Returns the keys that
+/// Runs an update for the keys with data, and while time remains for the halves of a failed one. Returns the keys that
 /// remain, and the last cause.
 async fn attempt_by_halves(
     database: &Database,
     key_ids: &[String],
-    deadline: Instant,
-    update: impl AsyncFn(&[String]) -> Result<bool, Error>,
+    update: impl AsyncFn(&[String], &TimeBudget) -> Result<bool, Error>,
 ) -> Result<(Vec<String>, String), Problem> {
     let readable = find_readable(database, key_ids).await?;
+    let budget = TimeBudget::new(Instant::now(), ERASURE_TIME_MAX);
     let (mut parts, mut failed, mut cause) = (vec![readable.as_slice()], Vec::new(), String::new());
     while let Some(keys) = parts.pop().filter(|it| !it.is_empty()) {
-        match attempt(database, update(keys)).await? {
+        match attempt(database, update(keys, &budget)).await? {
             None => {}
-            Some(_) if keys.len() > 1 && Instant::now() < deadline => {
+            Some(_) if keys.len() > 1 && !budget.is_spent(Instant::now()) => {
                 parts.extend(keys.chunks(keys.len().div_ceil(2)));
             }
             Some(message) => {
@@ -160,32 +156,29 @@ async fn attempt(
 async fn clear(
     database: &Database,
     key_ids: &[String],
-    mut limit: TimeLimit,
+    budget: &TimeBudget,
 ) -> Result<bool, Error> {
     let Database { client, schema, .. } = database;
     // The aggregate keeps the planner from a scan of the table, which it would expect to find the first rows sooner.
     let slices = format!(
         "DECLARE slices CURSOR FOR SELECT array_agg(position) FROM (
-           SELECT position, row_number() OVER () / {ERASURE_ROWS_MAX} AS slice FROM {schema}.events
+           SELECT position, row_number() OVER () / {} AS slice FROM {schema}.events
            WHERE key_id = ANY($1) AND NOT erased
-         ) AS numbered GROUP BY slice ORDER BY slice"
+         ) AS numbered GROUP BY slice ORDER BY slice",
+        budget.rows_max
     );
     database.for_keys(&slices, key_ids).await?;
     let update =
         format!("UPDATE {schema}.events SET {CLEAR} WHERE position = ANY($1) AND NOT erased");
-    while let Some(slice) = client.query_typed_opt("FETCH slices", &[]).await? {
+    loop {
+        let started = Instant::now();
+        let Some(slice) = client.query_typed_opt("FETCH slices", &[]).await? else { break };
+        budget.credit(Instant::now(), started.elapsed());
         let positions: Vec<i64> = slice.try_get(0)?;
-        client
-            .batch_execute(&format!(
-                "SET LOCAL statement_timeout = {}",
-                limit.timeout().as_millis()
-            ))
-            .await?;
+        database.limit_statements(budget.statement_timeout(Instant::now())).await?;
         client.execute_typed(&update, &[(&positions, Type::INT8_ARRAY)]).await?;
         client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED; SET LOCAL statement_timeout = 0").await?;
-        if let TimeLimit::Deadline(deadline) = &mut limit {
-            *deadline += ERASURE_TIME_PER_ROW * positions.len() as u32;
-        }
+        budget.credit_rows(Instant::now(), positions.len());
     }
     client.batch_execute("CLOSE slices").await?;
     Ok(find_readable(database, key_ids).await?.is_empty())
@@ -203,10 +196,11 @@ async fn clear_by_force(
         Some(format!("are cleared, but their update trigger fails: {cause}")),
     )
     .await?;
-    let update = async |keys: &[String]| update_without_triggers(database, CLEAR, keys).await;
-    let (kept, cause) =
-        attempt_by_halves(database, key_ids, Instant::now() + ERASURE_TIME_MAX, update).await?;
-    Ok(set_failure(database, &kept, Some(format!("{DATA_KEPT}: {cause}"))).await?)
+    let update = async |keys: &[String], _: &TimeBudget| {
+        update_without_triggers(database, CLEAR, keys).await
+    };
+    let (kept, cause) = attempt_by_halves(database, key_ids, update).await?;
+    set_failure(database, &kept, Some(format!("{DATA_KEPT}: {cause}"))).await
 }
 
 /// Other transactions never see the triggers disabled. Returns true, for [`attempt`].
@@ -232,7 +226,7 @@ async fn set_failure(
     database: &Database,
     key_ids: &[String],
     failure: Option<String>,
-) -> Result<(), Error> {
+) -> Result<(), Problem> {
     let statement =
         format!("UPDATE {}.erased_keys SET failure = $2 WHERE key_id = ANY($1)", database.schema);
     database
@@ -240,4 +234,5 @@ async fn set_failure(
         .execute_typed(&statement, &[(&key_ids, Type::TEXT_ARRAY), (&failure, Type::TEXT)])
         .await
         .map(drop)
+        .map_err(without_data)
 }

@@ -2,6 +2,8 @@
 //!
 //! No setting, lock or prepared statement outlasts its transaction, so a pooler may be in between.
 
+use std::time::Duration;
+
 use tokio::time::timeout;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -101,6 +103,13 @@ impl Database {
              SELECT set_config('search_path', concat_ws(',', '{}', nullif(current_setting('search_path'), '')), true)",
             self.schema
         )
+    }
+
+    /// Sets the timeout of the further statements of this transaction. Zero means none.
+    pub async fn limit_statements(&self, timeout: Duration) -> Result<(), tokio_postgres::Error> {
+        self.client
+            .batch_execute(&format!("SET LOCAL statement_timeout = {}", timeout.as_millis()))
+            .await
     }
 
     /// Ends the transactions of all writers of this schema. They repeat them.

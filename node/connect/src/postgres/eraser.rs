@@ -10,7 +10,9 @@ use tokio_postgres::types::Type;
 use super::database::{Database, Role, silent};
 use super::errors::without_data;
 use super::{Sink, clearing};
-use crate::limits::{DATABASE_TIMEOUT, ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, RETRY_PAUSE};
+use crate::limits::{
+    DATABASE_TIMEOUT, ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, ERASURE_TIME_MAX, RETRY_PAUSE,
+};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
@@ -77,13 +79,16 @@ impl<'a> Eraser<'a> {
             }
             return Ok(true);
         }
-        let applied = self.commit_erasures(database, &key_ids, &checkpoint).await;
-        if applied.is_err() {
+        match self.commit_erasures(database, &key_ids, &checkpoint).await {
+            Ok(is_first) => Ok(more || !is_first),
             // The cause may be a trigger on another table of the sink.
-            database.client.batch_execute("ROLLBACK").await?;
-            clearing::clear_beside_writer(database, &key_ids).await?;
+            Err(Problem { cause, message }) => {
+                database.client.batch_execute("ROLLBACK").await?;
+                let is_cleared = clearing::clear_beside_writer(database, &key_ids).await? && !more;
+                let rest = if is_cleared { "" } else { ", and rows may still have their data" };
+                Err(cause.with(format!("erasures cannot be recorded{rest}: {message}")))
+            }
         }
-        Ok(!applied? || more)
     }
 
     /// The caller has the lock. Returns false if another sink has advanced the checkpoint.
@@ -94,6 +99,7 @@ impl<'a> Eraser<'a> {
         checkpoint: &str,
     ) -> Result<bool, Problem> {
         let Database { client, schema, .. } = database;
+        database.limit_statements(ERASURE_TIME_MAX).await?;
         let advance = format!("UPDATE {schema}.checkpoint SET erasures = $1 WHERE erasures = $2");
         let advanced = client
             .execute_typed(&advance, &[(&checkpoint, Type::TEXT), (&self.saved, Type::TEXT)])

@@ -1,5 +1,6 @@
 //! `reckon-connect postgres`. The writer and the eraser each have a connection, and take turns by a lock in the database.
 
+mod budget;
 mod clearing;
 mod database;
 mod eraser;
