@@ -20,6 +20,8 @@ pub const COPY_CHUNK_BYTES: usize = 256 << 10;
 
 /// Time after which a connection attempt, or a read of the checkpoint, has failed.
 pub const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time after which the sink also tries the next host of the URL.
+pub const NEXT_HOST_DELAY: Duration = Duration::from_millis(250);
 /// Wait for the lock of the schema, before the sink examines its holder.
 pub const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// A holder of the lock that sends nothing for this time is disconnected.

@@ -190,10 +190,12 @@ async fn clear_by_force(
     key_ids: &[String],
     cause: &str,
 ) -> Result<(), Problem> {
+    let others =
+        if key_ids.len() > 1 { " for it or for a key that was erased with it" } else { "" };
     set_failure(
         database,
         key_ids,
-        Some(format!("are cleared, but their update trigger fails: {cause}")),
+        Some(format!("are cleared, but the update trigger fails{others}: {cause}")),
     )
     .await?;
     let update = async |keys: &[String], _: &TimeBudget| {

@@ -4,14 +4,17 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
+use futures::future::select_ok;
+use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::url::Target;
-use crate::limits::{DATABASE_TIMEOUT, HOLDER_COPY_TIME_MAX, HOLDER_SILENCE_MAX, LOCK_TIMEOUT};
+use crate::limits::{
+    DATABASE_TIMEOUT, HOLDER_COPY_TIME_MAX, HOLDER_SILENCE_MAX, LOCK_TIMEOUT, NEXT_HOST_DELAY,
+};
 use crate::options::PostgresOptions;
 use crate::problem::{Cause, Problem};
 
@@ -35,8 +38,18 @@ pub enum Role {
 }
 
 impl Database {
+    /// Connects to the first host that accepts writes.
     pub async fn connect(options: &PostgresOptions) -> Result<Self, Problem> {
-        let target = Target::load(options)?;
+        let attempts = Target::load(options)?.into_iter().zip(0_u32..).map(|(target, index)| {
+            Box::pin(async move {
+                sleep(NEXT_HOST_DELAY * index).await;
+                Self::connect_to(target, options).await
+            })
+        });
+        Ok(select_ok(attempts).await?.0)
+    }
+
+    async fn connect_to(target: Target, options: &PostgresOptions) -> Result<Self, Problem> {
         let connecting = timeout(DATABASE_TIMEOUT, target.config.connect(target.tls.connector()?));
         let connected = connecting.await.map_err(|_elapsed| silent()).and_then(|it| Ok(it?));
         let (client, connection) = connected.map_err(|Problem { cause, message }| {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use percent_encoding::percent_decode_str;
 use reckon_api::text;
 use tokio_postgres::Config;
-use tokio_postgres::config::{Host, SslMode};
+use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 
 use super::errors::with_sources;
 use super::tls::{TlsSettings, Verification};
@@ -27,17 +27,26 @@ pub struct Target {
 }
 
 impl Target {
-    pub fn load(options: &PostgresOptions) -> Result<Self, Problem> {
+    /// One for each host. `tokio-postgres` would wait for ever for a host that accepts a connection and is silent.
+    pub fn load(options: &PostgresOptions) -> Result<Vec<Self>, Problem> {
         let url = match &options.url_file {
             Some(file) => read_text(file)?,
             None => std::env::var(URL_VARIABLE)
                 .map_err(|_| invalid(format!("is missing: set {URL_VARIABLE} or --url-file")))?,
         };
-        let mut target = Self::parse(text::trimmed(&url), options.postgres_ca_file.clone())?;
-        if let (None, Ok(password)) = (target.config.get_password(), std::env::var("PGPASSWORD")) {
-            target.config.password(password);
-        }
-        Ok(target)
+        let url = text::trimmed(&url);
+        // Only the whole URL shows that a part of the password looks like a host.
+        let tls = Self::parse(url, options.postgres_ca_file.clone())?.tls;
+        let targets = split_hosts(url).into_iter().map(|url| {
+            let mut target = Self::parse(&url, tls.authorities.clone())?;
+            if let (None, Ok(password)) =
+                (target.config.get_password(), std::env::var("PGPASSWORD"))
+            {
+                target.config.password(password);
+            }
+            Ok(target)
+        });
+        targets.collect()
     }
 
     /// The hosts and ports, for messages.
@@ -75,7 +84,7 @@ impl Target {
                 "sslcert" => tls.certificate = Some(value.into()),
                 "sslkey" => tls.key = Some(value.into()),
                 // The sink sets these itself.
-                "client_encoding" | "keepalives_count" => {}
+                "client_encoding" | "keepalives_count" | "target_session_attrs" => {}
                 "gssencmode" if value != "require" => {}
                 _ => others.push(parameter),
             }
@@ -112,6 +121,7 @@ impl Target {
             SslMode::Require
         });
         config
+            .target_session_attrs(TargetSessionAttrs::ReadWrite)
             .keepalives_idle(DATABASE_TIMEOUT)
             .keepalives_interval(DATABASE_TIMEOUT / 5)
             .keepalives_retries(5);
@@ -135,6 +145,17 @@ pub fn read_text(file: &Path) -> Result<String, Problem> {
     read.map_err(|error| {
         Cause::InvalidSetting.with(format!("{} cannot be read: {error}", file.display()))
     })
+}
+
+/// The URL with each of its hosts alone. `hostaddr` has an entry for each host, so such a URL stays whole.
+fn split_hosts(url: &str) -> Vec<String> {
+    if url.contains("hostaddr=") {
+        return vec![url.to_owned()];
+    }
+    let start = url.find('@').map(|at| at + 1).or(url.find("//").map(|at| at + 2));
+    let (before, rest) = url.split_at(start.unwrap_or_default());
+    let (hosts, after) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    hosts.split(',').map(|host| format!("{before}{host}{after}")).collect()
 }
 
 fn is_local(host: &Host) -> bool {
@@ -173,6 +194,21 @@ mod tests {
             )
             .unwrap();
             assert_eq!((target.config.get_ssl_mode(), target.tls.verification), expected, "{rest}");
+        }
+    }
+
+    #[test]
+    fn each_host_gets_its_own_url() {
+        for (url, expected) in [
+            (
+                "postgres://u:p,/q@a:1,[::1]/d,e",
+                "postgres://u:p,/q@a:1/d,e postgres://u:p,/q@[::1]/d,e",
+            ),
+            ("postgres://a,b?user=u", "postgres://a?user=u postgres://b?user=u"),
+            ("postgres:///d?host=/run", "postgres:///d?host=/run"),
+            ("postgres://a,b?hostaddr=::1,::1", "postgres://a,b?hostaddr=::1,::1"),
+        ] {
+            assert_eq!(split_hosts(url).join(" "), expected);
         }
     }
 

@@ -172,6 +172,11 @@ async fn wrong_settings_name_their_cause() {
         (format!("{url}?sslmode=verify-full"), ";", ["UnknownIssuer", "--postgres-ca-file"]),
         (with_ca.clone(), ";", ["DatabaseUnavailable", "not valid for name"]),
         (url.replace(":secret", ""), ";", ["InvalidSetting", "password missing"]),
+        (
+            format!("{url}?options=--default_transaction_read_only%3Don"),
+            ";",
+            ["DatabaseUnavailable", "does not allow writes"],
+        ),
         (String::new(), ";", ["InvalidSetting", "must have the form"]),
         (url.clone(), "", ["InvalidSetting", "is empty"]),
         (url.clone(), "CREATE TABLE a ();\nCREATE TABEL b ()", ["SetupFailed", "in line 2"]),
@@ -185,6 +190,10 @@ async fn wrong_settings_name_their_cause() {
     fixture.write("setup.sql", "\u{feff}CREATE TABLE a ();\r\n");
     assert_fails(fixture.catch_up("misspelt").await, &["StoreRefused", "misspelt"]);
     assert_eq!(fixture.database.query("SELECT to_regnamespace('model')").await, "");
+    fixture.catch_up("all").await.unwrap();
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let hosts = url.replace('@', &format!("@{},", silent.local_addr().unwrap()));
+    fixture.write("url", &format!("{hosts}?target_session_attrs=primary"));
     fixture.catch_up("all").await.unwrap();
     fixture.reckon("append a --type A");
     fixture.database.query(&trigger("skip", "INSERT", "NULL").replace("AFTER", "BEFORE")).await;
