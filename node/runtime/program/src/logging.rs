@@ -21,7 +21,9 @@ pub fn init(is_json: bool, level: Level) {
     let levels = Targets::new()
         .with_default(level)
         .with_target("opentelemetry", level.min(Level::WARN))
-        .with_target("tokio_postgres", level.min(Level::WARN));
+        .with_target("tokio_postgres", level.min(Level::WARN))
+        // h2 warns of the answer to a ping of `KeepAlive` if it arrives in two pieces.
+        .with_target("h2::proto::ping_pong", Level::ERROR);
     // Fails only if logging is initialised already.
     let _ = tracing_subscriber::registry().with(levels).with(lines).with(LogExport).try_init();
 }
