@@ -2,9 +2,11 @@
 //!
 //! No setting, lock or prepared statement outlasts its transaction, so a pooler may be in between.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::select_ok;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -38,15 +40,26 @@ pub enum Role {
 }
 
 impl Database {
-    /// Connects to the first host that accepts writes.
+    /// Connects to the first host that accepts writes. A failure names the cause for each host.
     pub async fn connect(options: &PostgresOptions) -> Result<Self, Problem> {
-        let attempts = Target::load(options)?.into_iter().zip(0_u32..).map(|(target, index)| {
-            Box::pin(async move {
-                sleep(NEXT_HOST_DELAY * index).await;
-                Self::connect_to(target, options).await
-            })
-        });
-        Ok(select_ok(attempts).await?.0)
+        let attempt = async |(target, index): (Target, u32)| {
+            sleep(NEXT_HOST_DELAY * index).await;
+            (index, Self::connect_to(target, options).await)
+        };
+        let mut attempts: FuturesUnordered<_> =
+            Target::load(options)?.into_iter().zip(0..).map(attempt).collect();
+        let mut problems = BTreeMap::new();
+        while let Some((index, connected)) = attempts.next().await {
+            match connected {
+                Ok(database) => return Ok(database),
+                Err(problem) => drop(problems.insert(index, problem)),
+            }
+        }
+        let mut problems: Vec<Problem> = problems.into_values().collect();
+        // A standby is unavailable also when all is well.
+        problems.sort_by_key(|it| it.cause == Cause::DatabaseUnavailable);
+        let messages: Vec<&str> = problems.iter().map(|it| it.message.as_str()).collect();
+        Err(problems[0].cause.with(messages.join("; ")))
     }
 
     async fn connect_to(target: Target, options: &PostgresOptions) -> Result<Self, Problem> {

@@ -147,15 +147,22 @@ pub fn read_text(file: &Path) -> Result<String, Problem> {
     })
 }
 
-/// The URL with each of its hosts alone. `hostaddr` has an entry for each host, so such a URL stays whole.
+/// The URL with each of its hosts alone, and with that host's entry of `hostaddr`.
 fn split_hosts(url: &str) -> Vec<String> {
-    if url.contains("hostaddr=") {
-        return vec![url.to_owned()];
-    }
     let start = url.find('@').map(|at| at + 1).or(url.find("//").map(|at| at + 2));
     let (before, rest) = url.split_at(start.unwrap_or_default());
     let (hosts, after) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-    hosts.split(',').map(|host| format!("{before}{host}{after}")).collect()
+    let Some((between, rest)) = after.split_once("hostaddr=") else {
+        return hosts.split(',').map(|host| format!("{before}{host}{after}")).collect();
+    };
+    let (addresses, after) = rest.split_at(rest.find('&').unwrap_or(rest.len()));
+    if addresses.matches(',').count() != hosts.matches(',').count() {
+        return vec![url.to_owned()];
+    }
+    let pairs = hosts.split(',').zip(addresses.split(','));
+    pairs
+        .map(|(host, address)| format!("{before}{host}{between}hostaddr={address}{after}"))
+        .collect()
 }
 
 fn is_local(host: &Host) -> bool {
@@ -206,7 +213,11 @@ mod tests {
             ),
             ("postgres://a,b?user=u", "postgres://a?user=u postgres://b?user=u"),
             ("postgres:///d?host=/run", "postgres:///d?host=/run"),
-            ("postgres://a,b?hostaddr=::1,::1", "postgres://a,b?hostaddr=::1,::1"),
+            (
+                "postgres://a,b?hostaddr=::1,::2&user=u",
+                "postgres://a?hostaddr=::1&user=u postgres://b?hostaddr=::2&user=u",
+            ),
+            ("postgres://a,b?hostaddr=::1", "postgres://a,b?hostaddr=::1"),
         ] {
             assert_eq!(split_hosts(url).join(" "), expected);
         }
