@@ -3,6 +3,7 @@
 //! A key whose update fails or waits holds up no other key. Its rows are cleared without triggers, and its failure is
 //! recorded for a later retry.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -18,8 +19,12 @@ use crate::limits::{
 use crate::problem::Problem;
 
 const CLEAR: &str = "data = NULL, data_bytes = NULL, erased = true";
-/// The beginning of a failure after which the rows are readable.
-const DATA_KEPT: &str = "still have their data";
+
+/// Keys whose common update has failed.
+struct Failure {
+    key_ids: Vec<String>,
+    cause: String,
+}
 
 /// Records the keys and clears their rows. The caller has the lock, as for [`retry`].
 pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Problem> {
@@ -30,8 +35,7 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
     database.for_keys(&record, key_ids).await.map_err(without_data)?;
     database.limit_statements(Duration::ZERO).await?;
     let update = async |keys: &[String], budget: &TimeBudget| clear(database, keys, budget).await;
-    let (failed, cause) = attempt_by_halves(database, key_ids, update).await?;
-    clear_by_force(database, &failed, &cause).await
+    clear_by_force(database, attempt_by_halves(database, key_ids, update).await?).await
 }
 
 /// Clears the committed rows while a writer keeps the lock. Returns false if that fails, or has to wait for the writer.
@@ -55,19 +59,21 @@ pub async fn retry(database: &Database, timeout: Duration) -> Result<bool, Probl
         && has_succeeded)
 }
 
-/// Describes a recorded failure. Rows that still have their data come first.
+/// Describes a recorded failure. Rows that still have their data come first, then keys that have failed alone.
 pub async fn find_failure(database: &Database) -> Result<Option<String>, Error> {
     let statement = format!(
         "SELECT 'the rows of the erased key ' || key_id || ' ' || failure FROM {}.erased_keys
-         WHERE failure IS NOT NULL ORDER BY starts_with(failure, '{DATA_KEPT}') DESC, key_id LIMIT 1",
+         WHERE failure IS NOT NULL ORDER BY has_data DESC, is_retried DESC, key_id LIMIT 1",
         database.schema
     );
     Ok(database.for_keys(&statement, &[]).await?.pop())
 }
 
+/// Keys before their first retry come first, and alone: they may have failed only because of another key.
 async fn choose_failed(database: &Database, have_data: bool) -> Result<Vec<String>, Error> {
     let statement = format!(
-        "SELECT key_id FROM {}.erased_keys WHERE failure IS NOT NULL AND starts_with(failure, '{DATA_KEPT}') = {have_data}
+        "WITH failed AS (SELECT * FROM {}.erased_keys WHERE failure IS NOT NULL AND has_data = {have_data})
+         SELECT key_id FROM failed WHERE is_retried = (SELECT bool_and(is_retried) FROM failed)
          ORDER BY random() LIMIT {ERASURE_RETRIES_MAX}",
         database.schema
     );
@@ -80,6 +86,10 @@ async fn retry_keys(
     timeout: Duration,
 ) -> Result<bool, Problem> {
     let (started, mut has_succeeded) = (Instant::now(), true);
+    let note_retry = format!(
+        "UPDATE {}.erased_keys SET is_retried = true WHERE key_id = ANY($1)",
+        database.schema
+    );
     for key in key_ids.chunks(1).take_while(|_| started.elapsed() < ERASURE_LOCK_TIMEOUT) {
         let again = async {
             // A trigger may test that `erased` changes.
@@ -88,9 +98,10 @@ async fn retry_keys(
         };
         if let Some(cause) = attempt(database, again).await? {
             has_succeeded = false;
-            clear_by_force(database, key, &cause).await?;
+            clear_by_force(database, vec![Failure { key_ids: key.to_vec(), cause }]).await?;
+            database.for_keys(&note_retry, key).await.map_err(without_data)?;
         } else {
-            set_failure(database, key, None).await?;
+            set_failure(database, key, None, false).await?;
         }
     }
     Ok(has_succeeded)
@@ -106,29 +117,25 @@ async fn find_readable(database: &Database, key_ids: &[String]) -> Result<Vec<St
     database.for_keys(&statement, key_ids).await
 }
 
-/// Runs an update for the keys with data, and while time remains for the halves of a failed one. Returns the keys that
-/// remain, and the last cause.
+/// Runs an update for the keys with data, and while time remains for the halves of a failed one.
 async fn attempt_by_halves(
     database: &Database,
     key_ids: &[String],
     update: impl AsyncFn(&[String], &TimeBudget) -> Result<bool, Error>,
-) -> Result<(Vec<String>, String), Problem> {
+) -> Result<Vec<Failure>, Problem> {
     let readable = find_readable(database, key_ids).await?;
     let budget = TimeBudget::new(Instant::now(), ERASURE_TIME_MAX);
-    let (mut parts, mut failed, mut cause) = (vec![readable.as_slice()], Vec::new(), String::new());
+    let (mut parts, mut failures) = (vec![readable.as_slice()], Vec::new());
     while let Some(keys) = parts.pop().filter(|it| !it.is_empty()) {
         match attempt(database, update(keys, &budget)).await? {
             None => {}
             Some(_) if keys.len() > 1 && !budget.is_spent(Instant::now()) => {
                 parts.extend(keys.chunks(keys.len().div_ceil(2)));
             }
-            Some(message) => {
-                failed.extend_from_slice(keys);
-                cause = message;
-            }
+            Some(cause) => failures.push(Failure { key_ids: keys.to_vec(), cause }),
         }
     }
-    Ok((failed, cause))
+    Ok(failures)
 }
 
 /// Runs an update, which returns whether it had its effect. Otherwise rolls it back, and returns the cause.
@@ -185,24 +192,13 @@ async fn clear(
 }
 
 /// Clears rows without their triggers, and records why.
-async fn clear_by_force(
-    database: &Database,
-    key_ids: &[String],
-    cause: &str,
-) -> Result<(), Problem> {
-    let others =
-        if key_ids.len() > 1 { " for it or for a key that was erased with it" } else { "" };
-    set_failure(
-        database,
-        key_ids,
-        Some(format!("are cleared, but the update trigger fails{others}: {cause}")),
-    )
-    .await?;
+async fn clear_by_force(database: &Database, failures: Vec<Failure>) -> Result<(), Problem> {
+    let key_ids: Vec<String> = failures.iter().flat_map(|it| &it.key_ids).cloned().collect();
+    record_failures(database, failures, false).await?;
     let update = async |keys: &[String], _: &TimeBudget| {
         update_without_triggers(database, CLEAR, keys).await
     };
-    let (kept, cause) = attempt_by_halves(database, key_ids, update).await?;
-    set_failure(database, &kept, Some(format!("{DATA_KEPT}: {cause}"))).await
+    record_failures(database, attempt_by_halves(database, &key_ids, update).await?, true).await
 }
 
 /// Other transactions never see the triggers disabled. Returns true, for [`attempt`].
@@ -224,13 +220,38 @@ async fn update_without_triggers(
     client.batch_execute(&enabling).await.map(|()| true)
 }
 
+async fn record_failures(
+    database: &Database,
+    failures: Vec<Failure>,
+    has_data: bool,
+) -> Result<(), Problem> {
+    let mut keys_by_text = BTreeMap::<String, Vec<String>>::new();
+    for Failure { key_ids, cause } in failures {
+        let state = match key_ids.len() {
+            _ if has_data => "still have their data",
+            1 => "are cleared, but the update trigger fails",
+            _ => {
+                "are cleared, but the update trigger fails for it or for a key that was erased with it"
+            }
+        };
+        keys_by_text.entry(format!("{state}: {cause}")).or_default().extend(key_ids);
+    }
+    for (text, key_ids) in keys_by_text {
+        set_failure(database, &key_ids, Some(text), has_data).await?;
+    }
+    Ok(())
+}
+
 async fn set_failure(
     database: &Database,
     key_ids: &[String],
     failure: Option<String>,
+    has_data: bool,
 ) -> Result<(), Problem> {
-    let statement =
-        format!("UPDATE {}.erased_keys SET failure = $2 WHERE key_id = ANY($1)", database.schema);
+    let statement = format!(
+        "UPDATE {}.erased_keys SET failure = $2, has_data = {has_data} WHERE key_id = ANY($1)",
+        database.schema
+    );
     database
         .client
         .execute_typed(&statement, &[(&key_ids, Type::TEXT_ARRAY), (&failure, Type::TEXT)])

@@ -43,6 +43,9 @@ CREATE TABLE {schema}.checkpoint (
 CREATE TABLE {schema}.erased_keys (
     key_id text PRIMARY KEY,
     -- Why the update of its rows has yet to succeed.
-    failure text
+    failure text,
+    -- After a failure: whether the rows could not be cleared without triggers either, and whether a retry has failed.
+    has_data boolean NOT NULL DEFAULT false,
+    is_retried boolean NOT NULL DEFAULT false
 );
 CREATE INDEX ON {schema}.erased_keys (key_id) WHERE failure IS NOT NULL;
