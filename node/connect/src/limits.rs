@@ -15,8 +15,16 @@ pub const TRANSACTION_TIME: RangeInclusive<Duration> =
     Duration::from_millis(150)..=Duration::from_millis(500);
 /// Within that range, a transaction takes this many times as long as its begin and commit.
 pub const TRANSACTION_OVERHEAD_FACTOR: u32 = 20;
+/// Behind a backlog, one commit in this time waits for the disk and the standbys of PostgreSQL.
+pub const DURABLE_COMMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// Bytes of one message of `COPY`. The server must be busy with it while the sink decodes a batch of the store.
 pub const COPY_CHUNK_BYTES: usize = 256 << 10;
+/// A statement with fewer streams needs no prefetch of the index.
+pub const PREFETCH_STREAMS_MIN: usize = 64;
+/// Time for a prefetch, and for which its connection waits for the next one.
+pub const PREFETCH_TIME_MAX: Duration = Duration::from_secs(3);
+/// Time without prefetches after any connection has failed.
+pub const PREFETCH_PAUSE: Duration = Duration::from_secs(30);
 
 /// Time after which a connection attempt, or a read of the checkpoint, has failed.
 pub const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,8 +66,8 @@ pub const ERASURE_RETRY_ROWS_MAX: usize = 100;
 /// Time for the retry of such an update. Events wait meanwhile, so it is only twice the duration of the last retry.
 pub const ERASURE_RETRY_TIMEOUT: RangeInclusive<Duration> =
     Duration::from_secs(4)..=Duration::from_mins(1);
-/// Erased keys whose failed triggers are retried in one transaction.
-pub const ERASURE_RETRIES_MAX: usize = 20;
+/// Erased keys whose failed triggers are retried in one transaction. More than 64 savepoints slow the server down.
+pub const ERASURE_RETRIES_MAX: usize = 60;
 
 /// Longest name in PostgreSQL. It would cut a longer one off.
 pub const NAME_BYTES_MAX: usize = 63;

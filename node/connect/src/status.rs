@@ -47,10 +47,10 @@ impl Status {
         })
     }
 
-    /// Records a commit with this number of events.
-    pub fn note_saved(&self, checkpoint: Checkpoint, events: usize) {
+    /// Records a commit with this number of events. The store releases what precedes a `durable` checkpoint.
+    pub fn note_saved(&self, durable: Option<Checkpoint>, events: usize) {
         self.delivered.inc_by(events as u64);
-        self.saved.replace(Some(checkpoint));
+        self.saved.replace_with(|saved| Some(durable.or(saved.take()).unwrap_or_default()));
         self.set_problem(Part::Events, None);
     }
 

@@ -44,7 +44,7 @@ impl<'a> Eraser<'a> {
     pub async fn catch_up(&mut self) -> Result<(), Problem> {
         let database = match self.database.take() {
             Some(database) => database,
-            None => Database::connect(self.sink.options).await?,
+            None => self.sink.connect().await?,
         };
         while self.apply_page(&database).await? {}
         let failure =
@@ -152,7 +152,7 @@ pub async fn keep_retrying(sink: &Sink<'_>) -> Infallible {
 
 /// Returns whether all of these retries have succeeded.
 pub async fn retry_failures(sink: &Sink<'_>, timeout: Duration) -> Result<bool, Problem> {
-    let database = Database::connect(sink.options).await?;
+    let database = sink.connect().await?;
     while !database.try_begin(Role::Writer).await? {}
     let has_succeeded = clearing::retry(&database, timeout).await?;
     database.client.batch_execute("COMMIT").await.map_err(without_data)?;

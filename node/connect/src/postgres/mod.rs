@@ -6,6 +6,7 @@ mod database;
 mod eraser;
 mod errors;
 mod jsonb;
+mod prefetch;
 mod rows;
 mod setup;
 mod tls;
@@ -20,7 +21,9 @@ use reckon_program::probe::Probe;
 use reckon_program::process::termination_signal;
 use tokio::sync::Notify;
 
+use self::database::Database;
 use self::eraser::Eraser;
+use self::prefetch::Prefetcher;
 use self::url::Target;
 use self::writer::Writer;
 use crate::limits::{ERASURE_RETRY_TIMEOUT, REPORT_INTERVAL};
@@ -34,11 +37,18 @@ struct Sink<'a> {
     options: &'a PostgresOptions,
     store: Client,
     status: Status,
+    prefetcher: Prefetcher,
     /// The database has not answered a short statement. The writer cannot tell that from a slow trigger.
     silence: Notify,
     /// The eraser has ended the transaction of the writer.
     is_preempted: Cell<bool>,
     failed_erasure: Notify,
+}
+
+impl Sink<'_> {
+    async fn connect(&self) -> Result<Database, Problem> {
+        Database::connect(self.options).await.inspect_err(|_| self.prefetcher.give_way())
+    }
 }
 
 pub async fn run(
@@ -63,6 +73,7 @@ pub async fn run(
         options,
         store: store.client()?,
         status,
+        prefetcher: Prefetcher::default(),
         silence: Notify::new(),
         is_preempted: Cell::new(false),
         failed_erasure: Notify::new(),
@@ -72,6 +83,7 @@ pub async fn run(
         let written = tokio::select! {
             written = Writer::new(&sink).run() => written,
             never = Eraser::new(&sink).run() => match never {},
+            never = sink.prefetcher.run(options) => match never {},
             never = eraser::keep_retrying(&sink) => match never {},
         };
         let mut erased = Eraser::new(&sink).catch_up().await;

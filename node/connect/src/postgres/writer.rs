@@ -2,6 +2,9 @@
 //!
 //! Only the table decides where to continue. After any failure the writer reads it again, which also settles a commit
 //! whose answer was lost. Each transaction first compares the checkpoint, which fences a second sink.
+//!
+//! Behind a backlog, most commits are asynchronous. A crash of the database loses their rows together with their
+//! checkpoint. The store learns only of durable checkpoints, so it still holds those events.
 
 use std::time::Duration;
 
@@ -15,8 +18,8 @@ use super::{Sink, rows, setup};
 use crate::backlog::{Backlog, Checkpoint};
 use crate::inbox::Inbox;
 use crate::limits::{
-    HALVINGS_MAX, RETRY_PAUSE, STANDBY_INTERVAL, TRANSACTION_CHANGES, TRANSACTION_OVERHEAD_FACTOR,
-    TRANSACTION_TIME,
+    DURABLE_COMMIT_INTERVAL, HALVINGS_MAX, RETRY_PAUSE, STANDBY_INTERVAL, TRANSACTION_CHANGES,
+    TRANSACTION_OVERHEAD_FACTOR, TRANSACTION_TIME,
 };
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
@@ -31,6 +34,8 @@ pub struct Writer<'a> {
     halvings: u32,
     /// The time for begin and commit of the last transaction.
     overhead: Duration,
+    /// The first asynchronous commit after the last durable one.
+    unsynced_since: Option<Instant>,
     /// `None`: there was no failure since the last commit.
     pause: Option<Duration>,
 }
@@ -59,6 +64,7 @@ impl<'a> Writer<'a> {
             cuts: [0; 3],
             halvings: 0,
             overhead: Duration::ZERO,
+            unsynced_since: None,
             pause: None,
         }
     }
@@ -91,7 +97,7 @@ impl<'a> Writer<'a> {
 
     async fn use_connection(&mut self) -> Result<(), Problem> {
         let Sink { options, status, .. } = self.sink;
-        let database = Database::connect(options).await?;
+        let database = self.sink.connect().await?;
         if !database.has_tables().await? {
             // A misspelt subscription or a missing right must leave no schema behind.
             self.saved.clear();
@@ -119,7 +125,7 @@ impl<'a> Writer<'a> {
     async fn stand_by(&mut self, database: &Database) -> Result<(), Problem> {
         tracing::debug!("another sink writes to this schema");
         self.pause = None;
-        self.sink.status.note_saved(Checkpoint::default(), 0);
+        self.sink.status.note_saved(Some(Checkpoint::default()), 0);
         loop {
             let saved = database.read_checkpoint("changes").await?;
             if saved == self.saved || self.sink.options.until_caught_up {
@@ -145,10 +151,17 @@ impl<'a> Writer<'a> {
         let mut inbox = self.open_inbox();
         let mut backlog = Backlog::default();
         backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
-        if let Some(first) = backlog.take(0, &[]).end.filter(|it| it.text != self.saved) {
+        let is_unsynced = self.unsynced_since.is_some();
+        if let Some(first) =
+            backlog.take(0, &[]).end.filter(|it| is_unsynced || it.text != self.saved)
+        {
             // The eraser starts at the very first checkpoint, so it must not be merged with later ones.
             self.begin(database).await?;
-            self.commit(database, &first).await?;
+            self.commit(database, &first, true).await?;
+            if is_unsynced {
+                // The next event may fail for a long time.
+                status.note_saved(Some(first), 0);
+            }
         }
         loop {
             if backlog.is_empty() {
@@ -158,9 +171,10 @@ impl<'a> Writer<'a> {
                 self.compare_checkpoint(database).await?;
                 continue;
             }
-            let (checkpoint, events) = self.write(database, &mut inbox, &mut backlog).await?;
-            let is_done = checkpoint.caught_up && options.until_caught_up;
-            status.note_saved(checkpoint, events);
+            let (durable, events) = self.write(database, &mut inbox, &mut backlog).await?;
+            let is_done =
+                options.until_caught_up && durable.as_ref().is_some_and(|it| it.caught_up);
+            status.note_saved(durable, events);
             (self.pause, self.halvings) = (None, 0);
             if is_done {
                 return Ok(());
@@ -168,13 +182,13 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Runs one transaction. Returns its checkpoint and its number of events.
+    /// Runs one transaction. Returns its checkpoint if that is durable, and its number of events.
     async fn write(
         &mut self,
         database: &Database,
         inbox: &mut Inbox,
         backlog: &mut Backlog,
-    ) -> Result<(Checkpoint, usize), Interruption> {
+    ) -> Result<(Option<Checkpoint>, usize), Interruption> {
         let started = Instant::now();
         self.begin(database).await?;
         let (begin, mut events, mut positions) = (started.elapsed(), 0, None);
@@ -185,6 +199,7 @@ impl<'a> Writer<'a> {
             inbox.fill(backlog);
             let (chunk, started) = (backlog.take(self.changes_max, &self.cuts), Instant::now());
             positions = chunk.positions().or(positions);
+            self.sink.prefetcher.request(&chunk.changes);
             let (size, keeps_removed) = (chunk.changes.len(), self.sink.options.keep_removed);
             let applied =
                 rows::apply(database, chunk.changes, keeps_removed, || inbox.fill(backlog)).await;
@@ -195,10 +210,15 @@ impl<'a> Writer<'a> {
             }
         };
         let started = Instant::now();
+        let is_durable = end.caught_up
+            || backlog.is_empty()
+            || self.unsynced_since.is_some_and(|it| it.elapsed() >= DURABLE_COMMIT_INTERVAL);
         // Deferred triggers run now.
-        self.commit(database, &end).await.map_err(|problem| self.locate(problem, positions))?;
+        self.commit(database, &end, is_durable)
+            .await
+            .map_err(|problem| self.locate(problem, positions))?;
         self.overhead = begin + started.elapsed();
-        Ok((end, events))
+        Ok((is_durable.then_some(end), events))
     }
 
     async fn begin(&self, database: &Database) -> Result<(), Interruption> {
@@ -218,6 +238,7 @@ impl<'a> Writer<'a> {
         &mut self,
         database: &Database,
         checkpoint: &Checkpoint,
+        is_durable: bool,
     ) -> Result<(), Problem> {
         let Database { client, schema, .. } = database;
         let statement = format!(
@@ -233,8 +254,12 @@ impl<'a> Writer<'a> {
             )
             .await
             .map_err(without_data)?;
-        client.batch_execute("COMMIT").await.map_err(without_data)?;
+        let commit =
+            if is_durable { "COMMIT" } else { "SET LOCAL synchronous_commit = off; COMMIT" };
+        client.batch_execute(commit).await.map_err(without_data)?;
         self.saved.clone_from(text);
+        self.unsynced_since =
+            (!is_durable).then(|| self.unsynced_since.unwrap_or_else(Instant::now));
         Ok(())
     }
 

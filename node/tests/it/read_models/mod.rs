@@ -1,5 +1,6 @@
 //! `reckon-connect postgres` with a real PostgreSQL, and the service `Changes`.
 
+mod backfill;
 mod changes;
 mod crashes;
 mod histories;
@@ -14,6 +15,8 @@ use reckon_testkit::{NodeProcess, PostgresServer, Store, command_line, eventuall
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
+
+const SLEEPING: &str = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
 
 /// A store with the subscription `all`, whose streams `user-…` are encrypted, and a database for the schema `model`.
 struct Fixture {

@@ -2,12 +2,11 @@
 
 use reckon_api::v1;
 
-use super::{Fixture, append, assert_fails, event, trigger};
+use super::{Fixture, SLEEPING, append, assert_fails, event, trigger};
 
 const ROWS: &str =
     "SELECT string_agg(stream || '=' || coalesce(data::text, erased::text), ' ' ORDER BY position)
     FROM model.events WHERE stream !~ 'user-[a-z]'";
-const SLEEPING: &str = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
 
 #[tokio::test]
 async fn failing_triggers_stop_events_but_no_erasure() {
@@ -123,6 +122,30 @@ async fn key_that_resists_holds_up_no_other() {
 }
 
 #[tokio::test]
+async fn hanging_key_is_retried_once_before_all_that_failed_with_it() {
+    let hang = "IF NEW.stream = 'user-0' THEN
+                  IF OLD.data IS NULL THEN PERFORM nextval('retries'); END IF;
+                  PERFORM pg_sleep(600);
+                END IF;
+                INSERT INTO cleared SELECT last_value FROM retries";
+    let setup = format!(
+        "CREATE SEQUENCE retries; CREATE TABLE cleared (retries int); {}",
+        trigger("hang", "UPDATE", hang)
+    );
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    let (client, streams) = (fixture.store.connect(), (0..20).map(|it| format!("user-{it}")));
+    for stream in streams.clone() {
+        append(&client, &[&stream], &[event("1")]).await;
+    }
+    fixture.catch_up("all").await.unwrap();
+    for target in streams.map(v1::erase_request::Target::Key) {
+        client.erase(v1::EraseRequest { target: Some(target) }).await.unwrap();
+    }
+    let _sink = fixture.start_sink();
+    fixture.database.wait_for("SELECT count(*), max(retries) FROM model.cleared", "19|1").await;
+}
+
+#[tokio::test]
 async fn large_key_gives_no_statement_more_time() {
     let note = "INSERT INTO timeouts VALUES (NEW.position, current_setting('statement_timeout')::interval)";
     let setup = format!(
@@ -166,6 +189,11 @@ async fn wrong_settings_name_their_cause() {
             url.replace("secret", "secret2"),
             ";",
             ["DatabaseRefused", "password authentication failed"],
+        ),
+        (
+            format!("{url}s").replace("/apps", ",%2Fabsent/apps"),
+            ";",
+            ["DatabaseRefused", "PostgreSQL at /absent"],
         ),
         (format!("{url}s"), ";", ["DatabaseRefused", "\"apps\" does not exist"]),
         (format!("{url}?dbname=postgres"), ";", ["MissingRight", "database postgres"]),

@@ -1,0 +1,75 @@
+//! What the sink does only behind a backlog.
+
+use super::{Fixture, SLEEPING, append, event, trigger};
+
+/// Appends one event to each of 2,000 streams, 100 at a time.
+async fn append_backlog(fixture: &Fixture) {
+    let (client, names): (_, Vec<_>) =
+        (fixture.store.connect(), (0..2_000).map(|it| format!("order-{it}")).collect());
+    for streams in names.iter().map(String::as_str).collect::<Vec<_>>().chunks(100) {
+        append(&client, streams, &[event("1")]).await;
+    }
+}
+
+#[tokio::test]
+async fn store_learns_only_of_durable_commits() {
+    // A deferred trigger sees the setting of the commit. The first asynchronous one is the last before the crash.
+    let note = "WHILE EXISTS (SELECT FROM commits WHERE NOT is_durable) AND NOT EXISTS (TABLE proceed) LOOP
+                  PERFORM pg_sleep(0.05);
+                END LOOP;
+                INSERT INTO commits SELECT count(*), current_setting('synchronous_commit') = 'on' FROM events";
+    let note = trigger("note", "UPDATE OF changes", note)
+        .replace("CREATE TRIGGER", "CREATE CONSTRAINT TRIGGER")
+        .replace("model.events", "checkpoint INITIALLY DEFERRED");
+    let setup = format!(
+        "CREATE TABLE proceed (); CREATE TABLE commits (events int, is_durable boolean); {note}"
+    );
+    let Some(mut fixture) = Fixture::start(1, &setup).await else { return };
+    append_backlog(&fixture).await;
+    let sink = fixture.start_sink();
+    fixture.database.wait_for(SLEEPING, "1").await;
+    let rest = fixture
+        .database
+        .query("SELECT 2000 - max(events) FROM model.commits WHERE is_durable")
+        .await;
+    fixture
+        .wait_for_health("the lag includes the last commit", |it| {
+            it.consumers == 1 && it.lag_events.to_string() == rest
+        })
+        .await;
+
+    drop(sink);
+    fixture.database.restart().await;
+    fixture.database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
+    fixture.catch_up("all").await.unwrap();
+    assert_eq!(
+        fixture.database.query("SELECT max(events) FROM model.commits WHERE is_durable").await,
+        "2000"
+    );
+    fixture.assert_equals_export(&fixture.store).await;
+}
+
+#[tokio::test]
+async fn stopped_sink_acknowledges_all_that_it_has_written() {
+    let setup = "ALTER TABLE events ADD CHECK (stream <> 'order-100')";
+    let Some(fixture) = Fixture::start(1, setup).await else { return };
+    append_backlog(&fixture).await;
+    let _sink = fixture.start_sink();
+    fixture
+        .wait_for_health("the first append is acknowledged", |it| {
+            it.reader_problem.is_some() && it.lag_events == 1_900
+        })
+        .await;
+}
+
+#[tokio::test]
+async fn second_connection_reads_the_index_and_ends_afterwards() {
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    append_backlog(&fixture).await;
+    let _sink = fixture.start_sink();
+    let is_read = "SELECT idx_scan >= 64 FROM pg_stat_user_indexes WHERE indexrelname = 'events_stream_version_key'";
+    fixture.database.wait_for(is_read, "t").await;
+    let connections =
+        "SELECT count(*) FROM pg_stat_activity WHERE application_name ^@ 'reckon-connect'";
+    fixture.database.wait_for(connections, "2").await;
+}
