@@ -92,6 +92,9 @@ impl Parts {
                     "--service-account-signing-key-file={}",
                     credentials.signing_key().display()
                 ),
+                // Both cost processor time, and help only large clusters.
+                "--enable-priority-and-fairness=false".into(),
+                "--feature-gates=APIResponseCompression=false".into(),
                 // No DNS server resolves the names of nodes.
                 "--kubelet-preferred-address-types=InternalIP".into(),
                 // The default is five minutes, which is too long for tests that lose a node.

@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 const FULL_RATE_FOR: Duration = Duration::from_secs(3);
 
 /// The average time between two appends of all writers together, after they have slowed down.
-const SLOW_INTERVAL: Duration = Duration::from_millis(25);
+const SLOW_INTERVAL: Duration = Duration::from_millis(60);
 
 /// The type of all events that writers append.
 pub const EVENT_TYPE: &str = "Written";

@@ -86,6 +86,9 @@ const MAPS: [(&str, &str); 5] = [
     ("affinity", r#"{"nodeAffinity":{}}"#),
 ];
 
+/// The values of a group are set together. Neighbours in the lists, which can hide each other, are in different groups.
+const VALUE_GROUPS: usize = 16;
+
 const DIGEST: &str = r#""sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef""#;
 
 const MUTATING_POLICY: &str = "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy";
@@ -108,12 +111,14 @@ pub async fn api_server_accepts_charts_with_every_value(fixture: Arc<Fixture>) -
     check_chart(&fixture, &[], seen).await.context("default values")?;
     let monitoring = Monitoring::install(&fixture).await?;
     check_chart(&fixture, &[&monitoring.flag], seen).await.context("monitors")?;
-    for (path, value) in VALUES.iter().chain(&MAPS) {
-        let set = format!("--set-json={path}={value}");
-        let gateway = format!("--set=gateway.enabled={}", path.starts_with("gateway."));
-        check_chart(&fixture, &[&set, &gateway, &monitoring.flag], seen)
-            .await
-            .context(set.clone())?;
+    for group in 0..VALUE_GROUPS {
+        let values = VALUES.iter().chain(&MAPS).skip(group).step_by(VALUE_GROUPS);
+        let has_gateway = values.clone().any(|(path, _)| path.starts_with("gateway."));
+        let mut flags =
+            vec![format!("--set=gateway.enabled={has_gateway}"), monitoring.flag.clone()];
+        flags.extend(values.map(|(path, value)| format!("--set-json={path}={value}")));
+        let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+        check_chart(&fixture, &flags, seen).await.with_context(|| flags.join(" "))?;
     }
     let production = format!("--values={}", chart("production/values.yaml"));
     check_chart(&fixture, &[&production, &monitoring.flag], seen).await.context("production")?;

@@ -124,6 +124,7 @@ const RELEASE_TESTS: &[Test] = tests![
     Namespace: operations::broken_image_stops_rollout_after_one_pod,
     Namespace: operations::hibernated_store_resumes_with_all_events,
     Namespace: maintenance::volumes_grow_without_pod_replacement,
+    Machine: scaling::store_scales_to_seven_voters_under_load,
     Machine: memory::small_memory_limit_never_kills_a_node,
     Machine: many_resources::operator_manages_a_thousand_subscriptions,
 ];

@@ -14,12 +14,20 @@ use crate::{
 const APPENDS: u64 = 200;
 
 pub async fn store_scales_up_and_down_under_load(fixture: Arc<Fixture>) -> Result<()> {
+    scale_under_load(&fixture, &[3, 5, 3, 1]).await
+}
+
+pub async fn store_scales_to_seven_voters_under_load(fixture: Arc<Fixture>) -> Result<()> {
+    scale_under_load(&fixture, &[3, 5, 7, 5, 3, 1]).await
+}
+
+async fn scale_under_load(fixture: &Fixture, sizes: &[usize]) -> Result<()> {
     fixture.ready_store("orders", 1).await?;
     let (client, _endpoint) = fixture.client("orders").await?;
     let ledger = Arc::new(Ledger::default());
     let writers = start_writers(&client, &ledger, "writer", 2);
     wait_for_appends(&ledger, APPENDS).await?;
-    for replicas in [3_usize, 5, 7, 5, 3, 1] {
+    for &replicas in sizes {
         let from = Instant::now();
         fixture.kubectl(&["scale", "evs/orders", &format!("--replicas={replicas}")]).await?;
         fixture.wait_ready("orders").await?;
@@ -31,7 +39,7 @@ pub async fn store_scales_up_and_down_under_load(fixture: Arc<Fixture>) -> Resul
         );
         wait_for_appends(&ledger, APPENDS).await?;
         let what = format!("{replicas} voters after {:.0} s", from.elapsed().as_secs_f64());
-        report_append_gap(&fixture, &what, &ledger, from);
+        report_append_gap(fixture, &what, &ledger, from);
     }
     writers.finish().await?;
     verify(&client, &ledger).await?;
