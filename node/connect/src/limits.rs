@@ -44,6 +44,8 @@ pub const RETRY_PAUSE: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(3);
 /// Failed statements without a commit, after which the search for the failing event ends.
 pub const HALVINGS_MAX: u32 = 64;
+/// Time after which a running commit or erasure is reported as a problem.
+pub const SLOW_AFTER: Duration = Duration::from_secs(10);
 /// Time between two reports to the store.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest message of a problem. The store accepts 4,096 bytes for all three.

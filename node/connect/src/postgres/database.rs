@@ -131,6 +131,13 @@ impl Database {
         )
     }
 
+    /// `DROP SCHEMA` locks this table first. A transaction that begins with another one would deadlock with it.
+    pub async fn lock_events(&self) -> Result<(), tokio_postgres::Error> {
+        self.client
+            .batch_execute(&format!("LOCK {}.events IN ACCESS SHARE MODE", self.schema))
+            .await
+    }
+
     /// Sets the timeout of the further statements of this transaction. Zero means none.
     pub async fn limit_statements(&self, timeout: Duration) -> Result<(), tokio_postgres::Error> {
         self.client

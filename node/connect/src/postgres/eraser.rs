@@ -52,7 +52,10 @@ impl<'a> Eraser<'a> {
         self.database = Some(database);
         let Some(failure) = failure else { return Ok(()) };
         self.sink.failed_erasure.notify_one();
-        Err(Cause::ErasureIncomplete.with(failure))
+        Err(Cause::ErasureIncomplete.with(match &*self.sink.retry_problem.borrow() {
+            Some(problem) => format!("{failure}; the retry cannot run: {}", problem.message),
+            None => failure,
+        }))
     }
 
     /// Returns whether more is to be done.
@@ -72,19 +75,33 @@ impl<'a> Eraser<'a> {
             self.listed = checkpoint;
             return Ok(more);
         }
+        self.sink
+            .status
+            .watch(Part::Erasures, self.erase(database, &key_ids, &checkpoint, more))
+            .await
+    }
+
+    /// Returns whether more is to be done. `more`: further pages follow.
+    async fn erase(
+        &self,
+        database: &Database,
+        key_ids: &[String],
+        checkpoint: &str,
+        more: bool,
+    ) -> Result<bool, Problem> {
         if !database.try_begin(Role::Eraser).await? {
-            if more || !clearing::clear_beside_writer(database, &key_ids).await? {
+            if more || !clearing::clear_beside_writer(database, key_ids).await? {
                 self.sink.is_preempted.set(true);
                 database.disconnect_writers().await?;
             }
             return Ok(true);
         }
-        match self.commit_erasures(database, &key_ids, &checkpoint).await {
+        match self.commit_erasures(database, key_ids, checkpoint).await {
             Ok(is_first) => Ok(more || !is_first),
             // The cause may be a trigger on another table of the sink.
             Err(Problem { cause, message }) => {
                 database.client.batch_execute("ROLLBACK").await?;
-                let is_cleared = clearing::clear_beside_writer(database, &key_ids).await? && !more;
+                let is_cleared = clearing::clear_beside_writer(database, key_ids).await? && !more;
                 let rest = if is_cleared { "" } else { ", and rows may still have their data" };
                 Err(cause.with(format!("erasures cannot be recorded{rest}: {message}")))
             }
@@ -152,7 +169,9 @@ pub async fn keep_retrying(sink: &Sink<'_>) -> Infallible {
 
 /// Returns whether all of these retries have succeeded.
 pub async fn retry_failures(sink: &Sink<'_>, timeout: Duration) -> Result<bool, Problem> {
-    let database = sink.connect().await?;
+    let connected = sink.connect().await;
+    sink.retry_problem.replace(connected.as_ref().err().cloned());
+    let database = connected?;
     while !database.try_begin(Role::Writer).await? {}
     let has_succeeded = clearing::retry(&database, timeout).await?;
     database.client.batch_execute("COMMIT").await.map_err(without_data)?;

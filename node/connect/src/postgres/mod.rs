@@ -13,7 +13,7 @@ mod tls;
 mod url;
 mod writer;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use prometheus::Registry;
 use reckon_api::Client;
@@ -43,6 +43,8 @@ struct Sink<'a> {
     /// The eraser has ended the transaction of the writer.
     is_preempted: Cell<bool>,
     failed_erasure: Notify,
+    /// Why the last retry of erasures has had no connection.
+    retry_problem: RefCell<Option<Problem>>,
 }
 
 impl Sink<'_> {
@@ -77,6 +79,7 @@ pub async fn run(
         silence: Notify::new(),
         is_preempted: Cell::new(false),
         failed_erasure: Notify::new(),
+        retry_problem: RefCell::default(),
     };
     tracing::info!(subscription = options.subscription, schema = options.schema, "starting");
     let working = async {

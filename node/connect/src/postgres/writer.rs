@@ -151,16 +151,16 @@ impl<'a> Writer<'a> {
         let mut inbox = self.open_inbox();
         let mut backlog = Backlog::default();
         backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
-        let is_unsynced = self.unsynced_since.is_some();
-        if let Some(first) =
-            backlog.take(0, &[]).end.filter(|it| is_unsynced || it.text != self.saved)
+        // The next event may keep failing, and the store must still learn how far the table is.
+        let has_failed = self.pause.is_some();
+        if let Some(first) = backlog.take(0, &[]).end
+            && (first.text != self.saved || has_failed && !status.knows(&first))
         {
             // The eraser starts at the very first checkpoint, so it must not be merged with later ones.
             self.begin(database).await?;
             self.commit(database, &first, true).await?;
-            if is_unsynced {
-                // The next event may fail for a long time.
-                status.note_saved(Some(first), 0);
+            if has_failed {
+                status.note_durable(first);
             }
         }
         loop {
@@ -223,7 +223,8 @@ impl<'a> Writer<'a> {
 
     async fn begin(&self, database: &Database) -> Result<(), Interruption> {
         while !database.try_begin(Role::Writer).await? {}
-        self.compare_checkpoint(database).await
+        let locking = async { Ok(database.lock_events().await?) };
+        futures::try_join!(locking, self.compare_checkpoint(database)).map(drop)
     }
 
     async fn compare_checkpoint(&self, database: &Database) -> Result<(), Interruption> {
@@ -256,7 +257,11 @@ impl<'a> Writer<'a> {
             .map_err(without_data)?;
         let commit =
             if is_durable { "COMMIT" } else { "SET LOCAL synchronous_commit = off; COMMIT" };
-        client.batch_execute(commit).await.map_err(without_data)?;
+        self.sink
+            .status
+            .watch(Part::Events, client.batch_execute(commit))
+            .await
+            .map_err(without_data)?;
         self.saved.clone_from(text);
         self.unsynced_since =
             (!is_durable).then(|| self.unsynced_since.unwrap_or_else(Instant::now));

@@ -1,6 +1,6 @@
 //! What the sink does only behind a backlog.
 
-use super::{Fixture, SLEEPING, append, event, trigger};
+use super::{Fixture, SLEEPING, append, at_commit, event, trigger};
 
 /// Appends one event to each of 2,000 streams, 100 at a time.
 async fn append_backlog(fixture: &Fixture) {
@@ -18,9 +18,7 @@ async fn store_learns_only_of_durable_commits() {
                   PERFORM pg_sleep(0.05);
                 END LOOP;
                 INSERT INTO commits SELECT count(*), current_setting('synchronous_commit') = 'on' FROM events";
-    let note = trigger("note", "UPDATE OF changes", note)
-        .replace("CREATE TRIGGER", "CREATE CONSTRAINT TRIGGER")
-        .replace("model.events", "checkpoint INITIALLY DEFERRED");
+    let note = at_commit("checkpoint", &trigger("note", "UPDATE OF changes", note));
     let setup = format!(
         "CREATE TABLE proceed (); CREATE TABLE commits (events int, is_durable boolean); {note}"
     );
@@ -50,10 +48,13 @@ async fn store_learns_only_of_durable_commits() {
 }
 
 #[tokio::test]
-async fn stopped_sink_acknowledges_all_that_it_has_written() {
+async fn stopped_sink_acknowledges_all_that_the_table_has() {
     let setup = "ALTER TABLE events ADD CHECK (stream <> 'order-100')";
     let Some(fixture) = Fixture::start(1, setup).await else { return };
     append_backlog(&fixture).await;
+    fixture.reckon("subscription create other --all");
+    fixture.catch_up("other").await.unwrap_err();
+    // This sink writes no event, and its subscription has no acknowledgement yet.
     let _sink = fixture.start_sink();
     fixture
         .wait_for_health("the first append is acknowledged", |it| {

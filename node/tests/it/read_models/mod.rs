@@ -137,6 +137,13 @@ fn trigger(name: &str, when: &str, body: &str) -> String {
     )
 }
 
+/// Moves a [`trigger`] to this table, and defers it.
+fn at_commit(table: &str, trigger: &str) -> String {
+    trigger
+        .replace("CREATE TRIGGER", "CREATE CONSTRAINT TRIGGER")
+        .replace("model.events", &format!("{table} INITIALLY DEFERRED"))
+}
+
 #[track_caller]
 fn assert_fails(ended: Result<(), String>, parts: &[&str]) {
     let error = ended.expect_err(parts[0]);

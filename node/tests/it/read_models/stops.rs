@@ -2,7 +2,7 @@
 
 use reckon_api::v1;
 
-use super::{Fixture, SLEEPING, append, assert_fails, event, trigger};
+use super::{Fixture, SLEEPING, append, assert_fails, at_commit, event, trigger};
 
 const ROWS: &str =
     "SELECT string_agg(stream || '=' || coalesce(data::text, erased::text), ' ' ORDER BY position)
@@ -177,6 +177,47 @@ async fn failing_trigger_on_erased_keys_keeps_no_data() {
     assert_fails(fixture.catch_up("all").await, &["TriggerFailed", "refuse()"]);
     fixture.database.query("DROP FUNCTION model.refuse CASCADE").await;
     fixture.database.wait_for("SELECT count(*) FROM model.erased_keys", "1").await;
+}
+
+#[tokio::test]
+async fn hanging_commit_is_reported() {
+    let wait = "WHILE NOT EXISTS (TABLE proceed) LOOP PERFORM pg_sleep(0.05); END LOOP";
+    let setup = format!(
+        "CREATE TABLE proceed (); {}",
+        at_commit("events", &trigger("wait", "INSERT", wait))
+    );
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    fixture.reckon("append order-1 --type A --data 1");
+    let _sink = fixture.start_sink();
+    fixture.wait_for_health("the commit is named", |it| it.reason.contains("a commit takes")).await;
+    fixture.database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
+    fixture.wait_for_health("the sink works", |it| !it.stalled && it.lag_events == 0).await;
+}
+
+#[tokio::test]
+async fn dropped_schema_meets_no_deadlock_and_is_filled_again() {
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    fixture.reckon("append order-1 --type A --data 1");
+    // The eraser has then made its first commit.
+    fixture.catch_up("all").await.unwrap();
+    let _sink = fixture.start_sink();
+    let dropping = "DO $$ BEGIN
+        LOCK model.events;
+        WHILE NOT EXISTS (SELECT FROM pg_locks WHERE relation = 'model.events'::regclass AND NOT granted) LOOP
+          PERFORM pg_sleep(0.05);
+        END LOOP;
+        ASSERT NOT EXISTS (SELECT FROM pg_locks held JOIN pg_locks awaited USING (pid)
+                           WHERE held.relation = 'model.checkpoint'::regclass AND NOT awaited.granted);
+        DROP SCHEMA model CASCADE;
+        END $$";
+    let (client, mut dropped) =
+        (fixture.store.connect(), std::pin::pin!(fixture.database.query(dropping)));
+    let mut events = 1;
+    while futures::poll!(&mut dropped).is_pending() {
+        append(&client, &["order-1"], &[event("1")]).await;
+        events += 1;
+    }
+    fixture.database.wait_for("SELECT count(*) FROM model.events", &events.to_string()).await;
 }
 
 #[tokio::test]
