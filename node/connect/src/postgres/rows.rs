@@ -8,8 +8,8 @@ use bytes::{BufMut as _, Bytes};
 use futures::SinkExt as _;
 use reckon_api::text::is_json;
 use reckon_api::v1::{self, change_item::Kind};
-use tokio_postgres::Error;
 use tokio_postgres::types::Type;
+use tokio_postgres::{Error, Statement};
 use uuid::Uuid;
 
 use super::database::Database;
@@ -30,11 +30,17 @@ const JSONB_VERSION: u8 = 1;
 /// PostgreSQL counts from the year 2000.
 const TIME_ORIGIN_US: i64 = 946_684_800_000_000;
 
+pub async fn prepare_copy(database: &Database) -> Result<Statement, Error> {
+    let Database { client, schema, .. } = database;
+    client.prepare(&format!("COPY {schema}.events ({COLUMNS}) FROM STDIN (FORMAT binary)")).await
+}
+
 /// Applies changes in their order. The caller has the lock. Returns the number of events.
 ///
 /// `meanwhile` runs while the server inserts rows. Work between two statements would leave the server idle.
 pub async fn apply(
     database: &Database,
+    copy: &Statement,
     changes: Vec<Kind>,
     keeps_removed: bool,
     mut meanwhile: impl FnMut(),
@@ -48,18 +54,19 @@ pub async fn apply(
                 count += 1;
             }
             Kind::Removal(removal) if !keeps_removed => {
-                insert(database, std::mem::take(&mut events), &mut meanwhile).await?;
+                insert(database, copy, std::mem::take(&mut events), &mut meanwhile).await?;
                 removals.push(removal);
             }
             Kind::Removal(_) | Kind::ErasedKeyId(_) => {}
         }
     }
-    insert(database, events, meanwhile).await?;
+    insert(database, copy, events, meanwhile).await?;
     delete(database, removals).await.map(|()| count).map_err(without_data)
 }
 
 async fn insert(
     database: &Database,
+    copy: &Statement,
     events: Vec<v1::Event>,
     meanwhile: impl FnOnce(),
 ) -> Result<(), Problem> {
@@ -67,9 +74,7 @@ async fn insert(
         return Ok(());
     }
     let erased = find_erased(database, &events).await?;
-    let statement =
-        format!("COPY {}.events ({COLUMNS}) FROM STDIN (FORMAT binary)", database.schema);
-    let mut copy = pin!(database.client.copy_in::<_, Bytes>(&statement).await?);
+    let mut copy = pin!(database.client.copy_in::<_, Bytes>(copy).await?);
     let mut encoder = Encoder(COPY_HEADER.to_vec());
     let count = events.len() as u64;
     for event in events {

@@ -8,8 +8,10 @@
 
 use std::time::Duration;
 
+use futures::future::try_join;
 use reckon_api::v1;
 use tokio::time::{Instant, sleep};
+use tokio_postgres::Statement;
 use tokio_postgres::types::Type;
 
 use super::database::{Database, Role, silent};
@@ -190,7 +192,7 @@ impl<'a> Writer<'a> {
         backlog: &mut Backlog,
     ) -> Result<(Option<Checkpoint>, usize), Interruption> {
         let started = Instant::now();
-        self.begin(database).await?;
+        let copy = self.begin(database).await?;
         let (begin, mut events, mut positions) = (started.elapsed(), 0, None);
         let end = loop {
             while backlog.is_empty() {
@@ -202,13 +204,16 @@ impl<'a> Writer<'a> {
             self.sink.prefetcher.request(&chunk.changes);
             let (size, keeps_removed) = (chunk.changes.len(), self.sink.options.keep_removed);
             let applied =
-                rows::apply(database, chunk.changes, keeps_removed, || inbox.fill(backlog)).await;
+                rows::apply(database, &copy, chunk.changes, keeps_removed, || inbox.fill(backlog))
+                    .await;
             events += applied.map_err(|problem| self.locate(problem, positions))?;
             self.changes_max = adapt_size(self.changes_max, size, started.elapsed(), self.overhead);
             if let Some(end) = chunk.end {
                 break end;
             }
         };
+        // After the commit, a pooler may use another session.
+        drop(copy);
         let started = Instant::now();
         let is_durable = end.caught_up
             || backlog.is_empty()
@@ -221,10 +226,21 @@ impl<'a> Writer<'a> {
         Ok((is_durable.then_some(end), events))
     }
 
-    async fn begin(&self, database: &Database) -> Result<(), Interruption> {
-        while !database.try_begin(Role::Writer).await? {}
-        let locking = async { Ok(database.lock_events().await?) };
-        futures::try_join!(locking, self.compare_checkpoint(database)).map(drop)
+    /// Returns the prepared `COPY`. This takes one round trip: requests are sent in the order of their first poll.
+    async fn begin(&self, database: &Database) -> Result<Statement, Interruption> {
+        loop {
+            let (is_begun, locked, compared, copy) = futures::join!(
+                database.try_begin(Role::Writer),
+                database.lock_events(),
+                self.compare_checkpoint(database),
+                rows::prepare_copy(database)
+            );
+            if is_begun? {
+                locked?;
+                compared?;
+                return Ok(copy?);
+            }
+        }
     }
 
     async fn compare_checkpoint(&self, database: &Database) -> Result<(), Interruption> {
@@ -248,20 +264,17 @@ impl<'a> Writer<'a> {
         );
         let Checkpoint { text, next_position, caught_up } = checkpoint;
         let next_position = rows::to_bigint(*next_position);
-        client
-            .execute_typed(
-                &statement,
-                &[(text, Type::TEXT), (&next_position, Type::INT8), (caught_up, Type::BOOL)],
-            )
-            .await
-            .map_err(without_data)?;
+        let parameters = [
+            (text as _, Type::TEXT),
+            (&next_position as _, Type::INT8),
+            (caught_up as _, Type::BOOL),
+        ];
         let commit =
             if is_durable { "COMMIT" } else { "SET LOCAL synchronous_commit = off; COMMIT" };
-        self.sink
-            .status
-            .watch(Part::Events, client.batch_execute(commit))
-            .await
-            .map_err(without_data)?;
+        // Also one round trip. If the update fails, the server commits nothing.
+        let committing =
+            try_join(client.execute_typed(&statement, &parameters), client.batch_execute(commit));
+        self.sink.status.watch(Part::Events, committing).await.map_err(without_data)?;
         self.saved.clone_from(text);
         self.unsynced_since =
             (!is_durable).then(|| self.unsynced_since.unwrap_or_else(Instant::now));
