@@ -122,7 +122,7 @@ async fn key_that_resists_holds_up_no_other() {
 }
 
 #[tokio::test]
-async fn hanging_key_is_retried_once_before_all_that_failed_with_it() {
+async fn other_keys_wait_for_one_hanging_retry_only() {
     let hang = "IF NEW.stream = 'user-0' THEN
                   IF OLD.data IS NULL THEN PERFORM nextval('retries'); END IF;
                   PERFORM pg_sleep(600);
@@ -195,7 +195,7 @@ async fn hanging_commit_is_reported() {
 }
 
 #[tokio::test]
-async fn dropped_schema_meets_no_deadlock_and_is_filled_again() {
+async fn dropped_schema_is_filled_again_without_deadlock() {
     let Some(fixture) = Fixture::start(1, "").await else { return };
     fixture.reckon("append order-1 --type A --data 1");
     // The eraser has then made its first commit.
