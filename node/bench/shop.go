@@ -12,6 +12,7 @@ import (
 	"log"
 	"math/rand/v2"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"syscall"
@@ -38,9 +39,11 @@ var (
 	duration    = flag.Duration("duration", time.Second, "the time to measure")
 	rate        = flag.Int("rate", 0, "start this many commands per second, independent of the answers")
 	last        = flag.Uint64("last", 0, "read only this many events, from the end of the order")
+	journalFile = flag.String("journal", "", "write position and time of each acknowledgement to this file, as CSV")
 
-	stores []*reckon.Client
-	data   [dataVariants][]byte
+	journal *log.Logger
+	stores  []*reckon.Client
+	data    [dataVariants][]byte
 )
 
 type report map[string]any
@@ -54,6 +57,9 @@ func main() {
 	}
 	for range *connections {
 		stores = append(stores, must(reckon.Connect("reckon://"+*node+"?"+*parameters, grpc.WithContextDialer(dial))))
+	}
+	if *journalFile != "" {
+		journal = log.New(must(os.Create(*journalFile)), "", 0)
 	}
 	run := runClosedLoop
 	if *rate > 0 {
@@ -89,7 +95,10 @@ func handleCommand(client int) {
 		version = max(version, must(event, err).Version)
 	}
 	event := reckon.NewEvent{ID: uuid.NewString(), Type: "Benched", Data: json.RawMessage(data[rand.N(dataVariants)])}
-	must(store.Append(ctx, stream, reckon.AtVersion(version), event))
+	appended := must(store.Append(ctx, stream, reckon.AtVersion(version), event))
+	if journal != nil {
+		journal.Printf("%d,%s", appended.LastPosition, time.Now().Format(time.RFC3339Nano))
+	}
 }
 
 func runClients(work func(client int)) {
