@@ -19,6 +19,10 @@ pub const TRANSACTION_OVERHEAD_FACTOR: u32 = 20;
 pub const DURABLE_COMMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// Bytes of one message of `COPY`. The server must be busy with it while the sink decodes a batch of the store.
 pub const COPY_CHUNK_BYTES: usize = 256 << 10;
+/// If events and removals alternate after fewer changes on average, each change gets its own statement.
+pub const RUN_CHANGES_MIN: usize = 32;
+/// Such statements in one round trip. After an error, the server logs the failure of each further one.
+pub const PIPELINED_STATEMENTS_MAX: usize = 128;
 /// A statement with fewer streams needs no prefetch of the index.
 pub const PREFETCH_STREAMS_MIN: usize = 64;
 /// Time for a prefetch, and for which its connection waits for the next one.
@@ -26,7 +30,7 @@ pub const PREFETCH_TIME_MAX: Duration = Duration::from_secs(3);
 /// Time without prefetches after any connection has failed.
 pub const PREFETCH_PAUSE: Duration = Duration::from_secs(30);
 
-/// Time after which a connection attempt, or a read of the checkpoint, has failed.
+/// Time after which a connection attempt, a prefetch or the examination of a session has failed.
 pub const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which the sink also tries the next host of the URL.
 pub const NEXT_HOST_DELAY: Duration = Duration::from_millis(250);
@@ -44,12 +48,18 @@ pub const RETRY_PAUSE: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(3);
 /// Failed statements without a commit, after which the search for the failing event ends.
 pub const HALVINGS_MAX: u32 = 64;
-/// Time after which a running commit or erasure is reported as a problem.
+/// Time without an answer after which the sink examines its session, and between two examinations.
+pub const WATCHDOG_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for the transfer of one message of a statement. Then its connection is lost.
+pub const TRANSFER_TIME_MAX: Duration = Duration::from_secs(15);
+/// Time for statements whose session cannot be examined. It doubles whenever it has passed.
+pub const UNSEEN_TIME_FIRST: Duration = Duration::from_secs(30);
+/// Time after which a running write or erasure is reported as a problem.
 pub const SLOW_AFTER: Duration = Duration::from_secs(10);
 /// Time between two reports to the store.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest message of a problem. The store accepts 4,096 bytes for all three.
-pub const MESSAGE_BYTES_MAX: usize = 1_300;
+/// Longest message of a problem. The store accepts 4,096 bytes for all four.
+pub const MESSAGE_BYTES_MAX: usize = 980;
 
 /// Time between two requests for erasures.
 pub const ERASURE_INTERVAL: Duration = Duration::from_millis(500);

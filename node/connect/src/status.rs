@@ -4,14 +4,13 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::pin::pin;
 
 use prometheus::{IntCounter, IntGaugeVec, Opts, Registry};
 use reckon_api::{Client, Reason, client, v1};
 use reckon_program::process::consumer_name;
 
 use crate::backlog::Checkpoint;
-use crate::limits::{REPORT_INTERVAL, SLOW_AFTER};
+use crate::limits::REPORT_INTERVAL;
 use crate::problem::{Cause, Problem};
 
 /// The parts of a sink that can have a problem. The first problem is the reason of the report.
@@ -19,6 +18,8 @@ use crate::problem::{Cause, Problem};
 pub enum Part {
     Events,
     Erasures,
+    /// After the erasures, because events may wait for them.
+    SlowEvents,
     Setup,
 }
 
@@ -48,38 +49,20 @@ impl Status {
         })
     }
 
-    /// Records a commit with this number of events. The store releases what precedes a `durable` checkpoint.
-    pub fn note_saved(&self, durable: Option<Checkpoint>, events: usize) {
+    /// Records that the table has advanced, by this number of events of this sink.
+    pub fn note_progress(&self, events: usize) {
         self.delivered.inc_by(events as u64);
-        self.saved.replace_with(|saved| Some(durable.or(saved.take()).unwrap_or_default()));
+        self.saved.borrow_mut().get_or_insert_default();
         self.set_problem(Part::Events, None);
     }
 
-    /// Records a durable checkpoint that is no progress.
+    /// The store releases what precedes this checkpoint.
     pub fn note_durable(&self, checkpoint: Checkpoint) {
         self.saved.replace(Some(checkpoint));
     }
 
     pub fn knows(&self, checkpoint: &Checkpoint) -> bool {
         self.saved.borrow().as_ref().is_some_and(|it| it.text == checkpoint.text)
-    }
-
-    /// Awaits a commit or an erasure, and sets a problem if it takes long. PostgreSQL has no timeout for a commit.
-    pub async fn watch<T>(&self, part: Part, work: impl Future<Output = T>) -> T {
-        let mut work = pin!(work);
-        if let Ok(done) = tokio::time::timeout(SLOW_AFTER, &mut work).await {
-            return done;
-        }
-        let (cause, what) = match part {
-            Part::Erasures => (Cause::ErasureIncomplete, "an erasure"),
-            Part::Events | Part::Setup => (Cause::DatabaseUnavailable, "a commit"),
-        };
-        let seconds = SLOW_AFTER.as_secs();
-        let message = format!(
-            "{what} takes more than {seconds} s; PostgreSQL may wait for a synchronous standby, its disk or a trigger"
-        );
-        self.set_problem(part, Some(cause.with(message)));
-        work.await
     }
 
     pub fn set_problem(&self, part: Part, problem: Option<Problem>) {

@@ -104,6 +104,19 @@ impl PostgresServer {
         .await;
     }
 
+    /// The statements with which `pg_dump` replaces the contents of the database.
+    pub fn dump(&self) -> String {
+        let mut command = self.command(&self.programs.join("pg_dump"));
+        let ran = command
+            .args(["--clean", "--inserts", &self.url()])
+            .env("PGSSLMODE", "disable")
+            .output()
+            .unwrap();
+        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+        // A query cannot contain commands of `psql`.
+        String::from_utf8_lossy(&ran.stdout).replace("\n\\", "\n--")
+    }
+
     async fn try_query(&self, statements: &str) -> Result<String, String> {
         let mut psql = tokio::process::Command::from(self.command(&self.programs.join("psql")));
         let ran = psql

@@ -34,8 +34,14 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
     );
     database.for_keys(&record, key_ids).await.map_err(without_data)?;
     database.limit_statements(Duration::ZERO).await?;
+    let locked = find_locked(database, key_ids).await?;
+    let free: Vec<String> = key_ids.iter().filter(|it| !locked.contains(it)).cloned().collect();
+    if !locked.is_empty() {
+        let cause = "another transaction has locked one of them".to_owned();
+        record_failures(database, vec![Failure { key_ids: locked, cause }], true).await?;
+    }
     let update = async |keys: &[String], budget: &TimeBudget| clear(database, keys, budget).await;
-    clear_by_force(database, attempt_by_halves(database, key_ids, update).await?).await
+    clear_by_force(database, attempt_by_halves(database, &free, update).await?).await
 }
 
 /// Clears the committed rows while a writer keeps the lock. Returns false if that fails, or has to wait for the writer.
@@ -50,17 +56,17 @@ pub async fn clear_beside_writer(database: &Database, key_ids: &[String]) -> Res
 /// Repeats the update of some keys with a failure. Returns whether all of them have succeeded.
 pub async fn retry(database: &Database, timeout: Duration) -> Result<bool, Problem> {
     let kept = choose_failed(database, true).await?;
-    let has_succeeded = retry_keys(database, &kept, timeout).await?;
+    let has_succeeded = retry_keys(database, &kept, true, timeout).await?;
     // The commit of cleared data must not wait for the hanging trigger of another key.
     if find_readable(database, &kept).await?.len() < kept.len() {
         return Ok(has_succeeded);
     }
-    Ok(retry_keys(database, &choose_failed(database, false).await?, timeout).await?
+    Ok(retry_keys(database, &choose_failed(database, false).await?, false, timeout).await?
         && has_succeeded)
 }
 
 /// Describes a recorded failure. Rows that still have their data come first, then keys that have failed alone.
-pub async fn find_failure(database: &Database) -> Result<Option<String>, Error> {
+pub async fn find_failure(database: &Database) -> Result<Option<String>, Problem> {
     let statement = format!(
         "SELECT 'the rows of the erased key ' || key_id || ' ' || failure FROM {}.erased_keys
          WHERE failure IS NOT NULL ORDER BY has_data DESC, is_retried DESC, key_id LIMIT 1",
@@ -83,6 +89,7 @@ async fn choose_failed(database: &Database, have_data: bool) -> Result<Vec<Strin
 async fn retry_keys(
     database: &Database,
     key_ids: &[String],
+    have_data: bool,
     timeout: Duration,
 ) -> Result<bool, Problem> {
     let (started, mut has_succeeded) = (Instant::now(), true);
@@ -92,8 +99,10 @@ async fn retry_keys(
     );
     for key in key_ids.chunks(1).take_while(|_| started.elapsed() < ERASURE_LOCK_TIMEOUT) {
         let again = async {
-            // A trigger may test that `erased` changes.
-            update_without_triggers(database, "erased = false", key).await?;
+            if !have_data {
+                // A trigger may test that `erased` changes.
+                update_without_triggers(database, "erased = false", key).await?;
+            }
             clear(database, key, &TimeBudget::for_retry(Instant::now(), timeout)).await
         };
         if let Some(cause) = attempt(database, again).await? {
@@ -113,6 +122,18 @@ async fn find_readable(database: &Database, key_ids: &[String]) -> Result<Vec<St
         "SELECT DISTINCT key_id FROM {}.events
          WHERE key_id = ANY($1) AND (NOT erased OR data IS NOT NULL OR data_bytes IS NOT NULL)",
         database.schema
+    );
+    database.for_keys(&statement, key_ids).await
+}
+
+/// The keys among these whose update would wait for a row of `events`. A row without `xmax` has no lock.
+async fn find_locked(database: &Database, key_ids: &[String]) -> Result<Vec<String>, Error> {
+    let rows = format!(
+        "SELECT key_id, position FROM {}.events WHERE key_id = ANY($1) AND NOT erased AND xmax <> 0",
+        database.schema
+    );
+    let statement = format!(
+        "WITH free AS ({rows} FOR NO KEY UPDATE SKIP LOCKED) SELECT DISTINCT key_id FROM ({rows} EXCEPT TABLE free) AS locked"
     );
     database.for_keys(&statement, key_ids).await
 }

@@ -8,20 +8,22 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
-use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
+use tokio_postgres::{Client, Row};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::url::Target;
 use crate::limits::{
-    DATABASE_TIMEOUT, HOLDER_COPY_TIME_MAX, HOLDER_SILENCE_MAX, LOCK_TIMEOUT, NEXT_HOST_DELAY,
+    HOLDER_COPY_TIME_MAX, HOLDER_SILENCE_MAX, LOCK_TIMEOUT, NAME_BYTES_MAX, NEXT_HOST_DELAY,
 };
 use crate::options::PostgresOptions;
 use crate::problem::{Cause, Problem};
 
 /// The first key of the advisory lock: "RECK".
 const LOCK_CLASS: i32 = 0x5245_434B;
+/// The first key of the advisory lock that marks a transaction with the id of its connection.
+pub const ID_LOCK_CLASS: i32 = LOCK_CLASS + 1;
 
 /// Dropping it ends the connection, and rolls its transaction back.
 #[derive(Debug)]
@@ -29,6 +31,8 @@ pub struct Database {
     pub client: Client,
     /// With quotes.
     pub schema: String,
+    /// Identifies the session also behind a pooler: by a lock in transactions, and otherwise in `application_name`.
+    pub id: u32,
     _connection: AbortOnDropHandle<Result<(), tokio_postgres::Error>>,
 }
 
@@ -62,9 +66,14 @@ impl Database {
         Err(problems[0].cause.with(messages.join("; ")))
     }
 
-    async fn connect_to(target: Target, options: &PostgresOptions) -> Result<Self, Problem> {
-        let connecting = timeout(DATABASE_TIMEOUT, target.config.connect(target.tls.connector()?));
-        let connected = connecting.await.map_err(|_elapsed| silent()).and_then(|it| Ok(it?));
+    async fn connect_to(mut target: Target, options: &PostgresOptions) -> Result<Self, Problem> {
+        let id = uuid::Uuid::new_v4().as_fields().0 & i32::MAX.cast_unsigned();
+        let name =
+            name_session(target.config.get_application_name().unwrap_or("reckon-connect"), id);
+        target.config.application_name(name);
+        let connecting = timeout(target.timeout, target.config.connect(target.tls.connector()?));
+        let connected =
+            connecting.await.map_err(|_elapsed| silent(target.timeout)).and_then(|it| Ok(it?));
         let (client, connection) = connected.map_err(|Problem { cause, message }| {
             let hint = match &message {
                 it if it.contains("does not support TLS") => {
@@ -88,7 +97,12 @@ impl Database {
                 .with(format!("the database has the encoding {encoding}, must have UTF8")));
         }
         let schema = format!("\"{}\"", options.schema);
-        Ok(Self { client, schema, _connection: AbortOnDropHandle::new(tokio::spawn(connection)) })
+        Ok(Self {
+            client,
+            schema,
+            id,
+            _connection: AbortOnDropHandle::new(tokio::spawn(connection)),
+        })
     }
 
     /// Begins a transaction with the lock. Returns false, without a transaction, if another one keeps it.
@@ -105,7 +119,7 @@ impl Database {
         );
         match self.client.batch_execute(&statements).await {
             Err(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => {
-                self.client.batch_execute("ROLLBACK").await?;
+                self.roll_back().await?;
                 let (copy_s, silence_s) =
                     (HOLDER_COPY_TIME_MAX.as_secs(), HOLDER_SILENCE_MAX.as_secs());
                 let limit = format!(
@@ -126,15 +140,21 @@ impl Database {
         format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED;
              SET LOCAL application_name = 'reckon-connect {role:?}';
-             SELECT set_config('search_path', concat_ws(',', '{}', nullif(current_setting('search_path'), '')), true)",
-            self.schema
+             SELECT pg_advisory_xact_lock_shared({ID_LOCK_CLASS}, {}),
+               set_config('search_path', concat_ws(',', '{}', nullif(current_setting('search_path'), '')), true)",
+            self.id, self.schema
         )
     }
 
+    pub async fn roll_back(&self) -> Result<(), Problem> {
+        Ok(self.client.batch_execute("ROLLBACK").await?)
+    }
+
     /// `DROP SCHEMA` locks this table first. A transaction that begins with another one would deadlock with it.
+    /// The wait for `CREATE INDEX` also happens here, where it does not use up the time of triggers.
     pub async fn lock_events(&self) -> Result<(), tokio_postgres::Error> {
         self.client
-            .batch_execute(&format!("LOCK {}.events IN ACCESS SHARE MODE", self.schema))
+            .batch_execute(&format!("LOCK {}.events IN ROW EXCLUSIVE MODE", self.schema))
             .await
     }
 
@@ -150,18 +170,33 @@ impl Database {
         self.disconnect(&format!("application_name = 'reckon-connect {:?}'", Role::Writer)).await
     }
 
-    /// Reads a text of the table `checkpoint`.
+    /// Reads a text of the table `checkpoint`. Fails during a restore, whose later rows would miss their erasures.
     pub async fn read_checkpoint(&self, column: &str) -> Result<String, Problem> {
         let schema = &self.schema;
-        let row = self
-            .client
-            .query_typed_opt(&format!("SELECT {column} FROM {schema}.checkpoint"), &[])
-            .await?;
-        let empty = || {
-            Cause::DatabaseRefused
-                .with(format!("{schema}.checkpoint is empty; drop the schema to fill it again"))
+        let statement = format!(
+            "SELECT {column}, table_id IS DISTINCT FROM tableoid FROM {schema}.checkpoint WHERE EXISTS (
+               SELECT FROM pg_constraint WHERE conrelid = checkpoint.tableoid AND conname = 'schema_is_complete')"
+        );
+        let Some(row) = self.client.query_typed_opt(&statement, &[]).await? else {
+            return Err(Cause::DatabaseUnavailable.with(format!(
+                "{schema}.checkpoint lacks its row or its constraint schema_is_complete; finish the restore of the \
+                 schema, or else rebuild it"
+            )));
         };
-        Ok(row.ok_or_else(empty)?.try_get(0)?)
+        if row.try_get(1)? {
+            // A parallel restore has no fixed order.
+            self.refuse_running_restore().await?;
+        }
+        Ok(row.try_get(0)?)
+    }
+
+    pub async fn refuse_running_restore(&self) -> Result<(), Problem> {
+        let is_connected = "EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name ^@ $1)";
+        if self.is_true(is_connected, "pg_restore").await? {
+            return Err(Cause::DatabaseUnavailable
+                .with("the sink waits until pg_restore has left the database"));
+        }
+        Ok(())
     }
 
     pub async fn has_tables(&self) -> Result<bool, Problem> {
@@ -187,14 +222,24 @@ impl Database {
         rows.iter().map(|row| row.try_get(0)).collect()
     }
 
+    /// Runs a statement in a transaction of its own. With another default `role`, it would not see the sink's sessions.
+    pub async fn query_as_login(&self, statement: &str) -> Result<Vec<Row>, tokio_postgres::Error> {
+        let ((), rows, ()) = futures::try_join!(
+            self.client.batch_execute("BEGIN; SET LOCAL ROLE NONE"),
+            self.client.query_typed(statement, &[]),
+            self.client.batch_execute("COMMIT")
+        )?;
+        Ok(rows)
+    }
+
     /// Ends the sessions of this user that hold or await the lock, and meet a condition.
     async fn disconnect(&self, condition: &str) -> Result<(), Problem> {
         let statement = format!(
             "SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
-             WHERE locktype = 'advisory' AND classid = {LOCK_CLASS} AND objid = hashtext($1)::oid AND objsubid = 2
-               AND datname = current_database() AND usename = session_user AND {condition}"
+             WHERE locktype = 'advisory' AND classid = {LOCK_CLASS} AND objid = hashtext('{}')::oid AND objsubid = 2
+               AND datname = current_database() AND usename = session_user AND {condition}", self.schema
         );
-        if self.client.execute_typed(&statement, &[(&self.schema, Type::TEXT)]).await? > 0 {
+        if !self.query_as_login(&statement).await?.is_empty() {
             tracing::info!(
                 "a transaction of a sink was rolled back, because it kept the lock of the schema"
             );
@@ -203,7 +248,14 @@ impl Database {
     }
 }
 
-pub fn silent() -> Problem {
+pub fn silent(timeout: Duration) -> Problem {
     Cause::DatabaseUnavailable
-        .with(format!("PostgreSQL has not answered within {} s", DATABASE_TIMEOUT.as_secs()))
+        .with(format!("PostgreSQL has not answered within {} s", timeout.as_secs()))
+}
+
+/// The server would escape other characters than ASCII, and then cut the id off.
+fn name_session(name: &str, id: u32) -> String {
+    let id = format!(" {id:08x}");
+    let name = name.replace(|it: char| !matches!(it, ' '..='~'), "?");
+    format!("{name:.*}{id}", NAME_BYTES_MAX - id.len())
 }

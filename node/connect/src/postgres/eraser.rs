@@ -4,14 +4,15 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use reckon_api::v1;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_postgres::types::Type;
 
-use super::database::{Database, Role, silent};
+use super::database::{Database, Role};
 use super::errors::without_data;
+use super::watchdog::Work;
 use super::{Sink, clearing};
 use crate::limits::{
-    DATABASE_TIMEOUT, ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, ERASURE_TIME_MAX, RETRY_PAUSE,
+    ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, ERASURE_TIME_MAX, RETRY_PAUSE, SLOW_AFTER,
 };
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
@@ -32,11 +33,13 @@ impl<'a> Eraser<'a> {
     pub async fn run(mut self) -> Infallible {
         let mut has_failed = false;
         loop {
+            let started = Instant::now();
             let problem = self.catch_up().await.err();
             let is_repeated = std::mem::replace(&mut has_failed, problem.is_some());
-            self.sink.status.set_problem(Part::Erasures, problem.filter(|_| is_repeated));
-            sleep(if self.database.is_some() { ERASURE_INTERVAL } else { 2 * ERASURE_INTERVAL })
-                .await;
+            let is_lasting = is_repeated || started.elapsed() >= SLOW_AFTER;
+            self.sink.status.set_problem(Part::Erasures, problem.filter(|_| is_lasting));
+            let intervals = if self.database.is_some() { 1 } else { 2 };
+            sleep_until(started + intervals * ERASURE_INTERVAL).await;
         }
     }
 
@@ -47,8 +50,11 @@ impl<'a> Eraser<'a> {
             None => self.sink.connect().await?,
         };
         while self.apply_page(&database).await? {}
-        let failure =
-            if self.saved.is_empty() { None } else { clearing::find_failure(&database).await? };
+        let failure = if self.saved.is_empty() {
+            None
+        } else {
+            self.sink.watch(&database, Work::Poll, clearing::find_failure(&database)).await?
+        };
         self.database = Some(database);
         let Some(failure) = failure else { return Ok(()) };
         self.sink.failed_erasure.notify_one();
@@ -76,8 +82,11 @@ impl<'a> Eraser<'a> {
             return Ok(more);
         }
         self.sink
-            .status
-            .watch(Part::Erasures, self.erase(database, &key_ids, &checkpoint, more))
+            .watch(
+                database,
+                Work::Erasure,
+                Box::pin(self.erase(database, &key_ids, &checkpoint, more)),
+            )
             .await
     }
 
@@ -89,18 +98,18 @@ impl<'a> Eraser<'a> {
         checkpoint: &str,
         more: bool,
     ) -> Result<bool, Problem> {
-        if !database.try_begin(Role::Eraser).await? {
-            if more || !clearing::clear_beside_writer(database, key_ids).await? {
-                self.sink.is_preempted.set(true);
-                database.disconnect_writers().await?;
+        while !database.try_begin(Role::Eraser).await? {
+            if !more && clearing::clear_beside_writer(database, key_ids).await? {
+                return Ok(true);
             }
-            return Ok(true);
+            self.sink.is_preempted.set(true);
+            database.disconnect_writers().await?;
         }
         match self.commit_erasures(database, key_ids, checkpoint).await {
             Ok(is_first) => Ok(more || !is_first),
             // The cause may be a trigger on another table of the sink.
             Err(Problem { cause, message }) => {
-                database.client.batch_execute("ROLLBACK").await?;
+                database.roll_back().await?;
                 let is_cleared = clearing::clear_beside_writer(database, key_ids).await? && !more;
                 let rest = if is_cleared { "" } else { ", and rows may still have their data" };
                 Err(cause.with(format!("erasures cannot be recorded{rest}: {message}")))
@@ -116,13 +125,15 @@ impl<'a> Eraser<'a> {
         checkpoint: &str,
     ) -> Result<bool, Problem> {
         let Database { client, schema, .. } = database;
-        database.limit_statements(ERASURE_TIME_MAX).await?;
-        let advance = format!("UPDATE {schema}.checkpoint SET erasures = $1 WHERE erasures = $2");
-        let advanced = client
-            .execute_typed(&advance, &[(&checkpoint, Type::TEXT), (&self.saved, Type::TEXT)])
-            .await;
-        let is_first = advanced.map_err(without_data)? > 0;
+        database.lock_events().await?;
+        let is_first = database.read_checkpoint("erasures").await? == self.saved;
         if is_first {
+            database.limit_statements(ERASURE_TIME_MAX).await?;
+            let advance = format!("UPDATE {schema}.checkpoint SET erasures = $1");
+            client
+                .execute_typed(&advance, &[(&checkpoint, Type::TEXT)])
+                .await
+                .map_err(without_data)?;
             clearing::erase(database, key_ids).await?;
         }
         client.batch_execute("COMMIT").await.map_err(without_data)?;
@@ -137,11 +148,7 @@ impl<'a> Eraser<'a> {
                 Ok(String::new())
             }
         };
-        let Ok(saved) = timeout(DATABASE_TIMEOUT, reading).await else {
-            self.sink.silence.notify_waiters();
-            return Err(silent());
-        };
-        let saved = saved?;
+        let saved = self.sink.watch(database, Work::Poll, reading).await?;
         if saved != self.saved {
             (self.listed, self.saved) = (saved.clone(), saved);
         }
@@ -172,8 +179,14 @@ pub async fn retry_failures(sink: &Sink<'_>, timeout: Duration) -> Result<bool, 
     let connected = sink.connect().await;
     sink.retry_problem.replace(connected.as_ref().err().cloned());
     let database = connected?;
-    while !database.try_begin(Role::Writer).await? {}
-    let has_succeeded = clearing::retry(&database, timeout).await?;
-    database.client.batch_execute("COMMIT").await.map_err(without_data)?;
-    Ok(has_succeeded)
+    let retrying = async {
+        while !database.try_begin(Role::Writer).await? {}
+        database.lock_events().await?;
+        // This fails during a restore.
+        database.read_checkpoint("erasures").await?;
+        let has_succeeded = clearing::retry(&database, timeout).await?;
+        database.client.batch_execute("COMMIT").await.map_err(without_data)?;
+        Ok(has_succeeded)
+    };
+    sink.watch(&database, Work::Retry, Box::pin(retrying)).await
 }

@@ -1,8 +1,10 @@
 //! `reckon-connect postgres`. The writer and the eraser each have a connection, and take turns by a lock in the database.
 
+mod activity;
 mod budget;
 mod clearing;
 mod database;
+mod encoder;
 mod eraser;
 mod errors;
 mod jsonb;
@@ -11,9 +13,11 @@ mod rows;
 mod setup;
 mod tls;
 mod url;
+mod watchdog;
 mod writer;
 
 use std::cell::{Cell, RefCell};
+use std::time::Duration;
 
 use prometheus::Registry;
 use reckon_api::Client;
@@ -26,7 +30,7 @@ use self::eraser::Eraser;
 use self::prefetch::Prefetcher;
 use self::url::Target;
 use self::writer::Writer;
-use crate::limits::{ERASURE_RETRY_TIMEOUT, REPORT_INTERVAL};
+use crate::limits::{ERASURE_RETRY_TIMEOUT, REPORT_INTERVAL, UNSEEN_TIME_FIRST};
 use crate::options::{PostgresOptions, ProcessOptions, StoreOptions};
 use crate::problem::{Cause, Problem};
 use crate::status::Status;
@@ -38,8 +42,8 @@ struct Sink<'a> {
     store: Client,
     status: Status,
     prefetcher: Prefetcher,
-    /// The database has not answered a short statement. The writer cannot tell that from a slow trigger.
-    silence: Notify,
+    /// Time for statements whose session the watchdog cannot examine.
+    unseen_max: Cell<Duration>,
     /// The eraser has ended the transaction of the writer.
     is_preempted: Cell<bool>,
     failed_erasure: Notify,
@@ -76,7 +80,7 @@ pub async fn run(
         store: store.client()?,
         status,
         prefetcher: Prefetcher::default(),
-        silence: Notify::new(),
+        unseen_max: Cell::new(UNSEEN_TIME_FIRST),
         is_preempted: Cell::new(false),
         failed_erasure: Notify::new(),
         retry_problem: RefCell::default(),

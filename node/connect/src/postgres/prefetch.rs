@@ -3,6 +3,7 @@
 //! Each stream has its own place in the index on stream and version. When that index outgrows the memory of the server,
 //! a `COPY` waits for one page after the other. The writer never waits for this, so a failure is no problem of the sink.
 
+use std::collections::HashSet;
 use std::convert::Infallible;
 
 use reckon_api::v1::change_item::Kind;
@@ -11,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::types::Type;
 
 use super::database::{Database, silent};
-use super::rows::to_bigint;
+use super::encoder::to_bigint;
 use crate::limits::{DATABASE_TIMEOUT, PREFETCH_PAUSE, PREFETCH_STREAMS_MIN, PREFETCH_TIME_MAX};
 use crate::options::PostgresOptions;
 use crate::problem::Problem;
@@ -28,10 +29,13 @@ pub struct Prefetcher {
 impl Prefetcher {
     /// Replaces a request that has not begun yet.
     pub fn request(&self, changes: &[Kind]) {
-        let (mut streams, mut versions) = Places::default();
+        if changes.len() < PREFETCH_STREAMS_MIN {
+            return;
+        }
+        let ((mut streams, mut versions), mut seen) = (Places::default(), HashSet::new());
         for change in changes {
             if let Kind::Event(event) = change
-                && streams.last() != Some(&event.stream_id)
+                && seen.insert(&event.stream_id)
             {
                 streams.push(event.stream_id.clone());
                 versions.push(to_bigint(event.version));
@@ -73,7 +77,7 @@ async fn serve(
         let places = requests.borrow_and_update().clone();
         timeout(DATABASE_TIMEOUT, look_up(&database, places))
             .await
-            .map_err(|_elapsed| silent())??;
+            .map_err(|_elapsed| silent(DATABASE_TIMEOUT))??;
         if timeout(PREFETCH_TIME_MAX, requests.changed()).await.is_err() {
             return Ok(());
         }

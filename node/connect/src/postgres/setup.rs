@@ -57,6 +57,7 @@ async fn create_tables(database: &Database, setup: &str) -> Result<(), Problem> 
     {
         return Ok(());
     }
+    database.refuse_running_restore().await?;
     // `IF NOT EXISTS` needs the right to create schemas also for an existing one.
     if database.is_true("to_regnamespace($1) IS NULL", schema).await? {
         client.batch_execute(&format!("CREATE SCHEMA {schema}")).await?;

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::fs::File;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use reckon_api::text;
@@ -24,6 +25,8 @@ const URL_VARIABLE: &str = "RECKON_POSTGRES_URL";
 pub struct Target {
     pub config: Config,
     pub tls: TlsSettings,
+    /// For the whole attempt. `tokio-postgres` applies `connect_timeout` only to the socket.
+    pub timeout: Duration,
 }
 
 impl Target {
@@ -125,14 +128,13 @@ impl Target {
             .keepalives_idle(DATABASE_TIMEOUT)
             .keepalives_interval(DATABASE_TIMEOUT / 5)
             .keepalives_retries(5);
+        // The socket of each address gets only a part, so that time remains for the next one.
+        let timeout =
+            config.get_connect_timeout().map_or(DATABASE_TIMEOUT, |it| it.saturating_mul(2));
         if config.get_connect_timeout().is_none() {
-            // For each address, so that time remains for the next one.
-            config.connect_timeout(DATABASE_TIMEOUT / 3);
+            config.connect_timeout(timeout / 3);
         }
-        if config.get_application_name().is_none() {
-            config.application_name("reckon-connect");
-        }
-        Ok(Self { config, tls })
+        Ok(Self { config, tls, timeout })
     }
 }
 

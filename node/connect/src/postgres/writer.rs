@@ -8,14 +8,17 @@
 
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use futures::future::try_join;
 use reckon_api::v1;
 use tokio::time::{Instant, sleep};
 use tokio_postgres::Statement;
 use tokio_postgres::types::Type;
 
-use super::database::{Database, Role, silent};
+use super::database::{Database, Role};
+use super::encoder::to_bigint;
 use super::errors::without_data;
+use super::watchdog::Work;
 use super::{Sink, rows, setup};
 use crate::backlog::{Backlog, Checkpoint};
 use crate::inbox::Inbox;
@@ -75,11 +78,7 @@ impl<'a> Writer<'a> {
     pub async fn run(mut self) -> Result<(), Problem> {
         let sink = self.sink;
         loop {
-            let ended = tokio::select! {
-                ended = self.use_connection() => ended,
-                () = sink.silence.notified() => Err(silent()),
-            };
-            let Err(problem) = ended else { return Ok(()) };
+            let Err(problem) = self.use_connection().await else { return Ok(()) };
             self.changes_max = *TRANSACTION_CHANGES.start();
             if sink.is_preempted.take() {
                 continue;
@@ -100,23 +99,24 @@ impl<'a> Writer<'a> {
     async fn use_connection(&mut self) -> Result<(), Problem> {
         let Sink { options, status, .. } = self.sink;
         let database = self.sink.connect().await?;
-        if !database.has_tables().await? {
+        if !self.watch(&database, database.has_tables()).await? {
             // A misspelt subscription or a missing right must leave no schema behind.
             self.saved.clear();
             self.open_inbox().next().await?;
         }
         status.set_problem(
             Part::Setup,
-            setup::ensure_tables(&database, options.setup.as_deref()).await?,
+            self.watch(&database, setup::ensure_tables(&database, options.setup.as_deref()))
+                .await?,
         );
         loop {
-            self.saved = database.read_checkpoint("changes").await?;
+            self.saved = self.watch(&database, database.read_checkpoint("changes")).await?;
             let is_fenced = match self.follow(&database).await {
                 Ok(()) => return Ok(()),
                 Err(Interruption::Failed(problem)) => return Err(problem),
                 Err(interruption) => matches!(interruption, Interruption::Fenced),
             };
-            database.client.batch_execute("ROLLBACK").await?;
+            self.watch(&database, database.roll_back()).await?;
             if is_fenced {
                 self.stand_by(&database).await?;
             }
@@ -127,15 +127,24 @@ impl<'a> Writer<'a> {
     async fn stand_by(&mut self, database: &Database) -> Result<(), Problem> {
         tracing::debug!("another sink writes to this schema");
         self.pause = None;
-        self.sink.status.note_saved(Some(Checkpoint::default()), 0);
+        self.sink.status.note_durable(Checkpoint::default());
+        self.sink.status.note_progress(0);
         loop {
-            let saved = database.read_checkpoint("changes").await?;
+            let saved = self.watch(database, database.read_checkpoint("changes")).await?;
             if saved == self.saved || self.sink.options.until_caught_up {
                 return Ok(());
             }
             self.saved = saved;
             sleep(STANDBY_INTERVAL).await;
         }
+    }
+
+    fn watch<T, E: From<Problem>>(
+        &self,
+        database: &Database,
+        statements: impl Future<Output = Result<T, E>>,
+    ) -> impl Future<Output = Result<T, E>> {
+        self.sink.watch(database, Work::Events, statements)
     }
 
     fn open_inbox(&self) -> Inbox {
@@ -159,7 +168,7 @@ impl<'a> Writer<'a> {
             && (first.text != self.saved || has_failed && !status.knows(&first))
         {
             // The eraser starts at the very first checkpoint, so it must not be merged with later ones.
-            self.begin(database).await?;
+            self.watch(database, self.begin(database)).await?;
             self.commit(database, &first, true).await?;
             if has_failed {
                 status.note_durable(first);
@@ -170,29 +179,24 @@ impl<'a> Writer<'a> {
                 backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
             }
             if backlog.is_empty() {
-                self.compare_checkpoint(database).await?;
+                self.watch(database, self.compare_checkpoint(database)).await?;
                 continue;
             }
-            let (durable, events) = self.write(database, &mut inbox, &mut backlog).await?;
-            let is_done =
-                options.until_caught_up && durable.as_ref().is_some_and(|it| it.caught_up);
-            status.note_saved(durable, events);
-            (self.pause, self.halvings) = (None, 0);
-            if is_done {
+            if self.write(database, &mut inbox, &mut backlog).await? && options.until_caught_up {
                 return Ok(());
             }
         }
     }
 
-    /// Runs one transaction. Returns its checkpoint if that is durable, and its number of events.
+    /// Runs one transaction. Returns whether it has caught up.
     async fn write(
         &mut self,
         database: &Database,
         inbox: &mut Inbox,
         backlog: &mut Backlog,
-    ) -> Result<(Option<Checkpoint>, usize), Interruption> {
+    ) -> Result<bool, Interruption> {
         let started = Instant::now();
-        let copy = self.begin(database).await?;
+        let copy = self.watch(database, self.begin(database)).await?;
         let (begin, mut events, mut positions) = (started.elapsed(), 0, None);
         let end = loop {
             while backlog.is_empty() {
@@ -203,9 +207,9 @@ impl<'a> Writer<'a> {
             positions = chunk.positions().or(positions);
             self.sink.prefetcher.request(&chunk.changes);
             let (size, keeps_removed) = (chunk.changes.len(), self.sink.options.keep_removed);
-            let applied =
-                rows::apply(database, &copy, chunk.changes, keeps_removed, || inbox.fill(backlog))
-                    .await;
+            let applying =
+                rows::apply(database, &copy, chunk.changes, keeps_removed, || inbox.fill(backlog));
+            let applied = self.watch(database, applying).await;
             events += applied.map_err(|problem| self.locate(problem, positions))?;
             self.changes_max = adapt_size(self.changes_max, size, started.elapsed(), self.overhead);
             if let Some(end) = chunk.end {
@@ -223,24 +227,26 @@ impl<'a> Writer<'a> {
             .await
             .map_err(|problem| self.locate(problem, positions))?;
         self.overhead = begin + started.elapsed();
-        Ok((is_durable.then_some(end), events))
+        self.sink.status.note_progress(events);
+        if is_durable {
+            self.sink.status.note_durable(end.clone());
+        }
+        (self.pause, self.halvings) = (None, 0);
+        Ok(end.caught_up)
     }
 
-    /// Returns the prepared `COPY`. This takes one round trip: requests are sent in the order of their first poll.
+    /// Returns the prepared `COPY`.
     async fn begin(&self, database: &Database) -> Result<Statement, Interruption> {
-        loop {
-            let (is_begun, locked, compared, copy) = futures::join!(
-                database.try_begin(Role::Writer),
-                database.lock_events(),
-                self.compare_checkpoint(database),
-                rows::prepare_copy(database)
-            );
-            if is_begun? {
-                locked?;
-                compared?;
-                return Ok(copy?);
-            }
-        }
+        while !database.try_begin(Role::Writer).await? {}
+        // One round trip: requests are sent in the order of their first poll.
+        let (locked, compared, copy) = futures::join!(
+            database.lock_events(),
+            self.compare_checkpoint(database),
+            rows::prepare_copy(database)
+        );
+        locked?;
+        compared?;
+        Ok(copy?)
     }
 
     async fn compare_checkpoint(&self, database: &Database) -> Result<(), Interruption> {
@@ -260,10 +266,11 @@ impl<'a> Writer<'a> {
         let Database { client, schema, .. } = database;
         let statement = format!(
             "UPDATE {schema}.checkpoint
-             SET changes = $1, next_position = $2, caught_up = $3, erasures = coalesce(nullif(erasures, ''), $1)"
+             SET changes = $1, next_position = $2, caught_up = $3, erasures = coalesce(nullif(erasures, ''), $1),
+                 table_id = tableoid"
         );
         let Checkpoint { text, next_position, caught_up } = checkpoint;
-        let next_position = rows::to_bigint(*next_position);
+        let next_position = to_bigint(*next_position);
         let parameters = [
             (text as _, Type::TEXT),
             (&next_position as _, Type::INT8),
@@ -274,7 +281,7 @@ impl<'a> Writer<'a> {
         // Also one round trip. If the update fails, the server commits nothing.
         let committing =
             try_join(client.execute_typed(&statement, &parameters), client.batch_execute(commit));
-        self.sink.status.watch(Part::Events, committing).await.map_err(without_data)?;
+        self.watch(database, committing.map_err(without_data)).await?;
         self.saved.clone_from(text);
         self.unsynced_since =
             (!is_durable).then(|| self.unsynced_since.unwrap_or_else(Instant::now));

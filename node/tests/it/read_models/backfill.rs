@@ -1,6 +1,8 @@
 //! What the sink does only behind a backlog.
 
-use super::{Fixture, SLEEPING, append, at_commit, event, trigger};
+use reckon_api::v1;
+
+use super::{Fixture, PROCEED, SLEEPING, append, assert_fails, at_commit, event, trigger};
 
 /// Appends one event to each of 2,000 streams, 100 at a time.
 async fn append_backlog(fixture: &Fixture) {
@@ -38,7 +40,7 @@ async fn store_learns_only_of_durable_commits() {
 
     drop(sink);
     fixture.database.restart().await;
-    fixture.database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
+    fixture.database.query(PROCEED).await;
     fixture.catch_up("all").await.unwrap();
     assert_eq!(
         fixture.database.query("SELECT max(events) FROM model.commits WHERE is_durable").await,
@@ -73,4 +75,31 @@ async fn second_connection_reads_the_index_and_ends_afterwards() {
     let connections =
         "SELECT count(*) FROM pg_stat_activity WHERE application_name ^@ 'reckon-connect'";
     fixture.database.wait_for(connections, "2").await;
+}
+
+#[tokio::test]
+async fn alternating_events_and_removals_keep_their_order() {
+    let note = "INSERT INTO seen VALUES (left(TG_OP, 1) || coalesce(NEW.data, OLD.data), current_query() ^@ 'INSERT')";
+    let setup = format!(
+        "CREATE TABLE seen (change text CONSTRAINT refusal CHECK (change <> 'I40'), is_single boolean, turn serial); {}",
+        trigger("note", "INSERT OR DELETE", note)
+    );
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    fixture.catch_up("all").await.unwrap();
+    let (client, mut expected) = (fixture.store.connect(), Vec::new());
+    for number in 0..100 {
+        append(&client, &["user-1", "cart"], &[event(number.to_string())]).await;
+        client
+            .delete(v1::DeleteRequest { stream_id: "cart".to_owned(), ..Default::default() })
+            .await
+            .unwrap();
+        expected.push(format!("I{number} I{number} D{number}"));
+    }
+    let seen = "SELECT string_agg(change, ' ' ORDER BY turn), bool_or(is_single) FROM model.seen";
+    assert_fails(fixture.catch_up("all").await, &["TriggerFailed", "constraint refusal"]);
+    assert_eq!(fixture.database.query(seen).await, expected[..40].join(" ") + "|t");
+    fixture.database.query("ALTER TABLE model.seen DROP CONSTRAINT refusal").await;
+    fixture.catch_up("all").await.unwrap();
+    assert_eq!(fixture.database.query(seen).await, expected.join(" ") + "|t");
+    fixture.assert_equals_export(&fixture.store).await;
 }

@@ -8,7 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use reckon_api::{Client, v1};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Fixture, SLEEPING, append, event, trigger};
+use super::{Fixture, PROCEED, SLEEPING, WAIT, append, event, trigger};
 
 #[tokio::test]
 async fn counting_trigger_stays_exact_despite_kills() {
@@ -117,14 +117,13 @@ async fn change_streams(
 
 #[tokio::test]
 async fn second_sink_replaces_one_frozen_in_transaction() {
-    let wait = "WHILE NOT EXISTS (TABLE proceed) LOOP PERFORM pg_sleep(0.05); END LOOP";
-    let setup = format!("CREATE TABLE proceed (); {}", trigger("wait", "INSERT", wait));
+    let setup = format!("CREATE TABLE proceed (); {}", trigger("wait", "INSERT", WAIT));
     let Some(fixture) = Fixture::start(1, &setup).await else { return };
     append(&fixture.store.connect(), &["a"], &[event("1")]).await;
     let frozen = fixture.start_sink();
     fixture.database.wait_for(SLEEPING, "1").await;
     kill_process(Pid::from_raw(frozen.id().unwrap().cast_signed()).unwrap(), Signal::STOP).unwrap();
-    fixture.database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
+    fixture.database.query(PROCEED).await;
     fixture.catch_up("all").await.unwrap();
     fixture.assert_equals_export(&fixture.store).await;
 }

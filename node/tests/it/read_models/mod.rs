@@ -3,6 +3,8 @@
 mod backfill;
 mod changes;
 mod crashes;
+mod delays;
+mod dumps;
 mod histories;
 mod stops;
 mod values;
@@ -17,6 +19,9 @@ use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
 const SLEEPING: &str = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+/// The body of a function that runs until [`PROCEED`].
+const WAIT: &str = "WHILE NOT EXISTS (TABLE model.proceed) LOOP PERFORM pg_sleep(0.05); END LOOP";
+const PROCEED: &str = "INSERT INTO model.proceed DEFAULT VALUES";
 
 /// A store with the subscription `all`, whose streams `user-…` are encrypted, and a database for the schema `model`.
 struct Fixture {
@@ -135,6 +140,12 @@ fn trigger(name: &str, when: &str, body: &str) -> String {
         "CREATE OR REPLACE FUNCTION model.{name}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {body}; RETURN NULL; END $$;
          CREATE TRIGGER {name} AFTER {when} ON model.events FOR EACH ROW EXECUTE FUNCTION model.{name}();"
     )
+}
+
+/// A setup whose table `seen` gets the data of each erased row.
+fn note_old_data() -> String {
+    let note = trigger("note", "UPDATE", "INSERT INTO seen VALUES (OLD.data)");
+    format!("CREATE TABLE proceed (); CREATE TABLE seen (data jsonb); {note}")
 }
 
 /// Moves a [`trigger`] to this table, and defers it.

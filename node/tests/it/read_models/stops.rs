@@ -2,7 +2,7 @@
 
 use reckon_api::v1;
 
-use super::{Fixture, SLEEPING, append, assert_fails, at_commit, event, trigger};
+use super::{Fixture, PROCEED, SLEEPING, append, assert_fails, event, trigger};
 
 const ROWS: &str =
     "SELECT string_agg(stream || '=' || coalesce(data::text, erased::text), ' ' ORDER BY position)
@@ -87,7 +87,7 @@ async fn erasure_overtakes_hanging_transaction_and_received_events() {
     fixture.reckon("key renew user-2");
     append(&client, &["user-2"], &[event("4")]).await;
     database.wait_for("SELECT count(*) FROM pg_locks WHERE NOT granted", "1").await;
-    database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
+    database.query(PROCEED).await;
     database.wait_for(ROWS, "user-1=true slow=2 user-2=true user-2=true user-2=4").await;
 }
 
@@ -115,7 +115,7 @@ async fn key_that_resists_holds_up_no_other() {
     fixture.database.wait_for(SLEEPING, "1").await;
     fixture.reckon("append order-1 --type A --data 2");
     fixture.database.wait_for(ROWS, "user-1=1 user-2=true user-3=true order-1=2").await;
-    fixture.database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
+    fixture.database.query(PROCEED).await;
     fixture.database.query("ALTER TABLE model.events DROP CONSTRAINT kept").await;
     fixture.catch_up("all").await.unwrap();
     fixture.assert_equals_export(&fixture.store).await;
@@ -180,18 +180,13 @@ async fn failing_trigger_on_erased_keys_keeps_no_data() {
 }
 
 #[tokio::test]
-async fn hanging_commit_is_reported() {
-    let wait = "WHILE NOT EXISTS (TABLE proceed) LOOP PERFORM pg_sleep(0.05); END LOOP";
-    let setup = format!(
-        "CREATE TABLE proceed (); {}",
-        at_commit("events", &trigger("wait", "INSERT", wait))
-    );
+async fn refused_checkpoint_commits_no_row() {
+    let refuse = "IF EXISTS (TABLE events) THEN RAISE 'secret'; END IF";
+    let setup = trigger("refuse", "UPDATE", refuse).replace("model.events", "checkpoint");
     let Some(fixture) = Fixture::start(1, &setup).await else { return };
     fixture.reckon("append order-1 --type A --data 1");
-    let _sink = fixture.start_sink();
-    fixture.wait_for_health("the commit is named", |it| it.reason.contains("a commit takes")).await;
-    fixture.database.query("INSERT INTO model.proceed DEFAULT VALUES").await;
-    fixture.wait_for_health("the sink works", |it| !it.stalled && it.lag_events == 0).await;
+    assert_fails(fixture.catch_up("all").await, &["TriggerFailed", "refuse()"]);
+    assert_eq!(fixture.database.query(ROWS).await, "");
 }
 
 #[tokio::test]
@@ -262,6 +257,8 @@ async fn wrong_settings_name_their_cause() {
     fixture.catch_up("all").await.unwrap();
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let hosts = url.replace('@', &format!("@{},", silent.local_addr().unwrap()));
+    fixture.write("url", &format!("{hosts}s?connect_timeout=1"));
+    assert_fails(fixture.catch_up("all").await, &["not answered within 2 s"]);
     fixture.write("url", &format!("{hosts}?target_session_attrs=primary"));
     fixture.catch_up("all").await.unwrap();
     fixture.reckon("append a --type A");

@@ -1,0 +1,43 @@
+//! A dump of the schema is restored while a sink runs.
+
+use super::{Fixture, PROCEED, SLEEPING, WAIT, assert_fails, note_old_data};
+
+#[tokio::test]
+async fn sink_repeats_erasure_only_after_the_restore() {
+    let Some(fixture) = Fixture::start(1, &note_old_data()).await else { return };
+    let database = &fixture.database;
+    fixture.reckon("append user-1 --type A --data 7");
+    fixture.catch_up("all").await.unwrap();
+    let dump = database.dump();
+    fixture.reckon("erase --stream user-1 --yes");
+    fixture.reckon("append order-1 --type A --data 1");
+
+    // Before the trigger is dropped, before the events are loaded, and before the trigger is back.
+    let mut rest = dump.as_str();
+    for next in ["DROP TRIGGER", "INSERT INTO model.events", "CREATE TRIGGER"] {
+        let part;
+        (part, rest) = rest.split_at(rest.find(next).unwrap());
+        database.query(part).await;
+        assert_fails(fixture.catch_up("all").await, &["finish the restore"]);
+    }
+    database.query(rest).await;
+    let other_job = format!("SET application_name = pg_restore; DO $$ BEGIN {WAIT}; END $$");
+    let waiting = async {
+        database.wait_for(SLEEPING, "1").await;
+        let _sink = fixture.start_sink();
+        fixture.wait_for_health("the sink waits", |it| it.reason.contains("pg_restore")).await;
+        database.query(PROCEED).await;
+        database.wait_for("SELECT (TABLE model.seen), count(*) FROM model.events", "7|2").await;
+    };
+    tokio::join!(database.query(&other_job), waiting);
+
+    // The restore of another schema stops nothing.
+    database.query("DELETE FROM model.proceed").await;
+    let working = async {
+        database.wait_for(SLEEPING, "1").await;
+        fixture.catch_up("all").await.unwrap();
+        database.query(PROCEED).await;
+    };
+    tokio::join!(database.query(&other_job), working);
+    fixture.assert_equals_export(&fixture.store).await;
+}
