@@ -40,6 +40,10 @@ pub const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 pub const HOLDER_SILENCE_MAX: Duration = Duration::from_secs(5);
 /// The same for a whole `COPY`: the server does not show when it has received the last row.
 pub const HOLDER_COPY_TIME_MAX: Duration = Duration::from_secs(15);
+/// The server itself ends the transaction of an eraser that sends nothing for this time.
+pub const ERASER_SILENCE_MAX: Duration = Duration::from_secs(2);
+/// Shorter than the default of `deadlock_timeout`.
+pub const CHECKPOINT_LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 /// A second sink takes over when the checkpoint has not changed for this time.
 pub const STANDBY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -52,7 +56,7 @@ pub const HALVINGS_MAX: u32 = 64;
 pub const WATCHDOG_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for the transfer of one message of a statement. Then its connection is lost.
 pub const TRANSFER_TIME_MAX: Duration = Duration::from_secs(15);
-/// Time for statements whose session cannot be examined. It doubles whenever it has passed.
+/// Time for statements whose session cannot be examined. It doubles with each expiry, until an examination succeeds.
 pub const UNSEEN_TIME_FIRST: Duration = Duration::from_secs(30);
 /// Time after which a running write or erasure is reported as a problem.
 pub const SLOW_AFTER: Duration = Duration::from_secs(10);
@@ -70,6 +74,8 @@ pub const ERASURE_TIME_PER_ROW: Duration = Duration::from_millis(1);
 pub const ERASURE_BESIDE_TIME_MAX: Duration = Duration::from_millis(500);
 /// Wait of an erasure for a row or table. Autovacuum gives way after `deadlock_timeout`, by default a second.
 pub const ERASURE_LOCK_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// A key is left to a retry if another transaction still locks one of its rows after this time.
+pub const LOCKED_ROW_PAUSE: Duration = Duration::from_millis(300);
 /// A shorter `statement_timeout` could also cancel the rollback.
 pub const STATEMENT_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// Rows of one update with triggers, and of one in a retry.

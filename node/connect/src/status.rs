@@ -16,10 +16,10 @@ use crate::problem::{Cause, Problem};
 /// The parts of a sink that can have a problem. The first problem is the reason of the report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
+    /// The running write is late. Its end resolves no other problem.
+    SlowEvents,
     Events,
     Erasures,
-    /// After the erasures, because events may wait for them.
-    SlowEvents,
     Setup,
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tokio_postgres::Error;
 use tokio_postgres::types::Type;
 
@@ -15,6 +15,7 @@ use super::database::{Database, Role};
 use super::errors::without_data;
 use crate::limits::{
     ERASURE_BESIDE_TIME_MAX, ERASURE_LOCK_TIMEOUT, ERASURE_RETRIES_MAX, ERASURE_TIME_MAX,
+    LOCKED_ROW_PAUSE,
 };
 use crate::problem::Problem;
 
@@ -34,7 +35,11 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
     );
     database.for_keys(&record, key_ids).await.map_err(without_data)?;
     database.limit_statements(Duration::ZERO).await?;
-    let locked = find_locked(database, key_ids).await?;
+    let mut locked = find_locked(database, key_ids).await?;
+    if !locked.is_empty() {
+        sleep(LOCKED_ROW_PAUSE).await;
+        locked = find_locked(database, &locked).await?;
+    }
     let free: Vec<String> = key_ids.iter().filter(|it| !locked.contains(it)).cloned().collect();
     if !locked.is_empty() {
         let cause = "another transaction has locked one of them".to_owned();
@@ -47,6 +52,10 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
 /// Clears the committed rows while a writer keeps the lock. Returns false if that fails, or has to wait for the writer.
 pub async fn clear_beside_writer(database: &Database, key_ids: &[String]) -> Result<bool, Problem> {
     database.client.batch_execute(&database.begin_statements(Role::Eraser)).await?;
+    database.limit_statements(ERASURE_BESIDE_TIME_MAX).await?;
+    if database.lock_checkpoint("erasures").await.is_err() {
+        return database.roll_back().await.map(|()| false);
+    }
     let budget = TimeBudget::new(Instant::now(), ERASURE_BESIDE_TIME_MAX);
     let cause = attempt(database, clear(database, key_ids, &budget)).await?;
     database.client.batch_execute("COMMIT").await.map_err(without_data)?;
@@ -196,8 +205,10 @@ async fn clear(
         budget.rows_max
     );
     database.for_keys(&slices, key_ids).await?;
-    let update =
-        format!("UPDATE {schema}.events SET {CLEAR} WHERE position = ANY($1) AND NOT erased");
+    // The subquery hides the number of rows. Otherwise a medium table would be scanned for each slice.
+    let update = format!(
+        "UPDATE {schema}.events SET {CLEAR} WHERE position = ANY((SELECT $1)::bigint[]) AND NOT erased"
+    );
     loop {
         let started = Instant::now();
         let Some(slice) = client.query_typed_opt("FETCH slices", &[]).await? else { break };

@@ -15,7 +15,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::url::Target;
 use crate::limits::{
-    HOLDER_COPY_TIME_MAX, HOLDER_SILENCE_MAX, LOCK_TIMEOUT, NAME_BYTES_MAX, NEXT_HOST_DELAY,
+    CHECKPOINT_LOCK_TIMEOUT, ERASER_SILENCE_MAX, HOLDER_COPY_TIME_MAX, HOLDER_SILENCE_MAX,
+    LOCK_TIMEOUT, NAME_BYTES_MAX, NEXT_HOST_DELAY,
 };
 use crate::options::PostgresOptions;
 use crate::problem::{Cause, Problem};
@@ -112,9 +113,9 @@ impl Database {
         let (schema, timeout_ms) = (&self.schema, LOCK_TIMEOUT.as_millis());
         let statements = format!(
             "{};
-             SET LOCAL lock_timeout = {timeout_ms};
+             SET LOCAL lock_timeout = {timeout_ms}; SET LOCAL statement_timeout = 0;
              SELECT pg_advisory_xact_lock({LOCK_CLASS}, hashtext('{schema}'));
-             SET LOCAL lock_timeout TO DEFAULT",
+             SET LOCAL lock_timeout TO DEFAULT; SET LOCAL statement_timeout TO DEFAULT",
             self.begin_statements(role)
         );
         match self.client.batch_execute(&statements).await {
@@ -137,9 +138,15 @@ impl Database {
 
     /// Begins a transaction without the lock.
     pub fn begin_statements(&self, role: Role) -> String {
+        let silence_ms = match role {
+            Role::Eraser => ERASER_SILENCE_MAX.as_millis().to_string(),
+            // Within a large append, it waits for the store.
+            Role::Writer => "DEFAULT".to_owned(),
+        };
         format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED;
              SET LOCAL application_name = 'reckon-connect {role:?}';
+             SET LOCAL idle_in_transaction_session_timeout TO {silence_ms};
              SELECT pg_advisory_xact_lock_shared({ID_LOCK_CLASS}, {}),
                set_config('search_path', concat_ws(',', '{}', nullif(current_setting('search_path'), '')), true)",
             self.id, self.schema
@@ -150,12 +157,20 @@ impl Database {
         Ok(self.client.batch_execute("ROLLBACK").await?)
     }
 
-    /// `DROP SCHEMA` locks this table first. A transaction that begins with another one would deadlock with it.
-    /// The wait for `CREATE INDEX` also happens here, where it does not use up the time of triggers.
-    pub async fn lock_events(&self) -> Result<(), tokio_postgres::Error> {
-        self.client
-            .batch_execute(&format!("LOCK {}.events IN ROW EXCLUSIVE MODE", self.schema))
-            .await
+    /// Locks the tables against a restore, and then does [`Self::read_checkpoint`], in one round trip. A wait for
+    /// `CREATE INDEX` happens here, where it does not use up the time of triggers.
+    pub async fn lock_checkpoint(&self, column: &str) -> Result<String, Problem> {
+        let (schema, timeout_ms) = (&self.schema, CHECKPOINT_LOCK_TIMEOUT.as_millis());
+        // This is the order of `DROP SCHEMA`. A restore has the other one, and the sink gives way to it.
+        let lock = format!(
+            "LOCK {schema}.events IN ROW EXCLUSIVE MODE; SET LOCAL lock_timeout = {timeout_ms};
+             LOCK {schema}.checkpoint IN ACCESS SHARE MODE; SET LOCAL lock_timeout TO DEFAULT"
+        );
+        // Requests are sent in the order of their first poll.
+        let (locked, read) =
+            futures::join!(self.client.batch_execute(&lock), self.read_checkpoint(column));
+        locked?;
+        read
     }
 
     /// Sets the timeout of the further statements of this transaction. Zero means none.

@@ -125,11 +125,11 @@ impl<'a> Eraser<'a> {
         checkpoint: &str,
     ) -> Result<bool, Problem> {
         let Database { client, schema, .. } = database;
-        database.lock_events().await?;
-        let is_first = database.read_checkpoint("erasures").await? == self.saved;
+        let is_first = database.lock_checkpoint("erasures").await? == self.saved;
         if is_first {
             database.limit_statements(ERASURE_TIME_MAX).await?;
-            let advance = format!("UPDATE {schema}.checkpoint SET erasures = $1");
+            let advance =
+                format!("UPDATE {schema}.checkpoint SET erasures = $1, table_id = tableoid");
             client
                 .execute_typed(&advance, &[(&checkpoint, Type::TEXT)])
                 .await
@@ -181,9 +181,7 @@ pub async fn retry_failures(sink: &Sink<'_>, timeout: Duration) -> Result<bool, 
     let database = connected?;
     let retrying = async {
         while !database.try_begin(Role::Writer).await? {}
-        database.lock_events().await?;
-        // This fails during a restore.
-        database.read_checkpoint("erasures").await?;
+        database.lock_checkpoint("erasures").await?;
         let has_succeeded = clearing::retry(&database, timeout).await?;
         database.client.batch_execute("COMMIT").await.map_err(without_data)?;
         Ok(has_succeeded)

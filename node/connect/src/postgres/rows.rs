@@ -35,7 +35,10 @@ pub async fn apply(
     mark_erased(database, &mut changes).await?;
     let count = changes.iter().filter(|it| matches!(it, Kind::Event(_))).count();
     let runs = changes.chunk_by(|one, next| discriminant(one) == discriminant(next)).count();
-    if runs > 2 + changes.len() / RUN_CHANGES_MIN {
+    // A session looks idle to the watchdog while it receives large parameters.
+    if runs > 2 + changes.len() / RUN_CHANGES_MIN
+        && changes.iter().all(|it| it.encoded_len() <= COPY_CHUNK_BYTES)
+    {
         return apply_singly(database, &changes).await.map(|()| count);
     }
     let (mut events, mut removals) = (Vec::with_capacity(count), Vec::new());

@@ -10,7 +10,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Sink;
 use super::activity::{self, Activity};
 use super::database::{Database, silent};
-use crate::limits::{DATABASE_TIMEOUT, SLOW_AFTER, TRANSFER_TIME_MAX, WATCHDOG_INTERVAL};
+use crate::limits::{
+    DATABASE_TIMEOUT, SLOW_AFTER, TRANSFER_TIME_MAX, UNSEEN_TIME_FIRST, WATCHDOG_INTERVAL,
+};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
@@ -39,14 +41,14 @@ impl Sink<'_> {
     ) -> Result<T, E> {
         let done = tokio::select! {
             biased;
-            done = statements => done?,
-            lost = self.detect_loss(database, work) => return Err(lost.into()),
+            done = statements => done,
+            lost = self.detect_loss(database, work) => Err(lost.into()),
         };
         // The eraser replaces its problem after each round.
         if work == Work::Events {
             self.status.set_problem(Part::SlowEvents, None);
         }
-        Ok(done)
+        done
     }
 
     async fn detect_loss(&self, database: &Database, work: Work) -> Problem {
@@ -57,6 +59,7 @@ impl Sink<'_> {
             let delay = match Box::pin(self.examine(database)).await {
                 Ok(activity) => {
                     last_seen = Instant::now();
+                    self.unseen_max.set(UNSEEN_TIME_FIRST);
                     let delay = activity.describe_delay();
                     if observations.show_loss(activity, last_seen) {
                         return Cause::DatabaseUnavailable

@@ -110,7 +110,7 @@ impl<'a> Writer<'a> {
                 .await?,
         );
         loop {
-            self.saved = self.watch(&database, database.read_checkpoint("changes")).await?;
+            self.saved = self.read_checkpoint(&database).await?;
             let is_fenced = match self.follow(&database).await {
                 Ok(()) => return Ok(()),
                 Err(Interruption::Failed(problem)) => return Err(problem),
@@ -130,7 +130,7 @@ impl<'a> Writer<'a> {
         self.sink.status.note_durable(Checkpoint::default());
         self.sink.status.note_progress(0);
         loop {
-            let saved = self.watch(database, database.read_checkpoint("changes")).await?;
+            let saved = self.read_checkpoint(database).await?;
             if saved == self.saved || self.sink.options.until_caught_up {
                 return Ok(());
             }
@@ -168,7 +168,7 @@ impl<'a> Writer<'a> {
             && (first.text != self.saved || has_failed && !status.knows(&first))
         {
             // The eraser starts at the very first checkpoint, so it must not be merged with later ones.
-            self.watch(database, self.begin(database)).await?;
+            self.begin(database).await?;
             self.commit(database, &first, true).await?;
             if has_failed {
                 status.note_durable(first);
@@ -179,7 +179,7 @@ impl<'a> Writer<'a> {
                 backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
             }
             if backlog.is_empty() {
-                self.watch(database, self.compare_checkpoint(database)).await?;
+                self.compare_checkpoint(&self.read_checkpoint(database).await?)?;
                 continue;
             }
             if self.write(database, &mut inbox, &mut backlog).await? && options.until_caught_up {
@@ -196,7 +196,7 @@ impl<'a> Writer<'a> {
         backlog: &mut Backlog,
     ) -> Result<bool, Interruption> {
         let started = Instant::now();
-        let copy = self.watch(database, self.begin(database)).await?;
+        let copy = self.begin(database).await?;
         let (begin, mut events, mut positions) = (started.elapsed(), 0, None);
         let end = loop {
             while backlog.is_empty() {
@@ -237,24 +237,24 @@ impl<'a> Writer<'a> {
 
     /// Returns the prepared `COPY`.
     async fn begin(&self, database: &Database) -> Result<Statement, Interruption> {
-        while !database.try_begin(Role::Writer).await? {}
-        // One round trip: requests are sent in the order of their first poll.
-        let (locked, compared, copy) = futures::join!(
-            database.lock_events(),
-            self.compare_checkpoint(database),
-            rows::prepare_copy(database)
-        );
-        locked?;
-        compared?;
-        Ok(copy?)
+        // Each attempt is watched alone: the holder of the lock reports its own delay.
+        while !self.watch(database, database.try_begin(Role::Writer)).await? {}
+        let preparing = async {
+            // In one round trip.
+            let (locked, copy) =
+                futures::join!(database.lock_checkpoint("changes"), rows::prepare_copy(database));
+            self.compare_checkpoint(&locked?)?;
+            Ok(copy?)
+        };
+        self.watch(database, preparing).await
     }
 
-    async fn compare_checkpoint(&self, database: &Database) -> Result<(), Interruption> {
-        if database.read_checkpoint("changes").await? == self.saved {
-            Ok(())
-        } else {
-            Err(Interruption::Fenced)
-        }
+    fn compare_checkpoint(&self, read: &str) -> Result<(), Interruption> {
+        if read == self.saved { Ok(()) } else { Err(Interruption::Fenced) }
+    }
+
+    async fn read_checkpoint(&self, database: &Database) -> Result<String, Problem> {
+        self.watch(database, database.read_checkpoint("changes")).await
     }
 
     async fn commit(

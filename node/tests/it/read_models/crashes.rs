@@ -124,6 +124,9 @@ async fn second_sink_replaces_one_frozen_in_transaction() {
     fixture.database.wait_for(SLEEPING, "1").await;
     kill_process(Pid::from_raw(frozen.id().unwrap().cast_signed()).unwrap(), Signal::STOP).unwrap();
     fixture.database.query(PROCEED).await;
-    fixture.catch_up("all").await.unwrap();
+    // This is shorter than the wait for the lock.
+    fixture.write("url", &format!("{}?options=--statement_timeout%3D900", fixture.database.url()));
+    let _second = fixture.start_sink();
+    fixture.database.wait_for("SELECT count(*) FROM model.events", "1").await;
     fixture.assert_equals_export(&fixture.store).await;
 }

@@ -103,6 +103,26 @@ async fn connection_that_stops_transmitting_is_replaced() {
     assert!(traps.lock().unwrap().is_empty());
 }
 
+#[tokio::test]
+async fn lost_eraser_releases_its_rows() {
+    let wait = trigger("wait", "INSERT", &format!("IF NEW.stream = 'slow' THEN {WAIT}; END IF"));
+    let Some(fixture) = Fixture::start(1, &format!("CREATE TABLE proceed (); {wait}")).await else {
+        return;
+    };
+    let (database, traps) = (&fixture.database, Arc::new(Mutex::new(vec!["CLOSE slices"])));
+    let proxy = start_proxy(database.address, Arc::clone(&traps)).await;
+    fixture.write("url", &format!("postgres://app:secret@{proxy}/app?sslmode=disable"));
+    fixture.reckon("append user-1 --type A --data 1");
+    fixture.catch_up("all").await.unwrap();
+    // Beside a slow writer, the eraser updates rows without the lock of the schema.
+    fixture.reckon("append slow --type A");
+    let _sink = fixture.start_sink();
+    database.wait_for(SLEEPING, "1").await;
+    fixture.reckon("erase --stream user-1 --yes");
+    database.wait_for("SELECT erased FROM model.events", "t").await;
+    assert!(traps.lock().unwrap().is_empty());
+}
+
 /// The first connection that sends one of the texts `traps` stays open at both ends, and forwards nothing further.
 async fn start_proxy(server: SocketAddr, traps: Arc<Mutex<Vec<&'static str>>>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
