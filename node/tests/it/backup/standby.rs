@@ -123,9 +123,7 @@ async fn planned_promotion_loses_no_acknowledged_append() {
     assert!(reckon(founder, &["retention", "show"]).contains("carts-*"));
 
     for node in joiners {
-        let files = record_inodes(node);
         reckon(founder, &["members", "add", &node.endpoint(), "--timeout", "1m"]);
-        assert!(!record_inodes(node).is_disjoint(&files), "the node has fetched all files again");
     }
     let events = read_everything(founder).await.expect("a read");
     expect_events_on_all_nodes(&standby, &events).await;
@@ -148,6 +146,25 @@ async fn planned_promotion_loses_no_acknowledged_append() {
     );
     reckon(old, &["backup", "take-over", "--to", &url]);
     append_and_upload(old, "opened").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn joining_node_keeps_the_files_it_followed() {
+    let folder = BackupFolder::new();
+    let (url, mut source) = (folder.url(), prepare(1, &folder.url()));
+    start(&mut source).await;
+    // A merge would replace several small record files, but never the only one.
+    let end = append_and_upload(&source.nodes[0], "order-1").await;
+    let standby = start_standby(2, (&url, None), "successor").await;
+    let (founder, joiner) = (&standby.nodes[0], &standby.nodes[1]);
+    followed(joiner, end).await;
+    let files = record_inodes(joiner);
+    assert_eq!(files.len(), 1);
+
+    reckon(founder, &PROMOTE);
+    reckon(founder, &["members", "add", &joiner.endpoint(), "--timeout", "1m"]);
+    expect_events_on_all_nodes(&standby, &read_everything(founder).await.expect("a read")).await;
+    assert_eq!(record_inodes(joiner), files, "the node has fetched its file again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
