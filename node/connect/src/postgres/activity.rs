@@ -1,6 +1,7 @@
 //! Reads what the server does for a connection of the sink.
 
-use super::database::{Database, ID_LOCK_CLASS};
+use super::database::Database;
+use super::lock::ID_LOCK_CLASS;
 use crate::problem::{Cause, Problem};
 
 /// A `mark` changes whenever the session advances.

@@ -11,8 +11,9 @@ use tokio_postgres::Error;
 use tokio_postgres::types::Type;
 
 use super::budget::TimeBudget;
-use super::database::{Database, Role};
+use super::database::Database;
 use super::errors::without_data;
+use super::lock::Role;
 use crate::limits::{
     ERASURE_BESIDE_TIME_MAX, ERASURE_LOCK_TIMEOUT, ERASURE_RETRIES_MAX, ERASURE_TIME_MAX,
     LOCKED_ROW_PAUSE,

@@ -7,8 +7,9 @@ use reckon_api::v1;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_postgres::types::Type;
 
-use super::database::{Database, Role};
+use super::database::Database;
 use super::errors::without_data;
+use super::lock::Role;
 use super::watchdog::Work;
 use super::{Sink, clearing};
 use crate::limits::{

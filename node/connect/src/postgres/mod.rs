@@ -2,12 +2,14 @@
 
 mod activity;
 mod budget;
+mod checkpoint;
 mod clearing;
 mod database;
 mod encoder;
 mod eraser;
 mod errors;
 mod jsonb;
+mod lock;
 mod prefetch;
 mod rows;
 mod setup;

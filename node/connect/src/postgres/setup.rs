@@ -6,7 +6,8 @@ use tokio_postgres::error::ErrorPosition;
 use tokio_postgres::types::Type;
 use uuid::Uuid;
 
-use super::database::{Database, Role};
+use super::database::Database;
+use super::lock::Role;
 use super::url::read_text;
 use crate::problem::{Cause, Problem};
 

@@ -15,9 +15,10 @@ use tokio::time::{Instant, sleep};
 use tokio_postgres::Statement;
 use tokio_postgres::types::Type;
 
-use super::database::{Database, Role};
+use super::database::Database;
 use super::encoder::to_bigint;
 use super::errors::without_data;
+use super::lock::Role;
 use super::watchdog::Work;
 use super::{Sink, rows, setup};
 use crate::backlog::{Backlog, Checkpoint};
