@@ -3,6 +3,7 @@
 //! A timeout cannot tell a lost connection from a slow trigger or a lock. The first needs a new connection, and the
 //! others a report.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
@@ -67,7 +68,9 @@ impl Sink<'_> {
                     }
                     delay
                 }
-                Err(problem) if self.give_up(work, last_seen.elapsed()) => return problem,
+                Err(problem) if give_up(work, last_seen.elapsed(), &self.unseen_max) => {
+                    return problem;
+                }
                 Err(problem) => format!("its examination has failed: {}", problem.message),
             };
             if started.elapsed() >= SLOW_AFTER {
@@ -79,19 +82,6 @@ impl Sink<'_> {
     async fn examine(&self, database: &Database) -> Result<Activity, Problem> {
         let reading = async { activity::read(&self.connect().await?, database.id).await };
         timeout(DATABASE_TIMEOUT, reading).await.map_err(|_elapsed| silent(DATABASE_TIMEOUT))?
-    }
-
-    /// Whether to end a connection that could not be examined for this time. It may be lost and have the last slot of
-    /// the role, or be slow, so the next one gets more time.
-    fn give_up(&self, work: Work, unseen: Duration) -> bool {
-        if work == Work::Poll {
-            return unseen >= DATABASE_TIMEOUT;
-        }
-        let is_due = unseen >= self.unseen_max.get();
-        if is_due {
-            self.unseen_max.set(2 * unseen);
-        }
-        is_due
     }
 
     fn report_delay(&self, work: Work, delay: &str) {
@@ -106,6 +96,19 @@ impl Sink<'_> {
         let message = format!("{what} takes more than {} s; {delay}", SLOW_AFTER.as_secs());
         self.status.set_problem(part, Some(cause.with(message)));
     }
+}
+
+/// Whether to end a connection that could not be examined for this time. It may be lost and have the last slot of
+/// the role, or be slow, so the next one gets more time.
+fn give_up(work: Work, unseen: Duration, unseen_max: &Cell<Duration>) -> bool {
+    if work == Work::Poll {
+        return unseen >= DATABASE_TIMEOUT;
+    }
+    let is_due = unseen >= unseen_max.get();
+    if is_due {
+        unseen_max.set(2 * unseen);
+    }
+    is_due
 }
 
 impl Observations {
@@ -123,6 +126,25 @@ impl Observations {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn slow_write_without_examination_gets_more_time() {
+        let unseen_max = Cell::new(UNSEEN_TIME_FIRST);
+        for (work, unseen_s, is_ended) in [
+            (Work::Events, 29, false),
+            (Work::Events, 30, true),
+            (Work::Poll, 9, false),
+            (Work::Poll, 10, true),
+            (Work::Events, 59, false),
+            (Work::Events, 60, true),
+        ] {
+            assert_eq!(
+                give_up(work, Duration::from_secs(unseen_s), &unseen_max),
+                is_ended,
+                "{unseen_s} s"
+            );
+        }
+    }
 
     #[test]
     fn only_a_session_without_progress_is_lost() {

@@ -238,16 +238,25 @@ impl<'a> Writer<'a> {
 
     /// Returns the prepared `COPY`.
     async fn begin(&self, database: &Database) -> Result<Statement, Interruption> {
-        // Each attempt is watched alone: the holder of the lock reports its own delay.
-        while !self.watch(database, database.try_begin(Role::Writer)).await? {}
-        let preparing = async {
-            // In one round trip.
-            let (locked, copy) =
-                futures::join!(database.lock_checkpoint("changes"), rows::prepare_copy(database));
-            self.compare_checkpoint(&locked?)?;
-            Ok(copy?)
+        let attempt = async || -> Result<Option<Statement>, Interruption> {
+            // In one round trip. Without the lock, the server refuses the other two.
+            let (has_lock, read, copy) = futures::join!(
+                database.try_begin(Role::Writer),
+                database.lock_checkpoint("changes"),
+                rows::prepare_copy(database)
+            );
+            if !has_lock? {
+                return Ok(None);
+            }
+            self.compare_checkpoint(&read?)?;
+            Ok(Some(copy?))
         };
-        self.watch(database, preparing).await
+        loop {
+            // Each attempt is watched alone: the holder of the lock reports its own delay.
+            if let Some(copy) = self.watch(database, attempt()).await? {
+                return Ok(copy);
+            }
+        }
     }
 
     fn compare_checkpoint(&self, read: &str) -> Result<(), Interruption> {

@@ -29,6 +29,20 @@ async fn hanging_commit_is_reported() {
 }
 
 #[tokio::test]
+async fn sink_behind_a_slow_one_raises_no_alarm() {
+    let slow = trigger("slow", "INSERT", "PERFORM pg_sleep(13)");
+    let Some(fixture) = Fixture::start(1, &slow).await else { return };
+    fixture.reckon("append order-1 --type A --data 1");
+    let _first = fixture.start_sink();
+    fixture.database.wait_for(SLEEPING, "1").await;
+    let second = fixture.command(&fixture.store, "all --until-caught-up").output();
+    let second = tokio::time::timeout(reckon_testkit::DEADLINE, second).await.unwrap().unwrap();
+    let log = String::from_utf8_lossy(&second.stderr);
+    assert!(second.status.success() && !log.contains("WARN"), "{log}");
+    fixture.assert_equals_export(&fixture.store).await;
+}
+
+#[tokio::test]
 async fn erasure_names_the_holder_of_a_lock() {
     let Some(fixture) = Fixture::start(1, &note_old_data()).await else { return };
     let database = &fixture.database;
