@@ -24,7 +24,9 @@ pub const RUN_CHANGES_MIN: usize = 32;
 /// Such statements in one round trip. After an error, the server logs the failure of each further one.
 pub const PIPELINED_STATEMENTS_MAX: usize = 128;
 /// A statement with fewer streams needs no prefetch of the index.
-pub const PREFETCH_STREAMS_MIN: usize = 64;
+pub const PREFETCH_STREAMS_MIN: usize = 12;
+/// A prefetch of at most this many streams cannot get ahead of the writer. It begins at the end, to read other pages.
+pub const PREFETCH_BACKWARD_STREAMS_MAX: usize = 256;
 /// Time for a prefetch, and for which its connection waits for the next one.
 pub const PREFETCH_TIME_MAX: Duration = Duration::from_secs(3);
 /// Time without prefetches after any connection has failed.

@@ -13,7 +13,10 @@ use tokio_postgres::types::Type;
 
 use super::database::{Database, silent};
 use super::encoder::to_bigint;
-use crate::limits::{DATABASE_TIMEOUT, PREFETCH_PAUSE, PREFETCH_STREAMS_MIN, PREFETCH_TIME_MAX};
+use crate::limits::{
+    DATABASE_TIMEOUT, PREFETCH_BACKWARD_STREAMS_MAX, PREFETCH_PAUSE, PREFETCH_STREAMS_MIN,
+    PREFETCH_TIME_MAX,
+};
 use crate::options::PostgresOptions;
 use crate::problem::Problem;
 
@@ -40,6 +43,10 @@ impl Prefetcher {
                 streams.push(event.stream_id.clone());
                 versions.push(to_bigint(event.version));
             }
+        }
+        if streams.len() <= PREFETCH_BACKWARD_STREAMS_MAX {
+            streams.reverse();
+            versions.reverse();
         }
         if streams.len() >= PREFETCH_STREAMS_MIN {
             self.requests.send_replace((streams, versions));
@@ -91,7 +98,7 @@ async fn look_up(database: &Database, (streams, versions): Places) -> Result<(),
     let begin = format!(
         "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL jit = off; SET LOCAL statement_timeout = {timeout_ms}"
     );
-    // Unlike a join, the subquery keeps the order of the writer.
+    // Unlike a join, the subquery keeps the order.
     let select = format!(
         "SELECT count((SELECT 1 FROM {schema}.events WHERE stream = place.stream AND version = place.version))
          FROM unnest($1, $2) AS place (stream, version)"
