@@ -39,6 +39,7 @@ var (
 	duration    = flag.Duration("duration", time.Second, "the time to measure")
 	rate        = flag.Int("rate", 0, "start this many commands per second, independent of the answers")
 	last        = flag.Uint64("last", 0, "read only this many events, from the end of the order")
+	reads       = flag.Bool("reads", true, "read the order before the append, and expect its version")
 	journalFile = flag.String("journal", "", "write position and time of each acknowledgement to this file, as CSV")
 
 	journal *log.Logger
@@ -90,15 +91,22 @@ func handleCommand(client int) {
 	ctx, store, share := context.Background(), stores[client%len(stores)], *orders / *clients
 	order := binary.LittleEndian.AppendUint64(nil, uint64(client*share+rand.N(share)))
 	stream := "bench-" + uuid.NewSHA1(uuid.NameSpaceOID, order).String()
+	event := reckon.NewEvent{ID: uuid.NewString(), Type: "Benched", Data: json.RawMessage(data[rand.N(dataVariants)])}
+	appended := must(store.Append(ctx, stream, expect(ctx, store, stream), event))
+	if journal != nil {
+		journal.Printf("%d,%s", appended.LastPosition, time.Now().Format(time.RFC3339Nano))
+	}
+}
+
+func expect(ctx context.Context, store *reckon.Client, stream string) reckon.Expectation {
+	if !*reads {
+		return reckon.AnyVersion
+	}
 	var version uint64
 	for event, err := range store.Read(ctx, stream, &reckon.ReadOptions{Backward: *last > 0, Limit: *last}) {
 		version = max(version, must(event, err).Version)
 	}
-	event := reckon.NewEvent{ID: uuid.NewString(), Type: "Benched", Data: json.RawMessage(data[rand.N(dataVariants)])}
-	appended := must(store.Append(ctx, stream, reckon.AtVersion(version), event))
-	if journal != nil {
-		journal.Printf("%d,%s", appended.LastPosition, time.Now().Format(time.RFC3339Nano))
-	}
+	return reckon.AtVersion(version)
 }
 
 func runClients(work func(client int)) {

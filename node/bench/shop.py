@@ -77,7 +77,7 @@ def handle_commands_in_go(
     before = reckon.metrics(port)
     report: Report = reckon.servers.measure(lambda: json.loads(reckon.servers.run_client(*command)))
     growth = {name: value - before[name] for name, value in reckon.metrics(port).items()}
-    if growth["reckon_read_events_total"] < EVENTS_PER_ORDER * report["operations"]:
+    if flags.get("reads", True) and growth["reckon_read_events_total"] < EVENTS_PER_ORDER * report["operations"]:
         sys.exit(f"the node at port {port} has not served the reads of all {report['operations']} commands")
     if growth["reckon_raft_term"]:
         print("# an election took place during the load: the node may have changed its role", flush=True)
