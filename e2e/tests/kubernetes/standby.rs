@@ -103,8 +103,12 @@ async fn run(fixture: &Fixture, replicas: u32, planned_switches: usize) -> Resul
             .progress
             .print(format_args!("planned switch: the writer waited at most {waited:.1?}"));
         ensure!(sites.find_loss().await?.is_none(), "a planned switch has lost events");
-        let closed = fixture.kubernetes.store(&fixture.namespace, sites.names[1]).await?;
-        ensure!(closed["status"].to_string().contains("Replaced"), "{}", closed["status"]);
+        let source = sites.names[1];
+        wait_until("the source is reported as replaced", READY_LIMIT, || async {
+            let closed = fixture.kubernetes.store(&fixture.namespace, source).await?;
+            Ok(closed["status"].to_string().contains("Replaced").then_some(()))
+        })
+        .await?;
         sites.delete_store(sites.names[1]).await?;
     }
     sites.run_page(create).await?;

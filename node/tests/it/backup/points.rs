@@ -112,7 +112,19 @@ impl Life {
                 node.kill();
                 node.start();
             }
-            Step::NewEpoch => self.continue_alone((leader + 1) % 3).await,
+            Step::NewEpoch => {
+                let end = node.status().await.expect("a status").next_position;
+                let survivor = (leader + 1) % 3;
+                eventually("the survivor has all events", || async {
+                    self.store.nodes[survivor]
+                        .status()
+                        .await
+                        .ok()
+                        .filter(|it| it.next_position >= end)
+                })
+                .await;
+                self.continue_alone(survivor).await;
+            }
             Step::Copy => {
                 assert!(node.terminate());
                 let moved = node.data.with_extension("moved");

@@ -97,7 +97,7 @@ async fn connection_that_stops_transmitting_is_replaced() {
     let database = &fixture.database;
     database.query("GRANT CREATE ON DATABASE app TO pg_database_owner").await;
     // The writer hangs while it has the lock, and the eraser outside a transaction.
-    let traps = Arc::new(Mutex::new(vec!["FROM STDIN", "the rows of the erased key"]));
+    let traps = Arc::new(Mutex::new(vec!["SET changes", "the rows of the erased key"]));
     let proxy = start_proxy(database.address, Arc::clone(&traps)).await;
     let name = "%C3%A4".repeat(70);
     fixture.write(
