@@ -12,7 +12,7 @@ variable "REGISTRY" {
 }
 
 variable "VERSION" {
-  default = "0.2.4"
+  default = "0.2.5"
 }
 
 group "default" {
