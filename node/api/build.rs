@@ -1,5 +1,6 @@
 //! Compiles the protobuf files of `reckon.v1` with `protox`, so that no `protoc` is needed.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use prost_types::field_descriptor_proto::Type;
@@ -55,7 +56,47 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // A release has these traits. `prost` does not derive them for a message with a list of messages.
     let builder = builder.message_attribute(path("EraseResponse"), "#[derive(Eq, Hash)]");
     derive_json(builder, &descriptors).compile_fds(descriptors.clone())?;
+    share_unary_path(&out.join("reckon.v1.rs"))?;
+    std::fs::write(out.join("unary_messages.rs"), list_unary_messages(&descriptors))?;
     generate_partial_servers(descriptors, &out.join("partial"))
+}
+
+/// Each method that tonic generates creates this codec, and then makes one call with it.
+const TYPED_CODEC: &str = "tonic_prost::ProstCodec::default()";
+
+/// That call in a unary method of a client and of a server, each with its replacement.
+const SHARED_CALLS: [(&str, &str); 2] = [
+    ("self.inner.unary(req, path, codec)", "crate::unary::call(&mut self.inner, req, path, codec)"),
+    ("grpc.unary(method, req)", "crate::unary::serve(&mut grpc, method, req)"),
+];
+
+/// Lets the unary methods in a generated file use `src/unary.rs`. All other methods stay as they are.
+fn share_unary_path(file: &Path) -> std::io::Result<()> {
+    let generated = std::fs::read_to_string(file)?;
+    let mut pieces = generated.split(TYPED_CODEC);
+    let mut code = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        if let Some((typed, shared)) = SHARED_CALLS.iter().find(|(typed, _)| piece.contains(typed))
+        {
+            code += "crate::unary::UnaryCodec";
+            code += &piece.replace(typed, shared);
+        } else {
+            code += TYPED_CODEC;
+            code += piece;
+        }
+    }
+    std::fs::write(file, code)
+}
+
+fn list_unary_messages(descriptors: &FileDescriptorSet) -> String {
+    let services = descriptors.file.iter().flat_map(|file| &file.service);
+    let names: BTreeSet<&str> = services
+        .flat_map(|service| &service.method)
+        .filter(|method| !method.client_streaming() && !method.server_streaming())
+        .flat_map(|method| [method.input_type(), method.output_type()])
+        .map(|name| name.trim_start_matches(".reckon.v1."))
+        .collect();
+    format!("unary_messages! {{ {} }}", Vec::from_iter(names).join(" "))
 }
 
 /// The services that tests replace.
@@ -72,7 +113,7 @@ fn generate_partial_servers(
     std::fs::create_dir_all(out)?;
     let builder = tonic_prost_build::configure().build_client(false).generate_default_stubs(true);
     builder.extern_path(".reckon.v1", "crate::v1").out_dir(out).compile_fds(descriptors)?;
-    Ok(())
+    Ok(share_unary_path(&out.join("reckon.v1.rs"))?)
 }
 
 // ---- The JSON form of subscriptions, which the command line reads and prints ----

@@ -14,10 +14,10 @@ use reckon_api::proxy::LEADER_SERVICE;
 use reckon_api::v1;
 use reckon_backup::{BackupError, NewPlace, Repository};
 use reckon_base::environment::Environment;
-use reckon_base::limits;
 use reckon_base::memory::{MemorySource as _, SystemMemory, Thresholds};
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
+use reckon_base::{limits, task};
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::storage::Store;
 use reckon_engine::{open_files, storage};
@@ -144,11 +144,11 @@ async fn serve(
         health_service,
         stop.clone(),
     ));
-    tokio::spawn(report_health(node.clone(), health));
-    upkeep.spawn(health::raft::observe(node.clone(), probes, metrics.clone()));
+    task::spawn(report_health(node.clone(), health));
+    task::spawn_on(&upkeep, health::raft::observe(node.clone(), probes, metrics.clone()));
     if let Some(task) = found.task {
         let running = supervise("discovery", metrics.clone(), move || task.clone().run());
-        upkeep.spawn(running);
+        task::spawn_on(&upkeep, running);
     }
     start_formation(&config.formation, &node, &upkeep);
     tracing::info!(
@@ -198,13 +198,16 @@ fn start_formation(formation: &FormationConfig, node: &Node, upkeep: &Handle) {
     match formation.mode {
         FormationMode::Operator => {}
         FormationMode::Expect => {
-            upkeep.spawn(formation::form(node.clone(), discovery, formation.expect, cluster_id));
+            task::spawn_on(
+                upkeep,
+                formation::form(node.clone(), discovery, formation.expect, cluster_id),
+            );
         }
         FormationMode::Replica => {
-            upkeep.spawn(read_replica::follow(node.clone(), cluster_id));
+            task::spawn_on(upkeep, read_replica::follow(node.clone(), cluster_id));
         }
     }
-    upkeep.spawn(read_replica::remove_silent(node.clone()));
+    task::spawn_on(upkeep, read_replica::remove_silent(node.clone()));
 }
 
 fn log_server_end<E: Display>(server: &str, ended: Result<Result<(), E>, tokio::task::JoinError>) {
@@ -319,6 +322,7 @@ fn node_options(
             .then(|| millis(config.replica.lag_ms_max)),
         discovery,
         continuous_backup_url: backup.map(|backup| backup.continuous_url.clone()),
+        promotion_quiet_time: promotion_quiet_time(),
         simulated_location: None,
         member: member::Options {
             disk,
@@ -440,6 +444,14 @@ async fn report_health(node: Node, health: HealthReporter) {
         }
         tokio::time::sleep(limits::HEALTH_REPORT_INTERVAL).await;
     }
+}
+
+/// Only a debug build can shorten this time: a source that is alive needs all of it to notice the promotion.
+fn promotion_quiet_time() -> Duration {
+    let of_test = std::env::var("TEST_PROMOTION_QUIET_MS").ok().filter(|_| cfg!(debug_assertions));
+    of_test
+        .and_then(|it| it.parse().ok())
+        .map_or(limits::PROMOTION_QUIET_TIME, Duration::from_millis)
 }
 
 #[cfg(test)]

@@ -6,6 +6,8 @@ mod checkpoint;
 pub mod client;
 pub mod connect;
 pub mod definition;
+#[doc(hidden)]
+pub mod erased;
 mod event_id;
 mod failure;
 mod json;
@@ -18,6 +20,7 @@ pub mod selector;
 pub mod testing;
 pub mod text;
 pub mod trace;
+mod unary;
 
 pub use client::Client;
 pub use event_id::{FOREIGN_ID_NAMESPACE, canonical_id, event_id, foreign_event_id};

@@ -72,7 +72,7 @@ impl Args {
         runtime.block_on(in_callers_trace(async {
             match self.command {
                 Command::Context(context) => context.run(&self.connection, output),
-                command => command.run(&store, || self.connection.client(), output).await,
+                command => command.run(&store, &|| self.connection.client(), output).await,
             }
         }))
     }

@@ -13,11 +13,15 @@ mod pages;
 mod query;
 mod reading;
 
+use std::sync::Arc;
+
 use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use axum::{Router, middleware};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use reckon_api::Client;
 
 use failure::Failure;
@@ -80,11 +84,20 @@ where
     A: Future<Output = Result<R, Failure>> + Send + 'static,
     R: IntoResponse + 'static,
 {
+    let render = move |console, query| {
+        async move { Ok(render(console, query).await?.into_response()) }.boxed()
+    };
+    route_page(Arc::new(render), parameters)
+}
+
+/// Renders any page, so that all pages share the code of their route.
+type Render = dyn Fn(Console, Query) -> BoxFuture<'static, Result<Response, Failure>> + Send + Sync;
+
+fn route_page(render: Arc<Render>, parameters: &'static [&'static str]) -> MethodRouter<Console> {
     get(move |State(console): State<Console>, RawQuery(query): RawQuery| async move {
         let rendering = async {
             let query = Query::parse(&query.unwrap_or_default(), parameters)?;
-            let rendering = Box::pin(render(console.clone(), query));
-            tokio::time::timeout(limits::PAGE_TIMEOUT, rendering).await?
+            tokio::time::timeout(limits::PAGE_TIMEOUT, render(console.clone(), query)).await?
         };
         rendering.await.map_err(|failure| console.error_page(&failure))
     })

@@ -487,6 +487,7 @@ impl Machine {
         Ok(node::Options {
             replica_lag_max: None,
             continuous_backup_url: None,
+            promotion_quiet_time: reckon_base::limits::PROMOTION_QUIET_TIME,
             simulated_location: None,
             name: self.name.clone(),
             pod_uid: String::new(),

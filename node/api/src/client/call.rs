@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Response, Status};
@@ -14,6 +15,7 @@ use super::error::Error;
 use super::telling::Telling;
 use super::{Client, Options, Shared};
 use crate::connect::limits::transfer_time;
+use crate::erased::{Erased, ErasedCall, erase_call};
 use crate::proxy::RESUMED_HEADER;
 use crate::{CLIENT_CONNECTIONS, Reason};
 
@@ -26,31 +28,25 @@ impl Client {
     pub(super) async fn call<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
     where
         M: Clone + prost::Message,
-        S: Fn(NodeChannel, Request<M>) -> A,
-        A: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        S: Fn(NodeChannel, Request<M>) -> A + Send + Sync,
+        A: Future<Output = Result<Response<T>, Status>> + Send,
     {
         let sending = transfer_time(message.encoded_len());
         let attempt_timeout = self.shared.options.attempt_timeout.saturating_add(sending);
-        self.until_answered_each(attempt_timeout, |target, timeout| {
-            let answer = Box::pin(send(target.channel, timed(message.clone(), timeout)));
-            async move { within(&target.address, timeout, answer).await.map(Response::into_inner) }
-        })
-        .await
+        Ok(self.send_with_timeouts(attempt_timeout, &erase_call(&message, &send)).await?.restore())
     }
 
     /// Like [`Client::call`], for calls that read much data and may take long: one attempt may use the whole deadline.
     pub(super) async fn call_long<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
     where
-        M: Clone,
-        S: Fn(NodeChannel, Request<M>) -> A,
-        A: Future<Output = Result<Response<T>, Status>>,
+        M: Clone + Send + Sync,
+        T: Send + 'static,
+        S: Fn(NodeChannel, Request<M>) -> A + Send + Sync,
+        A: Future<Output = Result<Response<T>, Status>> + Send,
     {
         let attempt_timeout = self.shared.options.deadline;
-        self.until_answered_each(attempt_timeout, |target, timeout| {
-            let answer = Box::pin(send(target.channel, timed(message.clone(), timeout)));
-            async move { within(&target.address, timeout, answer).await.map(Response::into_inner) }
-        })
-        .await
+        Ok(self.send_with_timeouts(attempt_timeout, &erase_call(&message, &send)).await?.restore())
     }
 
     /// Like [`Client::call_long`], but the default deadline does not end an attempt. The node ends work that does not
@@ -61,23 +57,41 @@ impl Client {
         send: S,
     ) -> Result<T, Error>
     where
-        M: Clone,
-        S: Fn(NodeChannel, Request<M>) -> A,
-        A: Future<Output = Result<Response<T>, Status>>,
+        M: Clone + Send + Sync,
+        T: Send + 'static,
+        S: Fn(NodeChannel, Request<M>) -> A + Send + Sync,
+        A: Future<Output = Result<Response<T>, Status>> + Send,
     {
+        Ok(self.send_while_advancing(&erase_call(&message, &send)).await?.restore())
+    }
+
+    /// Boxed, so that this crate compiles the attempts, and not each crate that awaits them.
+    fn send_with_timeouts<'a>(
+        &'a self,
+        attempt_timeout: Duration,
+        send: &'a ErasedCall<'_, NodeChannel>,
+    ) -> BoxFuture<'a, Result<Erased, Error>> {
+        Box::pin(self.until_answered_each(attempt_timeout, move |target, timeout| {
+            let answer = send(target.channel, timed((), timeout));
+            async move { within(&target.address, timeout, answer).await }
+        }))
+    }
+
+    fn send_while_advancing<'a>(
+        &'a self,
+        send: &'a ErasedCall<'_, NodeChannel>,
+    ) -> BoxFuture<'a, Result<Erased, Error>> {
         if self.shared.options.deadline != Options::DEADLINE_DEFAULT {
-            return self.call_long(message, send).await;
+            return self.send_with_timeouts(self.shared.options.deadline, send);
         }
-        let (message, send) = (&message, &send);
-        self.until_answered(|target, timeout| async move {
+        Box::pin(self.until_answered(move |target, timeout| async move {
             if let Some(token) = &target.channel.token {
                 // Pings do not cover a source of tokens that hangs. The call reports its errors.
                 within(&target.address, timeout, token.header().map(Ok)).await.map(drop)?;
             }
-            let answer = send(target.channel, Request::new(message.clone())).await;
-            answer.map(Response::into_inner).map_err(|it| Error::of_status(&target.address, &it))
-        })
-        .await
+            let answer = send(target.channel, Request::new(())).await;
+            answer.map_err(|it| Error::of_status(&target.address, &it))
+        }))
     }
 
     /// Runs `attempt` on one endpoint after the other. `attempt` receives the endpoint and its timeout.

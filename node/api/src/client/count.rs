@@ -43,11 +43,11 @@ impl Client {
     async fn scan_in_parts<M: AnsweredInParts, A>(
         &self,
         mut request: M,
-        send: impl Fn(NodeChannel, Request<M>) -> A,
+        send: impl Fn(NodeChannel, Request<M>) -> A + Sync,
         mut progress: impl FnMut(&M::Answer),
     ) -> Result<M::Answer, Error>
     where
-        A: Future<Output = Result<Response<M::Answer>, Status>>,
+        A: Future<Output = Result<Response<M::Answer>, Status>> + Send,
     {
         let send = &send;
         let part = |request: M, header: MetadataValue<_>| {
@@ -66,8 +66,8 @@ impl Client {
 }
 
 /// A request whose answer may come in parts.
-trait AnsweredInParts: Clone {
-    type Answer;
+trait AnsweredInParts: Clone + Send + Sync {
+    type Answer: Send + 'static;
 
     /// Limits the request to the rest of the state that the answer reflects, and returns the end of that state. `None`:
     /// the answer is complete.

@@ -47,6 +47,7 @@ mod watch;
 
 use clap::Subcommand;
 use clap_complete::Shell;
+use futures::FutureExt as _;
 use reckon_api::Client;
 
 use self::aggregate::Aggregate;
@@ -242,7 +243,7 @@ impl Command {
     pub async fn run(
         self,
         store: &str,
-        connect: impl Fn() -> Result<Client, Failure>,
+        connect: &dyn Fn() -> Result<Client, Failure>,
         output: &mut Output,
     ) -> Result<(), Failure> {
         let has_log = matches!(self, Self::Sink(_) | Self::Sidecar(_) | Self::Gateway(_));
@@ -272,7 +273,7 @@ impl Command {
 
     async fn dispatch(
         self,
-        connect: impl Fn() -> Result<Client, Failure>,
+        connect: &dyn Fn() -> Result<Client, Failure>,
         output: &mut Output,
     ) -> Result<(), Failure> {
         if output.format().is_for_graphs()
@@ -289,55 +290,56 @@ impl Command {
             other => other,
         };
         let client = connect()?;
-        match command {
-            Self::Append(append) => append.run(&client, output).await,
-            Self::Read(read) => read.run(&client, output).await,
-            Self::ReadAll(read) => read.run(&client, output).await,
-            Self::Count(count) => count.run(&client, output).await,
-            Self::Any(any) => any.run(&client, output).await,
-            Self::HasEvents(has) => has.run(&client, output).await,
-            Self::Aggregate(aggregate) => aggregate.run(&client, output).await,
-            Self::Event(event) => event.run(&client, output).await,
-            Self::Cause(cause) => cause.run(&client, output).await,
-            Self::CheckExpression(check) => check.run(&client, output).await,
-            Self::Streams(list) => list.run(&client, output).await,
-            Self::Stream(stream) => stream.run(&client, output).await,
-            Self::VersionAt(at) => at.run(&client, output).await,
-            Self::Snapshot(snapshot) => snapshot.run(&client, output).await,
-            Self::Scavenge(scavenge) => scavenge.run(&client, output).await,
-            Self::Archive(archive) => archive.run(&client, output).await,
-            Self::Schema(schema) => schema.run(&client, output).await,
-            Self::Retention(retention) => retention.run(&client, output).await,
-            Self::Key(key) => key.run(&client, output).await,
-            Self::Erase(erase) => erase.run(&client, output).await,
-            Self::Export(export) => export.run(&client, output).await,
-            Self::Import(import) => import.run(&client, output).await,
-            Self::Subscription(subscription) => subscription.run(&client, output).await,
-            Self::Link(link) => link.run(&client, output).await,
-            Self::Consume(consume) => consume.run(&client, output).await,
-            Self::Sink(sink) => sink.run(&client, output).await,
-            Self::Follow(follow) => follow.run(&client, output).await,
-            Self::Watch(watch) => watch.run(&client, output).await,
-            Self::Checkpoint(checkpoint) => checkpoint.run(&client, output).await,
-            Self::Backup(backup) => backup.run(&client, output).await,
-            Self::Fence(fence) => fence.run(&client, output).await,
-            Self::Recover(recover) => recover.run(&client, output).await,
-            Self::Aside(aside) => aside.run(&client, output).await,
-            Self::Restore(restore) => restore.run(&client, output).await,
-            Self::Standby(standby) => standby.run(&client, output).await,
-            Self::Status(status) => status.run(&client, output).await,
-            Self::Health(health) => health.run(&client, output).await,
-            Self::LogLevel(level) => level.run(&client, output).await,
-            Self::Memory(memory) => memory.run(&client, output).await,
-            Self::Check(check) => check.run(&client, output).await,
-            Self::WatchStatus(watch) => watch.run(&client, output).await,
-            Self::Discover(discover) => discover.run(&client, output).await,
-            Self::Members(members) => members.run(&client, output).await,
-            Self::TransferLeader(transfer) => transfer.run(&client, output).await,
-            Self::RaiseFeatureLevel(raise) => raise.run(&client, output).await,
-            Self::Stores(stores) => stores.run(&client, output).await,
-            Self::Bench(bench) => bench.run(connect, output).await,
-            Self::Console(console) => console.run(client, output).await,
+        // Without the boxes, the compiler would inline all commands into one function, and take minutes to optimise it.
+        let running = match command {
+            Self::Append(append) => append.run(&client, output).boxed_local(),
+            Self::Read(read) => read.run(&client, output).boxed_local(),
+            Self::ReadAll(read) => read.run(&client, output).boxed_local(),
+            Self::Count(count) => count.run(&client, output).boxed_local(),
+            Self::Any(any) => any.run(&client, output).boxed_local(),
+            Self::HasEvents(has) => has.run(&client, output).boxed_local(),
+            Self::Aggregate(aggregate) => aggregate.run(&client, output).boxed_local(),
+            Self::Event(event) => event.run(&client, output).boxed_local(),
+            Self::Cause(cause) => cause.run(&client, output).boxed_local(),
+            Self::CheckExpression(check) => check.run(&client, output).boxed_local(),
+            Self::Streams(list) => list.run(&client, output).boxed_local(),
+            Self::Stream(stream) => stream.run(&client, output).boxed_local(),
+            Self::VersionAt(at) => at.run(&client, output).boxed_local(),
+            Self::Snapshot(snapshot) => snapshot.run(&client, output).boxed_local(),
+            Self::Scavenge(scavenge) => scavenge.run(&client, output).boxed_local(),
+            Self::Archive(archive) => archive.run(&client, output).boxed_local(),
+            Self::Schema(schema) => schema.run(&client, output).boxed_local(),
+            Self::Retention(retention) => retention.run(&client, output).boxed_local(),
+            Self::Key(key) => key.run(&client, output).boxed_local(),
+            Self::Erase(erase) => erase.run(&client, output).boxed_local(),
+            Self::Export(export) => export.run(&client, output).boxed_local(),
+            Self::Import(import) => import.run(&client, output).boxed_local(),
+            Self::Subscription(subscription) => subscription.run(&client, output).boxed_local(),
+            Self::Link(link) => link.run(&client, output).boxed_local(),
+            Self::Consume(consume) => consume.run(&client, output).boxed_local(),
+            Self::Sink(sink) => sink.run(&client, output).boxed_local(),
+            Self::Follow(follow) => follow.run(&client, output).boxed_local(),
+            Self::Watch(watch) => watch.run(&client, output).boxed_local(),
+            Self::Checkpoint(checkpoint) => checkpoint.run(&client, output).boxed_local(),
+            Self::Backup(backup) => backup.run(&client, output).boxed_local(),
+            Self::Fence(fence) => fence.run(&client, output).boxed_local(),
+            Self::Recover(recover) => recover.run(&client, output).boxed_local(),
+            Self::Aside(aside) => aside.run(&client, output).boxed_local(),
+            Self::Restore(restore) => restore.run(&client, output).boxed_local(),
+            Self::Standby(standby) => standby.run(&client, output).boxed_local(),
+            Self::Status(status) => status.run(&client, output).boxed_local(),
+            Self::Health(health) => health.run(&client, output).boxed_local(),
+            Self::LogLevel(level) => level.run(&client, output).boxed_local(),
+            Self::Memory(memory) => memory.run(&client, output).boxed_local(),
+            Self::Check(check) => check.run(&client, output).boxed_local(),
+            Self::WatchStatus(watch) => watch.run(&client, output).boxed_local(),
+            Self::Discover(discover) => discover.run(&client, output).boxed_local(),
+            Self::Members(members) => members.run(&client, output).boxed_local(),
+            Self::TransferLeader(transfer) => transfer.run(&client, output).boxed_local(),
+            Self::RaiseFeatureLevel(raise) => raise.run(&client, output).boxed_local(),
+            Self::Stores(stores) => stores.run(&client, output).boxed_local(),
+            Self::Bench(bench) => bench.run(connect, output).boxed_local(),
+            Self::Console(console) => console.run(client, output).boxed_local(),
             Self::Completions { .. }
             | Self::Context(_)
             | Self::Security(_)
@@ -346,6 +348,7 @@ impl Command {
             | Self::Gateway(_) => {
                 unreachable!("handled before a client is created")
             }
-        }
+        };
+        running.await
     }
 }

@@ -127,7 +127,7 @@ impl Plugin {
             }
             PluginCommand::StoreCommand(command) if !command.needs_store() => {
                 let connect = || Err(Failure::usage("this command does not connect to a store"));
-                return command.run("the store", connect, output).await;
+                return command.run("the store", &connect, output).await;
             }
             other => other,
         };
@@ -164,7 +164,7 @@ impl Plugin {
                     show_wait(API_SERVER, Box::pin(self.identity.credentials(&store))).await?;
                 let connect =
                     || connect_through(&endpoints, &tunnel, credentials.clone(), self.timeout);
-                command.run(&described, connect, output).await
+                command.run(&described, &connect, output).await
             }
         }
     }

@@ -8,6 +8,7 @@ use prost::Message as _;
 use reckon_api::v1;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
+use reckon_base::task;
 use reckon_engine::engine::{SubscriptionState, Subscriptions};
 use reckon_member::node::Node;
 use reckon_raft::Member;
@@ -65,7 +66,7 @@ impl Emitters {
         let leading = Mutex::default();
         let emitters = Self(Arc::new(Shared { member, interests, recorder, metrics, leading }));
         let watcher = emitters.clone();
-        tokio::spawn(supervise("emitters", emitters.0.metrics.clone(), move || {
+        task::spawn(supervise("emitters", emitters.0.metrics.clone(), move || {
             stop_when_leadership_changes(node.clone(), watcher.clone())
         }));
         emitters

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{Advance, Command, SubscriptionCommand};
 use reckon_raft::proposer::{ProposeError, Proposer};
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -24,7 +24,7 @@ impl Recorder {
     pub fn start(proposer: Proposer, metrics: Metrics) -> Self {
         let (reports, waiting) = mpsc::channel(limits::SUBSCRIPTION_REPORTS_MAX);
         let waiting = Arc::new(Mutex::new(waiting));
-        tokio::spawn(supervise("recorder", metrics, move || {
+        task::spawn(supervise("recorder", metrics, move || {
             run(proposer.clone(), Arc::clone(&waiting))
         }));
         Self { reports }

@@ -1,5 +1,7 @@
 //! The environment of a backup job: a thread of its own, a rate limit, cancellation and progress reports.
 
+use futures::future::LocalBoxFuture;
+use reckon_api::erased::Erased;
 use reckon_base::limits;
 use reckon_base::memory::Pressure;
 use reckon_base::offload::Offload;
@@ -122,11 +124,13 @@ where
         let working = SendWrapper::new(Box::pin(work()));
         return working.await;
     }
-    let running = move || {
-        let runtime = Builder::new_current_thread().enable_all().build();
-        runtime.map_err(BackupError::Start)?.block_on(work())
-    };
-    offload.run_in_background(running).await
+    let running = move || block_on(Box::pin(async move { work().await.map(Erased::new) }));
+    offload.run_in_background(running).await.map(Erased::restore)
+}
+
+fn block_on(job: LocalBoxFuture<'_, Result<Erased, BackupError>>) -> Result<Erased, BackupError> {
+    let runtime = Builder::new_current_thread().enable_all().build();
+    runtime.map_err(BackupError::Start)?.block_on(job)
 }
 
 #[cfg(test)]

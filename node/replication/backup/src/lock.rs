@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -87,7 +87,7 @@ impl Lock {
                 return Err(BackupError::Busy(other.work));
             }
         }
-        let renewal = tokio::spawn(renew(Arc::clone(&folder), claim));
+        let renewal = task::spawn(renew(Arc::clone(&folder), claim));
         Ok(Self { folder, nonce, renewal: AbortOnDropHandle::new(renewal) })
     }
 

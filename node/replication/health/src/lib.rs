@@ -24,6 +24,7 @@ use prober::Prober;
 use reckon_api::v1;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
+use reckon_base::task;
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use reckon_raft::network::Connections;
@@ -58,16 +59,18 @@ impl Health {
         let memory = MemoryMonitor::new(node.clone(), metrics.memory().clone(), settings.clone());
         let checker = Checker::new(node.clone(), connections, health_metrics.clone(), settings);
         let probing = prober.clone();
-        node.upkeep_runtime()
-            .spawn(supervise("prober", metrics.clone(), move || probing.clone().run()));
+        task::spawn_on(
+            node.upkeep_runtime(),
+            supervise("prober", metrics.clone(), move || probing.clone().run()),
+        );
         let checking = checker.clone();
         let check = supervise("checker", metrics.clone(), move || checking.clone().run());
-        node.upkeep_runtime().spawn(check);
+        task::spawn_on(node.upkeep_runtime(), check);
         let monitor = memory.clone();
         let monitoring = supervise("memory", metrics.clone(), move || monitor.clone().run());
-        node.upkeep_runtime().spawn(monitoring);
+        task::spawn_on(node.upkeep_runtime(), monitoring);
         let activity = Activity::default();
-        node.upkeep_runtime().spawn(activity.clone().run(node.clone(), metrics.clone()));
+        task::spawn_on(node.upkeep_runtime(), activity.clone().run(node.clone(), metrics.clone()));
         Self { prober, checker, memory, activity, settings: Arc::new(sender) }
     }
 

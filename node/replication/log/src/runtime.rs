@@ -8,6 +8,7 @@ use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
 use rand::rngs::StdRng;
@@ -77,7 +78,8 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        // Boxed futures with the same output share the code of a task.
+        TokioRuntime::spawn(future.boxed())
     }
 
     #[inline]

@@ -12,8 +12,8 @@ use std::{fmt, io};
 use futures::channel::oneshot;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use parking_lot::Mutex;
-use reckon_base::limits;
 use reckon_base::offload::Offload;
+use reckon_base::{limits, task};
 
 use crate::entry::encoded_bytes;
 use crate::files::Disk;
@@ -47,7 +47,7 @@ impl LogStore {
         let offload = options.offload.clone();
         let (store, driver) = Self::open_driven(disk, options)?;
         if offload.is_in_place() {
-            tokio::spawn(driver.run_as_task(offload));
+            task::spawn(driver.run_as_task(offload));
             return Ok(store);
         }
         let thread = thread::Builder::new().name("log".to_owned()).spawn(move || driver.run());

@@ -22,6 +22,7 @@ use reckon_api::v1;
 use reckon_backup::{BackupError, Repository};
 use reckon_base::environment::Environment;
 use reckon_base::opaque::Opaque;
+use reckon_base::task;
 use reckon_engine::storage::{CatalogueError, Identity, Store};
 use reckon_log as log;
 use reckon_log::LogStore;
@@ -57,6 +58,8 @@ pub struct Options {
     pub discovery: Arc<dyn Discovery>,
     /// The location of the continuous backup, if there is one.
     pub continuous_backup_url: Option<String>,
+    /// Time without a new point after which a promotion offers to continue with a loss.
+    pub promotion_quiet_time: Duration,
     /// The object store of a simulation, for every URL of backups.
     pub simulated_location: Option<Repository>,
     pub member: member::Options,
@@ -354,25 +357,26 @@ impl Node {
         let options = self.options().member.clone();
         let store = self.shared.store.clone();
         let own = self.peer_node();
-        let started = self
-            .shared
-            .upkeep
-            .spawn(async move { Member::start(identity, own, log, store, &options).await });
+        let started = self.shared.upkeep.spawn(Member::start(identity, own, log, store, options));
         let member = Arc::new(started.await.expect("starting a member does not panic")?);
         let node = self.clone();
         let recovering = Arc::clone(&member);
-        self.shared.upkeep.spawn(async move { node.wait_until_recovered(&recovering).await });
+        task::spawn_on(
+            &self.shared.upkeep,
+            async move { node.wait_until_recovered(&recovering).await },
+        );
         let (node, lagging) = (self.clone(), Arc::clone(&member));
-        self.shared.upkeep.spawn(async move {
+        task::spawn_on(&self.shared.upkeep, async move {
             reads::wait_until_caught_up(&lagging).await;
             node.shared.caught_up.store(true, Ordering::SeqCst);
         });
-        self.shared.upkeep.spawn(advance::monitor(Arc::clone(&member)));
-        self.shared.upkeep.spawn(self.clone().fence_on_newer_epoch(Arc::clone(&member)));
+        task::spawn_on(&self.shared.upkeep, advance::monitor(Arc::clone(&member)));
+        task::spawn_on(&self.shared.upkeep, self.clone().fence_on_newer_epoch(Arc::clone(&member)));
         if member.is_sole_voter() {
-            self.shared
-                .upkeep
-                .spawn(self.clone().allow_elections_unless_stale(Arc::clone(&member)));
+            task::spawn_on(
+                &self.shared.upkeep,
+                self.clone().allow_elections_unless_stale(Arc::clone(&member)),
+            );
         } else {
             member.allow_elections();
         }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use reckon_base::task;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
@@ -41,7 +42,7 @@ impl Channels {
         let (retirement, channel) = open()?;
         let removal = retirement.clone().map(|retirement| {
             let removing = remove_after(retirement, Arc::downgrade(&self.0), address.to_owned());
-            AbortOnDropHandle::new(tokio::spawn(removing))
+            AbortOnDropHandle::new(task::spawn(removing))
         });
         entries.insert(
             address.to_owned(),

@@ -7,8 +7,8 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use reckon_api::v1;
-use reckon_base::limits;
 use reckon_base::offload::Offload;
+use reckon_base::{limits, task};
 use reckon_engine::storage::Checkpoint;
 use ring::digest;
 use tokio::time::Instant;
@@ -91,7 +91,7 @@ impl Offers {
         let until = Instant::now() + limits::CHECKPOINT_KEPT;
         self.kept.lock().answered = Some((kept, until));
         let all = Arc::clone(&self.kept);
-        tokio::spawn(async move {
+        task::spawn(async move {
             tokio::time::sleep_until(until).await;
             all.lock().answered.take_if(|(_, until)| *until <= Instant::now());
         });

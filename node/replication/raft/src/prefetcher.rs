@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::EntryPayload;
-use reckon_base::limits;
 use reckon_base::offload::Offload;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{self, StateReader};
 use reckon_engine::storage::Store;
 use reckon_log::types::{Entry, Group};
@@ -29,7 +29,7 @@ impl Prefetcher {
     /// Starts the prefetcher on the current runtime; it ends when the last handle is dropped.
     pub fn start(store: Store, reader: StateReader, offload: Offload) -> Self {
         let (groups, waiting) = mpsc::channel(limits::PREFETCH_QUEUED_MAX);
-        tokio::spawn(run(waiting, reader, offload));
+        task::spawn(run(waiting, reader, offload));
         Self { groups, store, misses: Arc::default() }
     }
 

@@ -15,7 +15,7 @@ use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use reckon_base::environment::Clock;
 use reckon_base::gathering::Gathering;
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{FeatureLevel, Outcome, encode_group, level_needed};
 use reckon_log::types::{self, TypeConfig};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -102,7 +102,7 @@ impl Proposer {
         let gathering = Arc::default();
         let proposals =
             Proposals { first, queued, left_over: None, gathering: Arc::clone(&gathering) };
-        tokio::spawn(run(raft.clone(), prefetcher, options, clock, proposals));
+        task::spawn(run(raft.clone(), prefetcher, options, clock, proposals));
         let queue_space = Arc::new(Semaphore::new(limits::PROPOSALS_BYTES_MAX));
         Self { queue, urgent, raft, intake, queue_space, gathering }
     }
@@ -245,7 +245,7 @@ async fn run(
         // The first attempt is made here, in order. Only a group that an election delays is retried in its own task.
         let attempt = submit(&raft, bytes.clone()).await;
         let raft = raft.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let decided = submit_until_decided(&raft, bytes, attempt).await;
             drop((permit, reservations));
             answer_all(answers, decided);

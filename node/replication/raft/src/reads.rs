@@ -10,7 +10,7 @@ mod source;
 
 use std::sync::{Arc, OnceLock};
 
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_log::types::Vote;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
@@ -100,7 +100,7 @@ impl ReadIndexes {
         let queue = self.queue.get_or_init(|| {
             let (queue, waiting) = mpsc::channel(limits::READ_INDEXES_QUEUED_MAX);
             let rounds = Rounds::new(Arc::clone(&self.source), self.connections.clone());
-            tokio::spawn(rounds.run(waiting));
+            task::spawn(rounds.run(waiting));
             queue
         });
         let (answer, index) = oneshot::channel();

@@ -13,3 +13,4 @@ pub mod pace;
 pub mod planted;
 pub mod rate;
 pub mod supervise;
+pub mod task;

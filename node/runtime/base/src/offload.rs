@@ -11,7 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, thread};
 
-use tokio::sync::{Semaphore, oneshot};
+use reckon_api::erased::Erased;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::task::JoinHandle;
 
 use crate::limits;
 
@@ -70,16 +72,16 @@ impl Offload {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static,
     {
+        self.run_erased(erase(work)).await.restore()
+    }
+
+    async fn run_erased(&self, work: Work) -> Erased {
         let Runner::Pool(turns) = &self.0 else {
             self.pause().await;
             return work();
         };
         let turn = Arc::clone(turns).acquire_owned().await.expect("the semaphore is never closed");
-        let running = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            work()
-        });
-        match running.await {
+        match start_in_pool(work, turn).await {
             Ok(found) => found,
             Err(ended) if ended.is_panic() => std::panic::resume_unwind(ended.into_panic()),
             // The runtime is shutting down, and the caller's task with it.
@@ -94,24 +96,44 @@ impl Offload {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static,
     {
-        if self.is_in_place() {
-            return self.run(work).await;
-        }
-        let (done, found) = oneshot::channel();
-        let aside = move || {
-            #[cfg(target_os = "linux")]
-            lower_priority();
-            // The caller may have given up.
-            let _ = done.send(catch_unwind(AssertUnwindSafe(work)));
-        };
-        let spawned = thread::Builder::new().name("aside".to_owned()).spawn(aside);
-        match (spawned, found.await) {
-            (Ok(_), Ok(Ok(found))) => found,
-            (Ok(_), Ok(Err(panic))) => resume_unwind(panic),
-            (Err(error), _) => panic!("no thread can be started: {error}"),
-            (Ok(_), Err(_closed)) => unreachable!("the thread sends before it ends"),
-        }
+        self.run_erased_in_background(erase(work)).await.restore()
     }
+
+    async fn run_erased_in_background(&self, work: Work) -> Erased {
+        if self.is_in_place() {
+            return self.run_erased(work).await;
+        }
+        let ended = start_in_background(work).await.expect("the thread sends before it ends");
+        ended.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+}
+
+/// Work of any type. Otherwise each caller would compile its own kind of task or thread.
+type Work = Box<dyn FnOnce() -> Erased + Send>;
+
+fn erase<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Work {
+    Box::new(|| Erased::new(work()))
+}
+
+fn start_in_pool(work: Work, turn: OwnedSemaphorePermit) -> JoinHandle<Erased> {
+    tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        work()
+    })
+}
+
+fn start_in_background(work: Work) -> oneshot::Receiver<thread::Result<Erased>> {
+    let (done, ended) = oneshot::channel();
+    let aside = move || {
+        #[cfg(target_os = "linux")]
+        lower_priority();
+        // The caller may have given up.
+        let _ = done.send(catch_unwind(AssertUnwindSafe(work)));
+    };
+    if let Err(error) = thread::Builder::new().name("aside".to_owned()).spawn(aside) {
+        panic!("no thread can be started: {error}");
+    }
+    ended
 }
 
 /// The kernel's scale ends at 19. At 5 a thread receives a third of the processor time of one at 0, so the work

@@ -2,15 +2,26 @@
 
 use std::time::Duration;
 
+use tokio::task::JoinHandle;
+
 use crate::metrics::Metrics;
+use crate::task;
 
 /// Runs a task until it ends by itself. Restarts it after a short pause when it panics.
-pub async fn supervise<F>(task: &'static str, metrics: Metrics, mut begin: impl FnMut() -> F)
+pub async fn supervise<F>(task: &'static str, metrics: Metrics, mut begin: impl FnMut() -> F + Send)
 where
     F: Future<Output = ()> + Send + 'static,
 {
+    restart_after_panics(task, metrics, &mut || task::spawn(begin())).await;
+}
+
+async fn restart_after_panics(
+    task: &'static str,
+    metrics: Metrics,
+    start: &mut (dyn FnMut() -> JoinHandle<()> + Send),
+) {
     loop {
-        match tokio::spawn(begin()).await {
+        match start().await {
             Err(error) if error.is_panic() => {
                 tracing::error!(%error, task, "a background task panicked and is restarted");
                 metrics.count_restart(task);

@@ -53,7 +53,7 @@ macro_rules! decide {
         };
         let answer = route.forward($request.get_ref(), Reason::OutcomeUnknown, &call).await?;
         if let Some(response) = answer {
-            Ok(response.into_inner())
+            Ok(response)
         } else {
             let $message = $request.into_inner();
             with_deadline(arrival.deadline, $here).await

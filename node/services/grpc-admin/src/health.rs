@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use reckon_api::{Reason, v1};
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_health::checker::Report;
 use reckon_health::judgement::CHECKS;
 use reckon_health::settings::{SettingsError, probe_type};
@@ -83,7 +83,7 @@ impl HealthService {
             HealthClient::new(leader).overview(request).await
         };
         if let Ok(Some(answer)) = route.forward(request.get_ref(), Reason::NotReady, &call).await {
-            return Ok(answer.into_inner());
+            return Ok(answer);
         }
         let activity = self.health.activity.samples();
         Ok(v1::OverviewResponse { activity, ..self.health.checker.survey(&member).await })
@@ -120,7 +120,7 @@ impl HealthService {
         let (answer, pages) = Answer::new(limits::HEALTH_NOTICES_MAX);
         let watch = Watch { _slot: slot, node: self.node.clone(), member };
         let health = self.health.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let end = watch.send_notices(&health, memory, &answer).await;
             end_answer(answer, end);
         });
@@ -177,7 +177,7 @@ impl HealthService {
         let (answer, pages) = Answer::new(1);
         let watch = Watch { _slot: slot, node: self.node.clone(), member };
         let health = self.health.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let end = watch.send_reports(&health, &answer).await;
             end_answer(answer, end);
         });

@@ -102,12 +102,13 @@ impl Executor {
         &self,
         decision: Decision<M>,
         arrival: Arrival,
-        forward: impl Fn(Channel, Request<M>) -> F,
+        forward: impl Fn(Channel, Request<M>) -> F + Sync,
         answer: impl FnOnce(M, Outcome) -> Option<T>,
     ) -> Result<T, Status>
     where
-        M: Clone,
-        F: Future<Output = Result<Response<T>, Status>>,
+        M: Clone + Send + Sync,
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
     {
         let Decision { request, command, effect } = decision;
         let deadline = arrival.deadline;
@@ -118,7 +119,7 @@ impl Executor {
             if let Some(response) =
                 route.forward(&request, Reason::OutcomeUnknown, &forward).await?
             {
-                return Ok(response.into_inner());
+                return Ok(response);
             }
             crate::admission::check_activated(&member)?;
             let decided = self.propose_command(&member, &command, effect, deadline).await;

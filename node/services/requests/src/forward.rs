@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckon_api::erased::{Erased, ErasedCall, erase_call};
 use reckon_api::trace::TRACE_HEADER;
 use reckon_api::{Reason, v1};
 use reckon_base::environment::Dial;
@@ -73,19 +74,22 @@ impl<'a> Route<'a> {
         &self,
         message: &M,
         lost: Reason,
-        call: &impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<Option<Response<T>>, Status>
+        call: &(impl Fn(Channel, Request<M>) -> F + Sync),
+    ) -> Result<Option<T>, Status>
     where
-        M: Clone,
-        F: Future<Output = Result<Response<T>, Status>>,
+        M: Clone + Send + Sync,
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
     {
-        let (forwarder, arrival) = (self.forwarder, self.arrival);
-        let attempt = move |leader: Leader| async move {
-            let channel = leader.channel.clone();
-            let send = |request| call(channel, request);
-            forwarder.try_send(&leader, M::clone(message), arrival, lost, send).await
-        };
-        self.forward_with(attempt).await
+        Ok(self.forward_erased(lost, &erase_call(message, call)).await?.map(Erased::restore))
+    }
+
+    pub(crate) async fn forward_erased(
+        &self,
+        lost: Reason,
+        call: &ErasedCall<'_, Channel>,
+    ) -> Result<Option<Erased>, Status> {
+        self.forward_with(|leader| self.forwarder.try_send(leader, self.arrival, lost, call)).await
     }
 
     /// Like [`Self::forward`], but `attempt` sends the request. Streaming calls need this.
@@ -190,24 +194,21 @@ impl Forwarder {
 
     /// Sends a request once. A refusal by the leader is returned unchanged. Returns [`Unsent`] if the leader has
     /// certainly not received the request; it can then be sent to the next leader.
-    async fn try_send<T, R, F>(
+    async fn try_send(
         &self,
-        leader: &Leader,
-        message: T,
+        leader: Leader,
         Arrival { deadline, trace, .. }: Arrival,
         lost: Reason,
-        call: impl FnOnce(Request<T>) -> F,
-    ) -> Result<Result<Response<R>, Status>, Unsent>
-    where
-        F: Future<Output = Result<Response<R>, Status>>,
-    {
-        let mut request = Request::new(message);
+        call: &ErasedCall<'_, Channel>,
+    ) -> Result<Result<Erased, Status>, Unsent> {
+        let mut request = Request::new(());
         mark_forwarded(&mut request);
         if let Some(Ok(value)) = trace.map(|context| context.to_string().parse()) {
             request.metadata_mut().insert(TRACE_HEADER, value);
         }
         request.set_timeout(deadline.saturating_duration_since(Instant::now()));
-        let status = match tokio::time::timeout_at(deadline, call(request)).await {
+        let answering = call(leader.channel.clone(), request);
+        let status = match tokio::time::timeout_at(deadline, answering).await {
             Err(_elapsed) => return Ok(Err(deadline_exceeded())),
             Ok(Ok(response)) => return Ok(Ok(response)),
             Ok(Err(status)) => status,
@@ -220,7 +221,7 @@ impl Forwarder {
         }
         self.connections.drop_control(&leader.address);
         if never_connected(&status) {
-            return Err(Unsent(unreachable_leader(leader)));
+            return Err(Unsent(unreachable_leader(&leader)));
         }
         let values = [("leader", leader.address.clone())];
         let message = format!(

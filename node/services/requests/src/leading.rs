@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use reckon_api::Reason;
+use reckon_api::erased::{Erased, ErasedAnswer, ErasedCall, erase_call};
 use reckon_engine::engine::FeatureLevel;
 use reckon_member::keys::KeyError;
 use reckon_raft::Member;
@@ -11,6 +12,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use crate::admission::{Admission, check_activated};
+use crate::decide::Arrival;
 use crate::forward::{Forwarder, Route, deadline_exceeded};
 use crate::refusals::OrStatus as _;
 use crate::{consistency, level};
@@ -61,33 +63,50 @@ impl Router {
     pub async fn on_leader<M, T, H, F>(
         &self,
         request: Request<M>,
-        here: impl Fn(Leading, M) -> H,
-        there: impl Fn(Channel, Request<M>) -> F,
+        here: impl Fn(Leading, M) -> H + Sync,
+        there: impl Fn(Channel, Request<M>) -> F + Sync,
     ) -> Result<T, Status>
     where
-        M: Clone,
-        H: Future<Output = Result<T, Status>>,
-        F: Future<Output = Result<Response<T>, Status>>,
+        M: Clone + Send + Sync,
+        T: Send + 'static,
+        H: Future<Output = Result<T, Status>> + Send,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
     {
         let arrival = self.admission.arrival(&request);
-        let message = request.into_inner();
-        let member = self.admission.open_store()?;
-        let _slot = self.admission.reads().enter()?;
-        let route = Route::new(&self.forwarder, &member, arrival);
-        loop {
-            if let Some(response) = route.forward(&message, Reason::OutcomeUnknown, &there).await? {
-                return Ok(response.into_inner());
+        let message = &request.into_inner();
+        let here = &here;
+        let execute = move |leading| -> ErasedAnswer<'_> {
+            Box::pin(async move { here(leading, message.clone()).await.map(Erased::new) })
+        };
+        Ok(self
+            .execute_or_forward(arrival, &execute, &erase_call(message, &there))
+            .await?
+            .restore())
+    }
+
+    fn execute_or_forward<'a, 'call>(
+        &'a self,
+        arrival: Arrival,
+        execute: &'a (dyn Fn(Leading) -> ErasedAnswer<'call> + Sync),
+        forward: &'a ErasedCall<'_, Channel>,
+    ) -> ErasedAnswer<'a> {
+        Box::pin(async move {
+            let member = self.admission.open_store()?;
+            let _slot = self.admission.reads().enter()?;
+            let route = Route::new(&self.forwarder, &member, arrival);
+            loop {
+                if let Some(answer) = route.forward_erased(Reason::OutcomeUnknown, forward).await? {
+                    return Ok(answer);
+                }
+                let answering =
+                    async { execute(Leading::confirm(&member, arrival.deadline).await?).await };
+                let refused = match answering.await {
+                    Ok(answer) => return Ok(answer),
+                    Err(status) => status,
+                };
+                route.pause_if_leader_changed(refused).await?;
             }
-            let answering = async {
-                let leading = Leading::confirm(&member, arrival.deadline).await?;
-                here(leading, message.clone()).await
-            };
-            let refused = match answering.await {
-                Ok(answer) => return Ok(answer),
-                Err(status) => status,
-            };
-            route.pause_if_leader_changed(refused).await?;
-        }
+        })
     }
 
     /// Finishes a call that exists from the feature level `since` on: converts its refusal as [`Self::of_older_leader`]

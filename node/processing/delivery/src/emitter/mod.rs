@@ -17,10 +17,10 @@ use std::sync::Arc;
 
 use idle::IdleTimeout;
 pub use order::{Attached, EmitterHandle, Ended, Interrupted, NewConsumer, Order, Running, Sent};
-use reckon_base::limits;
 use reckon_base::memory::Pressure;
 use reckon_base::metrics::{Counters, SubscriptionMetrics};
 use reckon_base::offload::Offload;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{
     ReadError, RecordedEvent, SelectError, StateReader, SubscriptionState, SubscriptionTarget,
 };
@@ -141,9 +141,9 @@ impl Emitter {
             context,
         };
         let (metrics, kind) = (emitter.context.metrics.clone(), emitter.definition.selector.kind());
-        let task = tokio::spawn(emitter.run());
+        let task = task::spawn(emitter.run());
         let subscription = name.to_owned();
-        tokio::spawn(async move {
+        task::spawn(async move {
             // The calls of its consumers end. The next consumer starts a new emitter.
             if let Err(error) = task.await
                 && error.is_panic()

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{Advance, Parked, Progress, RecordedEvent};
 use reckon_raft::proposer::ProposeError;
 use tokio::sync::oneshot;
@@ -152,7 +152,7 @@ impl Emitter {
         };
         let (answer, written) = oneshot::channel();
         let recorder = self.context.recorder.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             // The emitter may have stopped.
             let _ = answer.send(recorder.write(advance).await);
         });

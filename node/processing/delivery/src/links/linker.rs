@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use parking_lot::Mutex;
-use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
+use reckon_base::{limits, task};
 use reckon_engine::engine::links::{LinkRun, Links};
 use reckon_member::node::Node;
 use reckon_raft::Member;
@@ -46,7 +46,7 @@ impl Linker {
             changed: Notify::new(),
         });
         let shared = Arc::clone(&linker);
-        tokio::spawn(supervise("linker", metrics, move || Arc::clone(&shared).run(node.clone())));
+        task::spawn(supervise("linker", metrics, move || Arc::clone(&shared).run(node.clone())));
         linker
     }
 
@@ -117,7 +117,7 @@ impl Linker {
         });
         let stop = CancellationToken::new();
         let task = Task { runner: Arc::clone(&runner), _stop: stop.clone().drop_guard() };
-        tokio::spawn(supervise("link", self.metrics.clone(), move || {
+        task::spawn(supervise("link", self.metrics.clone(), move || {
             let (runner, stop) = (Arc::clone(&runner), stop.clone());
             async move {
                 stop.run_until_cancelled(Box::pin(runner.run())).await;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_backup as backup;
 use reckon_backup::{BackupError, KeySource, Lineage};
-use reckon_base::limits;
 use reckon_base::metrics::Metrics;
+use reckon_base::{limits, task};
 use reckon_engine::encryption::MasterKeyId;
 use reckon_engine::engine::keys::Keys;
 use tokio::time::{Instant, timeout};
@@ -69,7 +69,7 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
                     url.clone(),
                     Arc::clone(&keys),
                 );
-                running.insert(url, AbortOnDropHandle::new(tokio::spawn(updating)));
+                running.insert(url, AbortOnDropHandle::new(task::spawn(updating)));
             }
         }
         let failed = local.copies.lock().values().filter(|it| !it.result.error.is_empty()).count();

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use reckon_backup::NewPlace;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
+use reckon_base::task;
 use reckon_engine::encryption::MasterKeyId;
 use reckon_engine::engine::keys::Keys;
 use reckon_engine::storage::blocking;
@@ -102,7 +103,7 @@ pub fn spawn_task<F>(
     F: Future<Output = ()> + Send + 'static,
 {
     let (node, metrics) = (node.clone(), metrics.clone());
-    tokio::spawn(supervise(name, metrics.clone(), move || {
+    task::spawn(supervise(name, metrics.clone(), move || {
         let (node, running) = (node.clone(), Box::pin(task(node.clone(), metrics.clone())));
         async move {
             let stopping = pin!(node.wait_for_drain());

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use reckon_base::task;
 use reckon_engine::storage::{Fence, Identity, LogPosition, Recovery, SetAside};
 
 use super::contradiction::Contradiction;
@@ -214,7 +215,7 @@ impl Node {
             return;
         }
         let node = self.clone();
-        self.shared.upkeep.spawn(async move { node.write_own_fence(fence).await });
+        task::spawn_on(&self.shared.upkeep, async move { node.write_own_fence(fence).await });
     }
 
     /// Fences this member on its own initiative. If the fence cannot be written, the process restarts nevertheless.

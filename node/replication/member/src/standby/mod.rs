@@ -194,7 +194,7 @@ impl Node {
             .or(report.started_at.map(|at| at.elapsed()))
             .unwrap_or_default();
         // A look that hangs has no error yet.
-        let hangs = report.loss_nonce.is_some() && lag > limits::PROMOTION_QUIET_TIME / 2;
+        let hangs = report.loss_nonce.is_some() && lag > self.options().promotion_quiet_time / 2;
         let hanging =
             hangs.then(|| "the location does not answer, and may have later events".to_owned());
         Some(v1::StandbyStatus {

@@ -76,7 +76,7 @@ async fn pursue(running: &Running) -> Decision {
         if last_id != point.id || fetched.zip(last_fetched).is_some_and(|(now, last)| now != last) {
             quiet_since = Instant::now();
         }
-        let is_quiet = |since: Instant| since.elapsed() >= limits::PROMOTION_QUIET_TIME;
+        let is_quiet = |since: Instant| since.elapsed() >= node.options().promotion_quiet_time;
         let (nonce, mut may_lose) = (loss_nonce(&point), true);
         let is_approved = request.approved_nonce == nonce;
         let closed = node.store().checkpoint().and_then(|it| closed_generation(&it.state).ok()?);

@@ -14,8 +14,8 @@ use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use parking_lot::Mutex;
 use reckon_api::connect::Stream;
-use reckon_base::limits;
 use reckon_base::metrics::{Gauge64, SecurityMetrics};
+use reckon_base::{limits, task};
 use reckon_security::certificate;
 use reckon_security::policy::{MemberTls, PlainText};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -180,7 +180,7 @@ impl Acceptor {
         let certificate = proof.chain.first().cloned();
         let connection = Connection::new(admission, remote, proof.peer.clone(), certificate);
         let watcher = (proof.peer != Peer::Anonymous)
-            .then(|| AbortOnDropHandle::new(tokio::spawn(self.watch(proof))));
+            .then(|| AbortOnDropHandle::new(task::spawn(self.watch(proof))));
         Some(Socket::new(stream, Accepted { connection, counted }, watcher))
     }
 

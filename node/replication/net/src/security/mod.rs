@@ -24,6 +24,7 @@ use reckon_api::v1;
 use reckon_base::metrics::{Metrics, SecurityMetrics};
 use reckon_base::opaque::Opaque;
 use reckon_base::supervise::supervise;
+use reckon_base::task;
 use reload::Reloader;
 use rustls::pki_types::UnixTime;
 use tokio::sync::watch;
@@ -77,7 +78,7 @@ impl Security {
             interval: reload_interval,
             metrics: metrics.security().clone(),
         };
-        tokio::spawn(supervise("security", metrics.clone(), move || reloader.clone().run()));
+        task::spawn(supervise("security", metrics.clone(), move || reloader.clone().run()));
         Ok(security)
     }
 

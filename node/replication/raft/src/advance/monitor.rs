@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use openraft::metrics::RaftMetrics;
 use openraft::{Instant as _, ServerState};
 use reckon_api::v1;
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_log::types::TypeConfig;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -41,7 +41,7 @@ pub async fn monitor(member: Arc<Member>) {
         if let Some(to) = verdict.successor
             && transfer.as_ref().is_none_or(JoinHandle::is_finished)
         {
-            transfer = Some(tokio::spawn(hand_over(Arc::clone(&member), to)));
+            transfer = Some(task::spawn(hand_over(Arc::clone(&member), to)));
         }
         sleep(limits::RAFT_LOOK_INTERVAL).await;
     }

@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use reckon_api::v1;
+use reckon_base::task;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -28,7 +29,7 @@ impl Polls {
             self.0.entry(target).or_insert_with_key(|target| {
                 let (sender, result) = watch::channel(None);
                 let polling = poll_repeatedly(Arc::clone(member), target.clone(), sender);
-                (result, AbortOnDropHandle::new(tokio::spawn(polling)))
+                (result, AbortOnDropHandle::new(task::spawn(polling)))
             });
         }
     }

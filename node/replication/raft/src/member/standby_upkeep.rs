@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use reckon_base::task;
 use reckon_engine::storage::Store;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
@@ -46,7 +47,7 @@ impl StandbyUpkeep {
             metrics: options.metrics.clone(),
             failed,
         };
-        let task = AbortOnDropHandle::new(tokio::spawn(async move {
+        let task = AbortOnDropHandle::new(task::spawn(async move {
             tokio::join!(watching, compactor.run());
         }));
         Self { store, intake, rewriting, checkpoints, task }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use openraft::errors::Fatal;
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::RwLock;
 use reckon_base::environment::Environment;
-use reckon_base::limits;
 use reckon_base::metrics::StorageMetrics;
 use reckon_base::opaque::Opaque;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{self, StateReader};
 use reckon_engine::storage::{Identity, Store};
 use reckon_log as log;
@@ -88,8 +89,19 @@ pub enum StartError {
 impl Member {
     /// Starts Raft with an open log and the sealed state, and the background tasks on the current runtime. `node` is the
     /// entry of this member in a membership that starts with it.
+    pub fn start(
+        identity: Identity,
+        node: PeerNode,
+        log: LogStore,
+        store: Store,
+        options: Options,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        // Otherwise the crate that awaits the future would compile Raft, with its own level of optimisation.
+        Box::pin(async move { Self::start_parts(identity, node, log, store, &options).await })
+    }
+
     #[expect(clippy::too_many_lines, reason = "it only passes each part to the next ones")]
-    pub async fn start(
+    async fn start_parts(
         identity: Identity,
         node: PeerNode,
         log: LogStore,
@@ -151,7 +163,7 @@ impl Member {
         let reader =
             StateReader::new(Arc::clone(&engine)).with_keyring(environment.keyring.clone());
         let on_raft_runtime = raft_runtime.enter();
-        tokio::spawn(release_applied(log.clone(), applied.clone()));
+        task::spawn(release_applied(log.clone(), applied.clone()));
         let prefetcher = Prefetcher::start(store.clone(), reader.clone(), offload.clone());
         let proposer = Proposer::start(
             raft.clone(),
@@ -217,7 +229,7 @@ impl Member {
             snapshot_checks: tokio::sync::RwLock::default(),
         }));
         let sealer = member.sealer(sends, seals, checkpoints, fail.clone(), options);
-        tokio::spawn(sealer.run(member.raft.clone(), to_seal));
+        task::spawn(sealer.run(member.raft.clone(), to_seal));
         member.start_upkeep(options, repairer, fail);
         Ok(member)
     }

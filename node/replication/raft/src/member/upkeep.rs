@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
-use reckon_base::limits;
 use reckon_base::offload::Offload;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{Engine, StateReader};
 use reckon_log::LogStore;
 use reckon_log::files::Disk;
@@ -26,10 +26,10 @@ impl Member {
         failed: watch::Sender<Option<String>>,
     ) {
         let disk = Arc::clone(&options.disk);
-        tokio::spawn(watch_disk(disk, self.offload.clone(), Arc::clone(&self.intake)));
-        tokio::spawn(write_in_place_while_sole_voter(self.raft.clone(), self.log.clone()));
-        tokio::spawn(self.levels.clone().run());
-        tokio::spawn(checkpointer::run(
+        task::spawn(watch_disk(disk, self.offload.clone(), Arc::clone(&self.intake)));
+        task::spawn(write_in_place_while_sole_voter(self.raft.clone(), self.log.clone()));
+        task::spawn(self.levels.clone().run());
+        task::spawn(checkpointer::run(
             self.raft.clone(),
             Arc::clone(&self.engine),
             self.proposer.clone(),
@@ -48,13 +48,13 @@ impl Member {
             metrics: options.metrics.clone(),
             failed: failed.clone(),
         };
-        tokio::spawn(compactor.run());
-        tokio::spawn(survey_removals(
+        task::spawn(compactor.run());
+        task::spawn(survey_removals(
             Arc::clone(&self.engine),
             self.offload.clone(),
             failed.clone(),
         ));
-        tokio::spawn(repairer.run(self.raft.clone(), Arc::clone(&self.engine), failed));
+        task::spawn(repairer.run(self.raft.clone(), Arc::clone(&self.engine), failed));
     }
 }
 

@@ -8,7 +8,7 @@ use openraft::OptionalSend;
 use openraft::errors::RPCError;
 use openraft::raft::AppendEntriesRequest;
 use reckon_api::v1;
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_log::types::TypeConfig;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -45,7 +45,7 @@ impl PeerLink {
         let (in_flight, in_flight_answers) = mpsc::unbounded_channel::<InFlight>();
         let budget = Arc::new(Semaphore::new(limits::REPLICATION_IN_FLIGHT_BYTES_MAX));
         let envelope = self.envelope();
-        let pump = AbortOnDropHandle::new(tokio::spawn(async move {
+        let pump = AbortOnDropHandle::new(task::spawn(async move {
             while let Some(request) = input.next().await {
                 let message = wire::append_to_wire(envelope.clone(), &request);
                 let bytes: usize = message.entries.iter().map(bytes::Bytes::len).sum();

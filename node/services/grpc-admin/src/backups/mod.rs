@@ -146,7 +146,7 @@ impl BackupsService {
             ClusterClient::new(leader).checkpoint(request).await
         };
         let seal = if let Some(response) = route.forward(&request, Reason::NotReady, &call).await? {
-            response.into_inner().seal
+            response.seal
         } else {
             let command = Command::Seal.encode();
             match outcome_or_status(member.proposer().propose_regardless(command).await)? {

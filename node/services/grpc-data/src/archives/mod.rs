@@ -10,8 +10,8 @@ use std::time::Duration;
 
 pub(super) use reads::{archived_ranges, remaining_archives};
 use reckon_api::v1;
-use reckon_base::limits;
 use reckon_base::supervise::supervise;
+use reckon_base::{limits, task};
 use reckon_engine::engine::FeatureLevel;
 use reckon_raft::Member;
 use reckon_requests::admission::Admission;
@@ -58,7 +58,7 @@ impl ArchivesService {
         };
         if service.archiver.check_configured().is_ok() {
             let (metrics, sweeper) = (service.admission.metrics().clone(), service.clone());
-            tokio::spawn(supervise("archives", metrics, move || {
+            task::spawn(supervise("archives", metrics, move || {
                 sweeper.clone().sweep(sweep_interval)
             }));
         }
@@ -132,7 +132,7 @@ impl ArchivesService {
         admit_call(&self.admission, self.admission.deadline(&request)).await?;
         let answer = self.router.on_leader(
             request,
-            |leading, request| Box::pin(self.delete_page(leading, request)),
+            |leading, request| self.delete_page(leading, request),
             |leader, request| async move { ArchivesClient::new(leader).delete(request).await },
         );
         self.admission.count_refusal(answer.await)
@@ -145,7 +145,7 @@ impl ArchivesService {
         admit_call(&self.admission, self.admission.deadline(&request)).await?;
         let answer = self.router.on_leader(
             request,
-            |leading, request| Box::pin(self.restore_page(leading, request)),
+            |leading, request| self.restore_page(leading, request),
             |leader, request| async move { ArchivesClient::new(leader).restore(request).await },
         );
         self.admission.count_refusal(answer.await)

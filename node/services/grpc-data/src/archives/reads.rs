@@ -1,7 +1,7 @@
 //! `List`, `Exists`, `Read` and `Verify`, and what the service `Streams` reports about archives.
 
 use reckon_api::v1;
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{FeatureLevel, ReadError, StateReader};
 use reckon_member::node::Node;
 use reckon_raft::Member;
@@ -112,7 +112,7 @@ impl ArchivesService {
         let slot = self.downloads.enter()?;
         selection.require(&member, deadline).await?;
         let ((answer, pages), service) = (Answer::new(1), self.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let ended = tokio::select! {
                 biased;
                 () = answer.closed() => return,

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use reckon_api::v1;
-use reckon_base::limits;
 use reckon_base::metrics::{ScavengeCause, Tally};
 use reckon_base::supervise::supervise;
+use reckon_base::{limits, task};
 use reckon_engine::engine::FeatureLevel;
 use reckon_requests::admission::Admission;
 use reckon_requests::forward::deadline_exceeded;
@@ -60,7 +60,7 @@ impl ScavengeService {
             needs: Arc::default(),
             keeper: Arc::default(),
         };
-        tokio::spawn(service.clone().keep(retention_interval));
+        task::spawn(service.clone().keep(retention_interval));
         service
     }
 

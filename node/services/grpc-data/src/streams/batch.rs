@@ -11,7 +11,7 @@ use futures::stream::{self, FuturesOrdered};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use prost::Message as _;
 use reckon_api::v1;
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
 use reckon_requests::guard::{Permit, Somewhere};
@@ -53,7 +53,7 @@ impl StreamsService {
             in_flight: 0,
             in_flight_bytes: 0,
         };
-        tokio::spawn(batch.run(requests));
+        task::spawn(batch.run(requests));
         let answers = ReceiverStream::new(receiver).flat_map(stream::iter);
         if hides_leader {
             let without_leader =

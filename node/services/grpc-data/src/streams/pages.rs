@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::stream;
 use reckon_api::v1;
-use reckon_base::limits;
 use reckon_base::metrics::ReadObserved;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{Page, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_raft::Member;
@@ -75,7 +75,7 @@ where
             return Box::pin(stream::iter([header].into_iter().chain(events).map(Ok)));
         }
         let (answer, pages) = Answer::new(limits::READ_PAGES_AHEAD_MAX);
-        tokio::spawn(async move {
+        task::spawn(async move {
             let _slot = slot;
             match self.answer(&answer, &observed, header, first, batch).await {
                 Ok(()) => observed.finish(&Ok(())),

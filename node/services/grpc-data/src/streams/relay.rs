@@ -11,6 +11,7 @@ use reckon_api::trace::TraceParent;
 use reckon_api::v1::append_batch_response::Outcome as Answered;
 use reckon_api::{Reason, v1};
 use reckon_base::gathering::Gathering;
+use reckon_base::task;
 use reckon_base::{limits, pace};
 use reckon_engine::engine::FeatureLevel;
 use reckon_raft::Member;
@@ -79,7 +80,7 @@ impl StreamsService {
         {
             let mut waiting = self.relay.waiting.lock();
             if waiting.is_empty() {
-                tokio::spawn(self.clone().relay_waiting());
+                task::spawn(self.clone().relay_waiting());
             }
             waiting.push(Waiting { request, deadline, slot, answer });
             self.relay.gathering.add();
@@ -94,7 +95,7 @@ impl StreamsService {
         let mut waiting = std::mem::take(&mut *self.relay.waiting.lock());
         while waiting.len() > limits::RELAYED_APPENDS_MAX {
             let part = waiting.drain(..limits::RELAYED_APPENDS_MAX).collect();
-            tokio::spawn(self.clone().relay_part(part));
+            task::spawn(self.clone().relay_part(part));
         }
         self.relay_part(waiting).await;
     }
@@ -136,7 +137,7 @@ impl StreamsService {
         };
         let route = Route::new(self.router.forwarder(), member, arrival);
         let mut results = match route.forward(&requests, Reason::OutcomeUnknown, &call).await {
-            Ok(answered) => answered?.into_inner(),
+            Ok(answered) => answered?,
             Err(refused) => vec![Err(refused); requests.len()],
         };
         results.resize_with(requests.len(), || {

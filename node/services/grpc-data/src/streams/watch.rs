@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use reckon_api::v1;
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_engine::engine::{FeatureLevel, NoticeScope};
 use reckon_member::node::Node;
 use reckon_raft::Member;
@@ -71,7 +71,7 @@ impl StreamsService {
             next,
         };
         let (answer, pages) = Answer::new(limits::WATCH_MESSAGES_AHEAD_MAX);
-        tokio::spawn(async move {
+        task::spawn(async move {
             match watch.run(&answer).await {
                 End::Unread(unread) => answer.fail_unread(unread),
                 End::Failed(status) => answer.fail(status),

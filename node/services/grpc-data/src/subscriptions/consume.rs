@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::stream::BoxStream;
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use reckon_api::{Reason, v1};
+use reckon_base::task;
 use reckon_delivery::dispatch::{ConsumerId, Delivery, Demand};
 use reckon_delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order, Sent};
 use reckon_engine::engine::{FeatureLevel, RecordedEvent};
@@ -215,7 +216,7 @@ fn serve(
 ) -> Pages<v1::ConsumeResponse> {
     let Attached { id, messages, .. } = attached;
     let (fail, failed) = oneshot::channel();
-    tokio::spawn(send_to_emitter(requests, emitter, id, fail));
+    task::spawn(send_to_emitter(requests, emitter, id, fail));
     let opened = stream::once(async { Ok(wrap(ToConsumer::Opened(opened))) });
     let messages = UnboundedReceiverStream::new(messages);
     let sent = match upcasts {

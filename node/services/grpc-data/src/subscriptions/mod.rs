@@ -15,8 +15,8 @@ mod waking;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use reckon_base::limits;
 use reckon_base::supervise::supervise;
+use reckon_base::{limits, task};
 use reckon_delivery::emitters::Emitters;
 use reckon_delivery::interests::Interests;
 use reckon_delivery::monitor;
@@ -75,7 +75,7 @@ impl SubscriptionsService {
             router: pipeline.router.clone(),
             upcasts: pipeline.upcasts.clone(),
         };
-        tokio::spawn(service.clone().begin(health_interval));
+        task::spawn(service.clone().begin(health_interval));
         service
     }
 
@@ -103,7 +103,7 @@ impl SubscriptionsService {
             let emitters = self.emitters(member).clone();
             let metrics = self.admission.metrics().subscriptions().clone();
             let clock = Arc::clone(&self.admission.node().environment().clock);
-            tokio::spawn(supervise("monitor", self.admission.metrics().clone(), move || {
+            task::spawn(supervise("monitor", self.admission.metrics().clone(), move || {
                 monitor::run(emitters.clone(), metrics.clone(), Arc::clone(&clock), health_interval)
             }));
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
+use reckon_base::task;
 use reckon_delivery::interests::{Interests, dispatch};
 use reckon_member::node::Node;
 use reckon_raft::Member;
@@ -12,7 +13,7 @@ use reckon_raft::Member;
 /// member.
 pub fn start(node: &Node, metrics: Metrics) -> Interests {
     let interests = Interests::default();
-    tokio::spawn(keep_dispatching(node.clone(), interests.clone(), metrics));
+    task::spawn(keep_dispatching(node.clone(), interests.clone(), metrics));
     interests
 }
 

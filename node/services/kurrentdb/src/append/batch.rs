@@ -13,7 +13,7 @@ use std::slice;
 use futures::future::BoxFuture;
 use futures::stream::{self, FuturesUnordered};
 use futures::{FutureExt as _, StreamExt as _};
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_kurrentdb_api as api;
 use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
@@ -67,7 +67,7 @@ impl Store {
             end: None,
         };
         let (answers, receiver) = mpsc::channel(limits::READ_PAGES_AHEAD_MAX);
-        tokio::spawn(batch.run(answers));
+        task::spawn(batch.run(answers));
         Ok(flatten(ReceiverStream::new(receiver).boxed()))
     }
 

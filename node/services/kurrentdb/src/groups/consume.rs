@@ -7,7 +7,7 @@ use futures::StreamExt as _;
 use reckon_api::v1::consume_request::Message as ToStore;
 use reckon_api::v1::consume_response::Message as FromStore;
 use reckon_api::{Reason, v1};
-use reckon_base::limits;
+use reckon_base::{limits, task};
 use reckon_kurrentdb_api::groups::consume_request::Content as FromClient;
 use reckon_kurrentdb_api::read_response::Content;
 use reckon_kurrentdb_api::{self as api, groups};
@@ -99,7 +99,7 @@ pub async fn answer(
         let (answers, receiver) = mpsc::channel(1);
         let confirmation = message(Content::Confirmation(api::Text { text: name.full_name() }));
         answers.try_send(Ok(vec![confirmation])).expect("the channel is new");
-        tokio::spawn(
+        task::spawn(
             Consumer { store: store.clone(), group, open, presenter, attachment, has_left: false }
                 .run(requests, answers),
         );

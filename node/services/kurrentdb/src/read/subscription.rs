@@ -6,6 +6,7 @@ use futures::future::{BoxFuture, pending};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use reckon_api::v1;
 use reckon_api::v1::follow_response::Message;
+use reckon_base::task;
 use reckon_grpc_data::ReadBatch;
 use reckon_kurrentdb_api as api;
 use reckon_kurrentdb_api::read_response::Content;
@@ -78,7 +79,7 @@ pub(super) async fn open(
         // A slow client does not poll this future, which would then keep its turn on a thread.
         let (task, result) =
             async move { store.subscriptions.wait_for_tombstone(name).await }.remote_handle();
-        tokio::spawn(task);
+        task::spawn(task);
         result.boxed()
     } else {
         pending().boxed()

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use reckon_api::Reason;
-use reckon_base::limits;
 use reckon_base::metrics::Metrics;
+use reckon_base::{limits, task};
 use reckon_security::jwt::{KeySet, KeySetError};
 use reckon_security::policy::Oidc;
 use serde::Deserialize;
@@ -62,7 +62,7 @@ impl Keys {
         }
         let shared = Arc::new(Shared { keys: watch::Sender::new(None), wanted: Notify::new() });
         let task =
-            tokio::spawn(keep_current(provider.clone(), Arc::clone(&shared), metrics.clone()));
+            task::spawn(keep_current(provider.clone(), Arc::clone(&shared), metrics.clone()));
         Self::Fetched { shared, _task: AbortOnDropHandle::new(task) }
     }
 

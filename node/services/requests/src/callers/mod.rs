@@ -21,9 +21,9 @@ pub use lease::Lease;
 use parking_lot::RwLock;
 use reckon_api::Reason;
 use reckon_base::environment::Environment;
-use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
+use reckon_base::{limits, task};
 use reckon_member::node::Node;
 use reckon_net::security::{Connection, Loaded, Security};
 use reckon_raft::Member;
@@ -68,7 +68,7 @@ impl Callers {
     pub fn start(node: &Node, revocations: &Revocations, metrics: &Metrics) -> Self {
         if node.security().current().is_some() {
             let followed = revocations.clone();
-            tokio::spawn(supervise("revocations", metrics.clone(), move || {
+            task::spawn(supervise("revocations", metrics.clone(), move || {
                 followed.clone().follow()
             }));
         }

@@ -9,7 +9,7 @@ use tonic::{Request, Response, Status};
 use super::audited::Audited;
 use super::job::limit_job;
 use super::permit::{finish_act, limit_answer};
-use super::{Demand, Guard};
+use super::{Demand, Guard, Permit};
 use crate::answer::Pages;
 use crate::forward::was_forwarded;
 
@@ -26,10 +26,7 @@ impl Guard {
     ) -> Result<Response<T>, Status> {
         let permit = self.admit(method, &mut request).await?;
         let answer = handler(request).await;
-        // A read can wait for a state that has the revocation. A write has taken effect, and needs its answer.
-        if let Some(permit) = permit.filter(|_| !WRITES.iter().any(|name| method.ends_with(name))) {
-            permit.check_revocations().await?;
-        }
+        check_after_read(permit, method).await?;
         answer.map(Response::new)
     }
 
@@ -59,7 +56,7 @@ impl Guard {
         handler: impl FnOnce(Request<M>) -> F,
     ) -> Result<Response<Pages<T>>, Status>
     where
-        M: Demand + Clone + Send + 'static,
+        M: Demand + Clone + 'static,
         T: Send + 'static,
         F: Future<Output = Result<Pages<T>, Status>>,
     {
@@ -77,7 +74,7 @@ impl Guard {
         handler: impl FnOnce(Request<M>) -> F,
     ) -> Result<Response<Pages<T>>, Status>
     where
-        M: Audited + Clone + Send + 'static,
+        M: Audited + Clone + 'static,
         T: Send + 'static,
         F: Future<Output = Result<Pages<T>, Status>>,
     {
@@ -103,5 +100,15 @@ impl Guard {
             request.extensions_mut().insert(permit);
         }
         handler(request).await.map(Response::new)
+    }
+}
+
+/// A read can wait for a state that has the revocation. A write has taken effect, and needs its answer.
+async fn check_after_read(permit: Option<Permit>, method: &str) -> Result<(), Status> {
+    match permit {
+        Some(permit) if !WRITES.iter().any(|name| method.ends_with(name)) => {
+            permit.check_revocations().await
+        }
+        _ => Ok(()),
     }
 }

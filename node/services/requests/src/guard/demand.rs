@@ -11,14 +11,41 @@ use reckon_security::right::Action::{
     StreamSubscribe, SubscriptionList,
 };
 use reckon_security::right::Resource::{Store, Stream, Subscription, SubscriptionPrefix};
-use tonic::Streaming;
+use tonic::metadata::MetadataMap;
+use tonic::{Extensions, Request, Streaming};
 
 use super::holder::{Checked, Holder};
 
 /// A request that needs rights. A method whose request does not implement this cannot be served.
-pub trait Demand {
+pub trait Demand: Send {
     /// Returns the first right that the holder lacks for this request.
     fn check(&self, holder: Holder<'_>) -> Checked;
+}
+
+/// A request with any message that needs rights.
+pub trait GuardedRequest: Send {
+    fn demand(&self) -> &dyn Demand;
+    fn metadata(&self) -> &MetadataMap;
+    fn extensions(&self) -> &Extensions;
+    fn extensions_mut(&mut self) -> &mut Extensions;
+}
+
+impl<M: Demand> GuardedRequest for Request<M> {
+    fn demand(&self) -> &dyn Demand {
+        self.get_ref()
+    }
+
+    fn metadata(&self) -> &MetadataMap {
+        self.metadata()
+    }
+
+    fn extensions(&self) -> &Extensions {
+        self.extensions()
+    }
+
+    fn extensions_mut(&mut self) -> &mut Extensions {
+        self.extensions_mut()
+    }
 }
 
 /// Demands an action on at least one resource.

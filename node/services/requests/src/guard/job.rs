@@ -4,6 +4,7 @@
 
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
+use reckon_base::task;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status};
@@ -21,7 +22,7 @@ pub(super) fn limit_job<T: Send + 'static>(
     match answer {
         Ok(response) => Ok(response.map(|pages| {
             let (sender, receiver) = mpsc::channel(1);
-            tokio::spawn(watch(pages, sender, lapse, act));
+            task::spawn(watch(pages, sender, lapse, act));
             ReceiverStream::new(receiver).boxed()
         })),
         Err(status) => {

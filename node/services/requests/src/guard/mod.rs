@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 pub use audited::Audited;
 pub use authenticated::Authenticated;
-pub use demand::{Demand, Somewhere};
+pub use demand::{Demand, GuardedRequest, Somewhere};
 pub use holder::{Checked, Holder};
 pub use permit::{Permit, is_expiry};
 use reckon_api::Reason;
@@ -27,7 +27,7 @@ use reckon_net::security::{Connection, Peer};
 use reckon_security::policy::PlainText;
 use reckon_security::right::{Action, Resource};
 use tonic::metadata::MetadataMap;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 use crate::audit::{Audit, Entry};
 use crate::callers::{Caller, Callers, Origin, Refusal};
@@ -79,10 +79,10 @@ impl Guard {
     }
 
     /// Checks a decoded call. Afterwards its extensions hold the `Arc<Caller>`. `None`: the node has no security folder.
-    pub async fn admit<M: Demand>(
+    pub async fn admit(
         self: &Arc<Self>,
         method: &'static str,
-        request: &mut Request<M>,
+        request: &mut dyn GuardedRequest,
     ) -> Result<Option<Permit>, Status> {
         if !self.is_secured {
             return Ok(None);
@@ -100,7 +100,7 @@ impl Guard {
             caller
         };
         let permit = Permit::new(Arc::clone(self), call, caller);
-        permit.check(request.get_ref())?;
+        permit.check(request.demand())?;
         Ok(Some(permit))
     }
 

@@ -30,7 +30,7 @@ impl Permit {
     }
 
     /// Checks that the caller has the rights for a message. Audits a refusal.
-    pub fn check(&self, message: &impl Demand) -> Result<(), Status> {
+    pub fn check(&self, message: &dyn Demand) -> Result<(), Status> {
         // Members are anonymous until they dial with TLS. A store that accepts anonymous callers permits everything.
         let is_member = self.caller.is_member() || self.caller.is_anonymous();
         message.check(Holder { rights: self.caller.rights(), is_member }).map_err(|missing| {
@@ -53,7 +53,7 @@ impl Permit {
     }
 
     /// Returns the permit with its current rights after each change of the policy. The call must end at the first error.
-    pub fn renewals(self, demand: impl Demand + Send + 'static) -> Pages<Self> {
+    pub fn renewals(self, demand: impl Demand + 'static) -> Pages<Self> {
         let lease = self.lease();
         Box::pin(stream::unfold(
             (self, lease, demand),
@@ -66,29 +66,22 @@ impl Permit {
     }
 
     /// Waits until the call is no longer permitted, and returns why.
-    pub fn lapse(self, demand: impl Demand + Send + 'static) -> BoxFuture<'static, Status> {
+    pub fn lapse(self, demand: impl Demand + 'static) -> BoxFuture<'static, Status> {
         let lease = self.lease();
-        self.watch(lease, demand)
+        self.watch(lease, Box::new(demand))
     }
 
     /// Like [`Self::lapse`], but ignores the expiry of the token.
-    pub(super) fn lapse_of_job(
-        self,
-        demand: impl Demand + Send + 'static,
-    ) -> BoxFuture<'static, Status> {
+    pub(super) fn lapse_of_job(self, demand: impl Demand + 'static) -> BoxFuture<'static, Status> {
         let lease = self.guard.callers.lease_for_job(Arc::clone(&self.caller));
-        self.watch(lease, demand)
+        self.watch(lease, Box::new(demand))
     }
 
-    fn watch(
-        mut self,
-        mut lease: Lease,
-        demand: impl Demand + Send + 'static,
-    ) -> BoxFuture<'static, Status> {
+    fn watch(mut self, mut lease: Lease, demand: Box<dyn Demand>) -> BoxFuture<'static, Status> {
         Box::pin(async move {
             loop {
                 let renewed = self.renew(lease.changed().await);
-                if let Err(status) = renewed.and_then(|()| self.check(&demand)) {
+                if let Err(status) = renewed.and_then(|()| self.check(&*demand)) {
                     return status;
                 }
             }
@@ -96,7 +89,7 @@ impl Permit {
     }
 
     /// Writes the start of the call to the audit log, unless the member that forwarded it has done so.
-    pub fn begin_act(&self, request: &impl Audited) -> Option<Act> {
+    pub fn begin_act(&self, request: &dyn Audited) -> Option<Act> {
         if self.call.is_forwarded {
             return None;
         }
