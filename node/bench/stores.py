@@ -25,6 +25,9 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 HERE = pathlib.Path(__file__).resolve().parent
+TARGET = HERE.parents[1] / "target"
+# The profile of `cargo experiment`.
+EXPERIMENT = "experiment"
 START_SECONDS_MAX = 60
 IDLE_SAMPLE_SECONDS, IDLE_PROCESSORS_MAX, MERGE_SECONDS_MAX = 0.5, 0.2, 1800
 CLIENT_CONNECTIONS = 8
@@ -454,10 +457,16 @@ def fdatasync(folder):
     return statistics.median(took) * 1e6
 
 
-def add_arguments(parser, profile="release"):
+def newest_programs() -> pathlib.Path:
+    """The folder of the build for experiments or of the release build, whichever has the newest program."""
+    programs = [TARGET / profile / name for profile in (EXPERIMENT, "release") for name in ("reckon", "reckon-node", "reckon-connect")]
+    return max(programs, key=lambda program: program.stat().st_mtime if program.exists() else 0).parent
+
+
+def add_arguments(parser, profile=None):
     """Adds the arguments for programs, data and settings."""
-    programs = HERE.parents[1] / "target" / profile
-    parser.add_argument("--programs", type=pathlib.Path, default=programs)
+    programs = TARGET / profile if profile else newest_programs()
+    parser.add_argument("--programs", type=pathlib.Path, default=programs, metavar="DIR", help="has Reckon's programs [default: %(default)s]")
     parser.add_argument("--data", type=pathlib.Path, default=pathlib.Path("/tmp/reckon-bench"), help="all servers store in a temporary folder inside this one")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="configure Reckon's nodes")
     parser.add_argument("--tiny", action="store_true", help="only test the benchmark: tiny loads, and no bounds on times")
@@ -480,7 +489,9 @@ def find_programs(folder: pathlib.Path) -> pathlib.Path:
     """Returns the absolute path of the folder. Exits if it lacks one of Reckon's programs."""
     for program in ("reckon", "reckon-node"):
         if not os.access(folder / program, os.X_OK):
-            sys.exit(f"no {program} in {folder}: cargo build --release -p reckon-node -p reckon-cli")
+            sys.exit(f"no {program} in {folder}: cargo experiment")
+    if folder.resolve().name == EXPERIMENT:
+        print(f"# {folder} is a build for experiments: publish only figures of a release build", flush=True)
     return folder.resolve()
 
 

@@ -24,10 +24,6 @@ fn build_and_run() -> io::Result<()> {
     let mut build = cargo();
     build.args(["build", "--locked", "--profile=quick", "--no-default-features"]);
     build.args(["--package=reckon-node", "--package=reckon-cli"]);
-    if cfg!(target_os = "linux") {
-        // The compiler allocates with jemalloc, and is faster with huge pages.
-        build.env("MALLOC_CONF", "thp:always,metadata_thp:always");
-    }
     if !build.status()?.success() {
         return Err(io::Error::other("the build has failed"));
     }
