@@ -36,27 +36,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - name: Let root use the checkout of the runner's user
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - name: Install Rust
-        run: |
-          rust=$(sed --quiet 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-          rustup toolchain install "$rust" --profile minimal --component clippy,rustfmt --no-self-update
-          rustup default "$rust"
-      - uses: actions/setup-go@v6
-        with:
-          go-version: "1.26"
-          cache-dependency-path: node/clients/go/go.sum
-      # The oldest version that the TypeScript package supports.
-      - uses: actions/setup-node@v6
-        with:
-          node-version: 20
-      # Installs MinIO for the tests of backups.
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          micromamba-version: 2.9.0-0
-          init-shell: none
-          generate-run-shell: false
+      - uses: ./.github/actions/tools
       # Without `restore-keys`: cargo removes no outdated build, so the folder would grow until the disk is full.
       - uses: actions/cache@v5
         with:

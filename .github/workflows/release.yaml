@@ -24,6 +24,11 @@ jobs:
     permissions:
       contents: read
 
+  nightly:
+    uses: ./.github/workflows/nightly.yaml
+    permissions:
+      contents: read
+
   build:
     strategy:
       matrix:
@@ -78,7 +83,7 @@ jobs:
 
   # Only this job may write. It runs no code of the repository or of its dependencies.
   publish:
-    needs: [checks, build]
+    needs: [checks, nightly, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
