@@ -2,13 +2,14 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use reckon_api::Client;
 use reckon_program::credentials::CredentialArgs;
 use reckon_program::endpoint::with_port;
 use tracing::Level;
 
-use crate::limits::NAME_BYTES_MAX;
+use crate::limits::{NAME_BYTES_MAX, SLOW_AFTER};
 use crate::problem::{Cause, Problem};
 
 /// Keeps the events of a subscription in another system.
@@ -64,6 +65,15 @@ pub struct PostgresOptions {
     /// End when the table has all changes, or fail at the first problem.
     #[arg(long)]
     pub until_caught_up: bool,
+    /// For tests: the seconds after which a running write or erasure is reported.
+    #[arg(long, hide = true, default_value_t = SLOW_AFTER.as_secs())]
+    slow_after_seconds: u64,
+}
+
+impl PostgresOptions {
+    pub const fn slow_after(&self) -> Duration {
+        Duration::from_secs(self.slow_after_seconds)
+    }
 }
 
 #[derive(Debug, clap::Args)]

@@ -24,6 +24,10 @@ use crate::programs::node_program;
 /// How long a test waits for a condition before it fails. No test measures time with it.
 pub const DEADLINE: Duration = Duration::from_mins(1);
 
+/// The pause between two attempts of [`eventually`].
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(150);
+
 /// One node. Its volume survives a restart of the process.
 #[derive(Debug)]
 pub struct NodeProcess {
@@ -324,10 +328,12 @@ where
 {
     let give_up = Instant::now() + DEADLINE;
     loop {
+        let started = Instant::now();
         if let Some(value) = attempt().await {
             return value;
         }
         assert!(Instant::now() < give_up, "timed out after {DEADLINE:?} waiting for: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        // An attempt that starts a program would otherwise occupy a processor for the whole wait.
+        tokio::time::sleep((3 * started.elapsed()).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX)).await;
     }
 }

@@ -1,10 +1,12 @@
 //! Debian's PostgreSQL, set up as by CloudNativePG: TLS with a private CA, and a role `app` that owns the database `app`.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
+use std::sync::OnceLock;
 
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tempfile::TempDir;
@@ -15,14 +17,20 @@ use crate::{Ports, eventually, report_skip};
 /// The server refuses to run as root.
 const UNPRIVILEGED_ID: u32 = 65_534;
 
-const CREATE: &str = r#"
-"$1/initdb" --no-sync --encoding UTF8 --locale C --username postgres data
+/// Prints a new data folder as an archive.
+const CREATE_TEMPLATE: &str = r#"
+"$1/initdb" --no-sync --encoding UTF8 --locale C --username postgres data >&2
 echo 'host all all all scram-sha-256' > data/pg_hba.conf
-printf '%s\n' "CREATE USER app PASSWORD 'secret'" 'CREATE DATABASE app OWNER app' | "$1/postgres" --single -F -D data postgres
+printf '%s\n' "CREATE USER app PASSWORD 'secret'" 'CREATE DATABASE app OWNER app' | "$1/postgres" --single -F -D data postgres >&2
+tar --create --remove-files data
+"#;
+
+const CREATE_FROM_TEMPLATE: &str = r#"
+tar --extract
 create='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
 $create -subj /CN=ca -keyout ca.key -out ca.crt
 $create -subj /CN=db -keyout data/server.key -out data/server.crt -CA ca.crt -CAkey ca.key \
-    -addext basicConstraints=CA:FALSE -addext "subjectAltName=DNS:$2"
+    -addext basicConstraints=CA:FALSE -addext "subjectAltName=DNS:$1"
 "#;
 
 /// Dropping it stops the server and deletes its folder.
@@ -60,14 +68,7 @@ impl PostgresServer {
             folder,
             _ports: ports,
         };
-        let created = server
-            .command("sh".as_ref())
-            .args(["-ec", CREATE, "sh"])
-            .arg(&server.programs)
-            .arg(name)
-            .output()
-            .unwrap();
-        assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
+        server.create_files(name);
         server.restart().await;
         Some(server)
     }
@@ -127,6 +128,25 @@ impl PostgresServer {
             .unwrap();
         let text = |bytes| String::from_utf8_lossy(bytes).trim_end().to_owned();
         if ran.status.success() { Ok(text(&ran.stdout)) } else { Err(text(&ran.stderr)) }
+    }
+
+    /// `initdb` takes longer than most tests, so it runs once for all servers of a test program.
+    fn create_files(&self, name: &str) {
+        static TEMPLATE: OnceLock<Vec<u8>> = OnceLock::new();
+        let template =
+            TEMPLATE.get_or_init(|| self.run_script(CREATE_TEMPLATE, self.programs.as_ref(), &[]));
+        self.run_script(CREATE_FROM_TEMPLATE, name.as_ref(), template);
+    }
+
+    /// Returns its standard output.
+    fn run_script(&self, script: &str, argument: &OsStr, input: &[u8]) -> Vec<u8> {
+        let file = self.folder.path().join("input");
+        fs::write(&file, input).unwrap();
+        let mut shell = self.command("sh".as_ref());
+        shell.args(["-ec", script, "sh"]).arg(argument).stdin(File::open(file).unwrap());
+        let ran = shell.output().unwrap();
+        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+        ran.stdout
     }
 
     fn command(&self, program: &Path) -> Command {

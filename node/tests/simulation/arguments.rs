@@ -10,7 +10,7 @@ use crate::checks::linearizable_tests::Test;
 use crate::scenario::Scenario;
 
 /// The default number of seeds. They are new in each run, since fixed bugs have their own tests.
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 100;
 
 /// A part that only some seeds have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

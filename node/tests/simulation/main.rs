@@ -1,7 +1,7 @@
 //! The simulation: runs real nodes on a simulated network, disk and clock, injects faults that depend on a seed only,
 //! and checks the answers that clients received.
 //!
-//! `cargo test -p reckon-node --test simulation` runs 40 new seeds. `-- --seeds N` runs N seeds, and `-- --seed S`
+//! `cargo test -p reckon-node --test simulation` runs 100 new seeds. `-- --seeds N` runs N seeds, and `-- --seed S`
 //! repeats one. `-- --bug NAME` plants a known bug, which the checks must catch (`bugs.rs` lists them). Each seed runs
 //! in its own process: libraries keep state per process, which would make runs of one seed differ.
 //!

@@ -12,9 +12,7 @@ use super::errors::without_data;
 use super::lock::Role;
 use super::watchdog::Work;
 use super::{Sink, clearing};
-use crate::limits::{
-    ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, ERASURE_TIME_MAX, RETRY_PAUSE, SLOW_AFTER,
-};
+use crate::limits::{ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, ERASURE_TIME_MAX, RETRY_PAUSE};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
@@ -37,7 +35,7 @@ impl<'a> Eraser<'a> {
             let started = Instant::now();
             let problem = self.catch_up().await.err();
             let is_repeated = std::mem::replace(&mut has_failed, problem.is_some());
-            let is_lasting = is_repeated || started.elapsed() >= SLOW_AFTER;
+            let is_lasting = is_repeated || started.elapsed() >= self.sink.options.slow_after();
             self.sink.status.set_problem(Part::Erasures, problem.filter(|_| is_lasting));
             let intervals = if self.database.is_some() { 1 } else { 2 };
             sleep_until(started + intervals * ERASURE_INTERVAL).await;

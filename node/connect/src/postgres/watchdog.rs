@@ -11,9 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Sink;
 use super::activity::{self, Activity};
 use super::database::{Database, silent};
-use crate::limits::{
-    DATABASE_TIMEOUT, SLOW_AFTER, TRANSFER_TIME_MAX, UNSEEN_TIME_FIRST, WATCHDOG_INTERVAL,
-};
+use crate::limits::{DATABASE_TIMEOUT, TRANSFER_TIME_MAX, UNSEEN_TIME_FIRST, WATCHDOG_INTERVAL};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
@@ -73,7 +71,7 @@ impl Sink<'_> {
                 }
                 Err(problem) => format!("its examination has failed: {}", problem.message),
             };
-            if started.elapsed() >= SLOW_AFTER {
+            if started.elapsed() >= self.options.slow_after() {
                 self.report_delay(work, &delay);
             }
         }
@@ -93,7 +91,8 @@ impl Sink<'_> {
             Work::Erasure => (Part::Erasures, Cause::ErasureIncomplete, "an erasure"),
             Work::Retry => return,
         };
-        let message = format!("{what} takes more than {} s; {delay}", SLOW_AFTER.as_secs());
+        let message =
+            format!("{what} takes more than {} s; {delay}", self.options.slow_after().as_secs());
         self.status.set_problem(part, Some(cause.with(message)));
     }
 }

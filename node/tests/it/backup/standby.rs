@@ -20,8 +20,8 @@ use super::support::{
     send,
 };
 use super::uploads::{
-    append_and_upload, followed, increments, loss_nonce, prepare, start, start_empty,
-    start_standby, uploaded, wait_for_standby,
+    QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS, append_and_upload, followed, increments, loss_nonce,
+    prepare, start, start_empty, start_following, start_standby, uploaded, wait_for_standby,
 };
 
 const PROMOTE: [&str; 2] = ["standby", "promote"];
@@ -175,7 +175,9 @@ async fn source_closes_after_promotion_without_its_bucket() {
     start(&mut source).await;
     let end = append_and_upload(&source.nodes[0], "kept").await;
     let events = read_everything(&source.nodes[0]).await.expect("a read");
-    let mut standby = start_standby(1, (&url, Some(&server)), "successor").await;
+    let mut standby = prepare(1, "");
+    standby.nodes[0].set_variable(QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS);
+    let mut standby = start_following(standby, (&url, Some(&server)), "successor").await;
     followed(&standby.nodes[0], end).await;
     server.inject(|_| Some(RequestFault::Answer(StatusCode::FORBIDDEN)));
     let lost_end = append(&source.nodes[0], "lost").await.last_position + 1;

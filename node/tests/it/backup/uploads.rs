@@ -11,6 +11,10 @@ use super::support::{
     BackupFolder, append, read_everything, restore, start_founder, wait_for_answer,
 };
 
+/// Lets a standby offer a loss early. Only for a source that does not run any more.
+pub const QUIET_TIME_VARIABLE: &str = "TEST_PROMOTION_QUIET_MS";
+pub const SHORT_QUIET_TIME_MS: &str = "4000";
+
 /// Prepares nodes with a master key. `url`: the location of their continuous backup.
 pub fn prepare(size: usize, url: &str) -> Store {
     let url = format!("backup.continuous_url={url}");
@@ -85,10 +89,18 @@ pub fn increments(folder: &BackupFolder) -> Vec<PathBuf> {
 /// Starts empty nodes that follow a location, and will found the store `cluster_id`.
 pub async fn start_standby(
     size: usize,
+    location: (&str, Option<&S3Server>),
+    cluster_id: &str,
+) -> Store {
+    start_following(prepare(size, ""), location, cluster_id).await
+}
+
+/// Like [`start_standby`], with prepared nodes.
+pub async fn start_following(
+    mut store: Store,
     (url, server): (&str, Option<&S3Server>),
     cluster_id: &str,
 ) -> Store {
-    let mut store = prepare(size, "");
     for node in &mut store.nodes {
         node.set("formation.mode=operator");
         node.set("storage.reclaim_after_ms=1000");

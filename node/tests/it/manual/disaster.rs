@@ -3,7 +3,8 @@
 use super::page::{Page, assert_contains, endpoint, prepare_dev_store};
 use crate::backup::support::{BackupFolder, expect_events_on_all_nodes, read_everything};
 use crate::backup::uploads::{
-    append_and_upload, followed, loss_nonce, prepare, start, start_standby,
+    QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS, append_and_upload, followed, loss_nonce, prepare,
+    start, start_standby,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -17,6 +18,7 @@ async fn standby_replaces_a_lost_store_as_documented() {
     page.change(" --port 7440", "");
     page.change("127.0.0.1:7440", &endpoint(founder));
     page.change("s3://backups/orders", &url);
+    page.set_variable(QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS);
     page.start_dev_node(founder).await;
     assert_contains(&page.run_rest().await, &["standby of the store"]);
     followed(founder, append_and_upload(&source.nodes[0], "orders-1").await).await;

@@ -11,6 +11,9 @@ use super::{Fixture, PROCEED, SLEEPING, WAIT, append, at_commit, event, note_old
 /// The sink logs in with one role and works with another, as with short-lived credentials.
 const OTHER_ROLE: &str = "options=--role%3Dpg_database_owner";
 
+/// The arguments of a sink that reports delays early. Only the first test waits for the default.
+const EARLY_REPORTS: &str = "all --slow-after-seconds 4";
+
 #[tokio::test]
 async fn hanging_commit_is_reported() {
     let wait = format!("SET LOCAL application_name = audit; {WAIT}");
@@ -30,12 +33,13 @@ async fn hanging_commit_is_reported() {
 
 #[tokio::test]
 async fn sink_behind_a_slow_one_raises_no_alarm() {
-    let slow = trigger("slow", "INSERT", "PERFORM pg_sleep(13)");
+    // Longer than the time until a report, and than the time for which a holder of the lock may be silent.
+    let slow = trigger("slow", "INSERT", "PERFORM pg_sleep(7)");
     let Some(fixture) = Fixture::start(1, &slow).await else { return };
     fixture.reckon("append order-1 --type A --data 1");
     let _first = fixture.start_sink();
     fixture.database.wait_for(SLEEPING, "1").await;
-    let second = fixture.command(&fixture.store, "all --until-caught-up").output();
+    let second = fixture.command(&fixture.store, EARLY_REPORTS).arg("--until-caught-up").output();
     let second = tokio::time::timeout(reckon_testkit::DEADLINE, second).await.unwrap().unwrap();
     let log = String::from_utf8_lossy(&second.stderr);
     assert!(second.status.success() && !log.contains("WARN"), "{log}");
@@ -54,9 +58,9 @@ async fn erasure_names_the_holder_of_a_lock() {
         database.wait_for(SLEEPING, "1").await;
         let holder =
             database.query("SELECT pid FROM pg_stat_activity WHERE query ^@ 'CREATE'").await;
-        let _sink = fixture.start_sink();
+        let _sink = fixture.start_sink_with(EARLY_REPORTS);
         let named = format!(
-            "an erasure takes more than 10 s; it waits for a lock of the PostgreSQL process {holder} (psql)"
+            "an erasure takes more than 4 s; it waits for a lock of the PostgreSQL process {holder} (psql)"
         );
         fixture.wait_for_health("the holder is named", |it| it.reason.contains(&named)).await;
         database.query(PROCEED).await;

@@ -65,7 +65,11 @@ impl Fixture {
     }
 
     fn start_sink(&self) -> Child {
-        self.command(&self.store, "all").stderr(Stdio::null()).spawn().unwrap()
+        self.start_sink_with("all")
+    }
+
+    fn start_sink_with(&self, arguments: &str) -> Child {
+        self.command(&self.store, arguments).stderr(Stdio::null()).spawn().unwrap()
     }
 
     /// Returns the last line of the sink if it fails.
