@@ -31,7 +31,9 @@ KINDS = {
     "cluster": "tests on Kubernetes",
 }
 # Links, paths and manifests in all pages, and the options of their commands.
-CHECKS_OF_EVERY_PAGE = ["own:crds:manual::", "unit:cli:manual::"]
+CHECKS_OF_EVERY_PAGE = ["own:crds:manual::", "unit:cli:manual_commands_are_valid", "unit:node:command::"]
+# These find pages for other tests, which the table or the list above names.
+INDIRECT_READERS = ["e2e", "node/testkit", "node/cli/src/manual.rs"]
 
 Plan = dict[str, list[str]]
 
@@ -90,10 +92,11 @@ def checks_of_page(page: str) -> Iterator[str]:
 
 
 def readers_of(page: str) -> Iterator[str]:
-    """The Rust files with a path of this page in a string. The table has the readers in `e2e` and `testkit`."""
+    """The Rust files with a path of this page in a string."""
     pattern = rf'"[A-Za-z./_-]*{re.escape(Path(page).name)}["#]'
     options = ["--untracked", "--only-matching", "--extended-regexp"]
-    for line in git("grep", *options, pattern, "--", "*.rs", ":!e2e", ":!node/testkit").stdout.splitlines():
+    excluded = [f":!{path}" for path in INDIRECT_READERS]
+    for line in git("grep", *options, pattern, "--", "*.rs", *excluded).stdout.splitlines():
         source, _, quoted = line.partition(":")
         named = quoted.strip('"#').lstrip("./")
         if page in (named, f"{Path(source).parts[0]}/{named}"):

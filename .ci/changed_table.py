@@ -55,6 +55,7 @@ ROWS = {
     "crds/": f"quick:crds own:crds {CLUSTER}",
     "operator/src/": f"quick:operator own:operator {CLUSTER}",
     "operator/tests/": "quick:operator own:operator",
+    "node/docs/reasons.md": "client:go client:python client:typescript",
     "operator/docs/clouds.md": "backup::s3",
 }
 

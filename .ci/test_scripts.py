@@ -39,6 +39,13 @@ class Selection(unittest.TestCase):
         self.assertEqual(select(["node/docs/clients.md"])["doc"], ["api"])
         self.assertNotIn("process", select(["operator/docs/install.md"]))
 
+    def test_unit_filters_of_pages_match_a_test(self):
+        folders = {Path(file).parent.name: Path(file).parent for file in git("ls-files", "*/Cargo.toml").stdout.split()}
+        for check in select(git("ls-files", "*.md").stdout.split())["unit"]:
+            crate, _, name = check.partition(":")
+            wanted, files = ("test]", f"{name[:-2]}*") if name.endswith("::") else (f"fn {name}(", "*")
+            self.assertTrue(git("grep", "-lF", wanted, "--", f"{folders[crate]}/src/{files}").stdout, check)
+
     def test_changed_process_test_selects_its_module(self):
         self.assertEqual(select([f"{PROCESS_TESTS}backup/support.rs"])["process"], ["backup::"])
         self.assertEqual(select([f"{PROCESS_TESTS}command_table.rs"])["process"], ["::"])
@@ -97,7 +104,13 @@ class Checkout(unittest.TestCase):
     def shell(self, command, succeeds=True):
         variables = {"PATH": f"{self.folder}:{os.environ['PATH']}", "HOME": str(self.folder)}
         ran = subprocess.run(
-            command, shell=True, cwd=self.folder / "checkout", env=variables, capture_output=True, text=True, check=False
+            command,
+            shell=True,
+            cwd=self.folder / "checkout",
+            env=variables,
+            capture_output=True,
+            text=True,
+            check=False,
         )
         self.assertEqual(ran.returncode == 0, succeeds, ran)
         return ran.stdout + ran.stderr

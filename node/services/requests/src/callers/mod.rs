@@ -49,8 +49,7 @@ struct Shared {
     environment: Environment,
     metrics: Metrics,
     known: watch::Receiver<Arc<Known>>,
-    /// `None`: the revocations never change.
-    revocations: Option<Revocations>,
+    revocations: Revocations,
     /// Every caller of a node without a security folder.
     open: Arc<Caller>,
     current: RwLock<Option<Current>>,
@@ -72,14 +71,16 @@ impl Callers {
                 followed.clone().follow()
             }));
         }
-        let (security, environment) = (node.security().clone(), node.environment().clone());
-        Self::new(security, environment, metrics, revocations.changes(), Some(revocations.clone()))
-    }
-
-    /// Callers with fixed revocations, for measurements.
-    pub fn without_node(security: Security, known: Known, metrics: &Metrics) -> Self {
-        let (_, known) = watch::channel(Arc::new(known));
-        Self::new(security, Environment::system(), metrics, known, None)
+        let shared = Shared {
+            security: node.security().clone(),
+            environment: node.environment().clone(),
+            metrics: metrics.clone(),
+            known: revocations.changes(),
+            revocations: revocations.clone(),
+            open: Arc::new(Caller::new(Credential::Missing, None, Rights::all(), 0)),
+            current: RwLock::default(),
+        };
+        Self { shared: Arc::new(shared) }
     }
 
     pub fn security(&self) -> &Security {
@@ -136,13 +137,12 @@ impl Callers {
     }
 
     fn member_ahead(&self) -> Option<Arc<Member>> {
-        self.shared.revocations.as_ref()?.member_ahead()
+        self.shared.revocations.member_ahead()
     }
 
     async fn applied_revocations(&self) -> Result<Arc<Known>, Refusal> {
-        let ahead = self.shared.revocations.as_ref().zip(self.member_ahead());
-        let Some((revocations, member)) = ahead else { return Ok(self.known()) };
-        let loaded = Box::pin(revocations.refresh(&member)).await;
+        let Some(member) = self.member_ahead() else { return Ok(self.known()) };
+        let loaded = Box::pin(self.shared.revocations.refresh(&member)).await;
         loaded.map_err(|_| Refusal::new(Reason::NotReady, "the node cannot read the revocations"))
     }
 
@@ -160,25 +160,6 @@ impl Callers {
     /// Watches the caller of a backup or a restore, which can take longer than any token is valid.
     pub fn lease_for_job(&self, caller: Arc<Caller>) -> Lease {
         Lease::new(self.clone(), caller, Origin::Job { started: self.now() })
-    }
-
-    fn new(
-        security: Security,
-        environment: Environment,
-        metrics: &Metrics,
-        known: watch::Receiver<Arc<Known>>,
-        revocations: Option<Revocations>,
-    ) -> Self {
-        let shared = Shared {
-            security,
-            environment,
-            metrics: metrics.clone(),
-            known,
-            revocations,
-            open: Arc::new(Caller::new(Credential::Missing, None, Rights::all(), 0)),
-            current: RwLock::default(),
-        };
-        Self { shared: Arc::new(shared) }
     }
 
     async fn resolve(

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use reckon_api::client::Client;
-use reckon_node::engine::FeatureLevel;
 use reckon_testkit::{NodeProcess, Store, eventually, read_all, reckon};
 
 use super::backups::{back_up, restore, start_empty};
@@ -45,6 +44,7 @@ async fn keys_survive_upgrade_and_downgrade() {
     store.nodes.iter_mut().for_each(|node| node.program.clone_from(&earlier));
     store.nodes.iter_mut().for_each(NodeProcess::start);
     eventually("the store has the feature level", || key_status(&store.nodes[0])).await;
+    let earlier_level = store.nodes[0].status().await.unwrap().feature_level_max;
     let client = store.connect();
     client.encrypt(prefix_rule("user-", "")).await.unwrap();
     add_round(&client, 0).await;
@@ -67,10 +67,7 @@ async fn keys_survive_upgrade_and_downgrade() {
         if round == steps.len() {
             store.at_newest_level().await;
         } else {
-            assert!(
-                store.nodes[index].status().await.unwrap().feature_level
-                    < FeatureLevel::NEWEST.number()
-            );
+            assert!(store.nodes[index].status().await.unwrap().feature_level <= earlier_level);
             reckon(&store.nodes[index], &["backup", "create", "--to", &url]);
         }
         add_round(&client, round).await;
