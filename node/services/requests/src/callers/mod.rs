@@ -206,11 +206,8 @@ impl Callers {
             Box::pin(verifier.verify(token, now, origin, &self.environment().offload)).await?
         };
         // A read replica that lags may lack a revocation. Before it has caught up once, it is treated like any member.
-        if let Some(Revocations { node, .. }) = &self.shared.revocations
-            && origin == Origin::NewCall
-            && node.is_read_replica()
-            && node.replica_lag().is_some()
-        {
+        let node = &self.shared.revocations.node;
+        if origin == Origin::NewCall && node.is_read_replica() && node.replica_lag().is_some() {
             node.check_lag().map_err(|why| Refusal::new(Reason::NotReady, why))?;
         }
         let mut known = self.applied_revocations().await?;
@@ -227,9 +224,7 @@ impl Callers {
         caller: &Caller,
         origin: Origin,
     ) -> Result<Arc<Known>, Refusal> {
-        let Some(Revocations { node, .. }) = &self.shared.revocations else {
-            return Ok(self.known());
-        };
+        let node = &self.shared.revocations.node;
         let is_administrator = caller.rights().allows_somewhere(Action::ClusterAdmin);
         let reads_status =
             origin == Origin::Status && caller.rights().allows_somewhere(Action::ClusterRead);
