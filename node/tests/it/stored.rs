@@ -5,12 +5,14 @@
 //! file for each command in its `asked`. A release with a new format adds its folder. Existing folders are never
 //! changed or removed.
 //! Since 0.2.1, `external.tar.zst` has the archive objects and the master key for both.
+//! Since 0.2.4, the backup has increments, and `tables.sql` has the tables of a sink that lags behind the data.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use reckon_api::{Reason, v1};
-use reckon_testkit::{NodeProcess, Store, eventually, reckon};
+use reckon_testkit::{NodeProcess, PostgresServer, Store, command_line, eventually, reckon};
 use serde_json::Value;
 use tempfile::TempDir;
 use uuid::Uuid;
@@ -25,6 +27,14 @@ fn releases() -> Vec<PathBuf> {
     let paths = entries.map(|entry| entry.expect("an entry").path());
     let folders: Vec<_> = paths.filter(|path| path.is_dir()).collect();
     assert!(!folders.is_empty(), "there is no stored data");
+    folders
+}
+
+/// The folders of the formats that have this file.
+fn releases_with(file: &str) -> Vec<PathBuf> {
+    let mut folders = releases();
+    folders.retain(|folder| folder.join(file).exists());
+    assert!(!folders.is_empty(), "no release has {file}");
     folders
 }
 
@@ -47,6 +57,14 @@ fn prepare(release: &Path, settings: &[&str]) -> Store {
     store
 }
 
+async fn open_data(release: &Path) -> Store {
+    let mut store = prepare(release, &[]);
+    unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
+    store.nodes[0].start();
+    store.ready().await;
+    store
+}
+
 /// Runs a command of the command line on a node. Returns the lines of its output.
 fn run_command(node: &NodeProcess, command: &str) -> Vec<String> {
     let words: Vec<&str> = command.split_whitespace().chain(["--output", "json"]).collect();
@@ -61,12 +79,16 @@ fn compare(written: &Path, node: &NodeProcess) {
         let own = format!("\"stream\":\"{OWN_STREAM}\"");
         let mut now = run_command(node, command.trim());
         now.retain(|line| !line.contains(&own));
-        assert_eq!(now.len(), then.lines().count(), "{command}");
-        for (then, now) in then.lines().zip(&now) {
-            // Lines must be equal, except for fields that the old release did not have.
-            let kept = then == now || is_kept(&parsed(then), &parsed(now));
-            assert!(kept, "{command}:\nthen {then}\nnow  {now}");
-        }
+        assert_lines_kept(command, &then, &now);
+    }
+}
+
+/// Lines must be equal, except for fields that the old release did not have.
+fn assert_lines_kept(what: &str, then: &str, now: &[String]) {
+    assert_eq!(now.len(), then.lines().count(), "{what}");
+    for (then, now) in then.lines().zip(now) {
+        let kept = then == now || is_kept(&parsed(then), &parsed(now));
+        assert!(kept, "{what}:\nthen {then}\nnow  {now}");
     }
 }
 
@@ -91,10 +113,7 @@ async fn append(node: &NodeProcess) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stored_data_opens_and_accepts_new_events() {
     for release in releases() {
-        let mut store = prepare(&release, &[]);
-        unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
-        store.nodes[0].start();
-        store.ready().await;
+        let mut store = open_data(&release).await;
         compare(&release.join("data"), &store.nodes[0]);
 
         append(&store.nodes[0]).await;
@@ -112,11 +131,8 @@ async fn stored_data_opens_and_accepts_new_events() {
 /// Releases may encrypt the same event to different bytes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_of_stored_encrypted_append_is_recognised() {
-    for release in releases().iter().filter(|it| it.join("external.tar.zst").exists()) {
-        let mut store = prepare(release, &[]);
-        unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
-        store.nodes[0].start();
-        store.ready().await;
+    for release in releases_with("external.tar.zst") {
+        let store = open_data(&release).await;
         let stored = parsed(&run_command(&store.nodes[0], "read profile-1")[0]);
         assert_eq!(stored["encryption_key"], "user-1");
         let send = async |data: &str| {
@@ -135,9 +151,7 @@ async fn retry_of_stored_encrypted_append_is_recognised() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stored_data_can_be_scavenged() {
     for release in releases() {
-        let mut store = prepare(&release, &[]);
-        unpack(&release.join("data.tar.zst"), &store.nodes[0].data);
-        store.nodes[0].start();
+        let mut store = open_data(&release).await;
         store.at_newest_level().await;
         let scavenge = "scavenge --pattern * --keep 1 --without-snapshot --ignore-subscriptions";
         assert!(!run_command(&store.nodes[0], scavenge).is_empty());
@@ -170,5 +184,38 @@ async fn stored_backup_is_restored_completely() {
         run_command(&store.nodes[0], &format!("{from} --cluster-id {} --activate", Uuid::new_v4()));
         store.ready().await;
         compare(&release.join("backup"), &store.nodes[0]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stored_held_events_are_delivered() {
+    for release in releases_with("data/held.jsonl") {
+        let store = open_data(&release).await;
+        assert_eq!(run_command(&store.nodes[0], "read held-truncated-1").len(), 1);
+        // Two events of three streams are in sealed files, and as many in the log.
+        let delivered = run_command(&store.nodes[0], "consume holder --until-caught-up");
+        let sum: u64 = delivered.iter().filter_map(|line| parsed(line)["data"].as_u64()).sum();
+        assert_eq!(sum, 6 * (1 + 2), "{delivered:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sink_continues_stored_tables() {
+    for release in releases_with("tables.sql") {
+        let Some(database) = PostgresServer::start().await else { return };
+        let read = |name| fs::read_to_string(release.join(name)).expect("a stored file");
+        database.query(&read("tables.sql")).await;
+        let store = open_data(&release).await;
+        let ran = Command::new(command_line().with_file_name("reckon-connect"))
+            .args("postgres table --schema model --until-caught-up --endpoint".split(' '))
+            .arg(store.nodes[0].endpoint())
+            .env("RECKON_POSTGRES_URL", database.url())
+            .output()
+            .expect("the sink starts");
+        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+        let query =
+            "SET timezone = 'UTC'; SELECT to_jsonb(events) FROM model.events ORDER BY position";
+        let rows: Vec<String> = database.query(query).await.lines().map(str::to_owned).collect();
+        assert_lines_kept("the table", &read("rows.jsonl"), &rows);
     }
 }
