@@ -20,6 +20,7 @@ EVERYTHING = "everything"
 
 # The kinds of checks, fastest first, each with what it is a part of.
 KINDS = {
+    "generated": "generated Rust code",
     "quick": "format, clippy and unit tests of crates",
     "unit": "",
     "doc": "",
@@ -31,7 +32,7 @@ KINDS = {
     "cluster": "tests on Kubernetes",
 }
 # Links, paths and manifests in all pages, and the options of their commands.
-CHECKS_OF_EVERY_PAGE = ["own:crds:manual::", "unit:cli:manual_commands_are_valid", "unit:node:command::"]
+CHECKS_OF_EVERY_PAGE = ["own:crds:manual::", "unit:cli:manual_commands_are_valid", "unit:setup:command::"]
 # These find pages for other tests, which the table or the list above names.
 INDIRECT_READERS = ["e2e", "node/testkit", "node/cli/src/manual.rs"]
 
@@ -124,7 +125,7 @@ def omissions(plan: Plan) -> Iterator[str]:
             yield f"all {whole}"
         elif kind == "seeds":
             yield f"all but ten {whole}"
-        elif kind != "calls" and "::" not in plan[kind]:
+        elif kind not in ("calls", "generated") and "::" not in plan[kind]:
             yield f"{whole}, except: {', '.join(name.rstrip(':') for name in plan[kind])}"
 
 

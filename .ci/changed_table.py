@@ -4,6 +4,7 @@ quick:CRATE      format, clippy and unit tests
 doc:CRATE        the examples in its documentation
 own:CRATE        the crate's `tests/it`
 client:LANGUAGE  `make check` of the package
+generated        `node/codegen/make check`
 calls            `node/tests/shared_store`
 seeds            ten seeds of the simulation
 process:TEST     the tests with this name in `node/tests/it`
@@ -18,11 +19,13 @@ CLUSTER = "cluster:every_pod_of_a_ready_store_serves_requests"
 ROWS = {
     "node/api/": "quick:api doc:api calls client_calls connections failover",
     "node/cli/": "quick:cli own:cli input_files manual::events manual::first_steps manual::command_line",
+    "node/codegen/": "generated",
     "node/connect/": "quick:connect read_models stored",
     "node/console/": "quick:console console",
     "node/engine/": "quick:engine own:engine calls seeds sealed_state stored",
     "node/gateway/": "quick:gateway proxies",
     "node/security/": "quick:security security",
+    "node/setup/": "quick:setup damaged_folder telemetry manual::first_steps",
     "node/src/": "quick:node calls damaged_folder open_files three_nodes manual::first_steps",
     "node/processing/data/": "quick:data aggregates causation data::schemas data::upcasts",
     "node/processing/delivery/": "quick:delivery calls seeds consumers data::links sources",
@@ -40,13 +43,15 @@ ROWS = {
     "node/services/grpc-admin/": "quick:grpc-admin backup::cycle health remediation security::tokens three_nodes",
     "node/services/grpc-data/": "quick:grpc-data calls aggregates causation consumers snapshots data::transfer",
     "node/services/kurrentdb/": "quick:kurrentdb kurrentdb",
-    "node/services/kurrentdb-api/": "quick:kurrentdb-api kurrentdb",
+    "node/services/kurrentdb-api/": "generated quick:kurrentdb-api kurrentdb",
     "node/services/requests/": "quick:requests calls failover security::rights three_nodes",
     "node/services/wire/": "quick:wire calls",
     "node/tests/shared_store/": "quick:node calls",
     "node/tests/simulation/": "quick:node seeds",
     "node/tests/stored/": "stored",
-    "node/proto/": CLIENTS,
+    "node/proto/": f"generated {CLIENTS}",
+    "node/api/generated/": "generated calls",
+    "node/services/requests/generated/": "generated security::rights",
     "node/clients/": CLIENTS,
     "node/clients/go/": "client:go clients::go",
     "node/clients/python/": "client:python clients::python",

@@ -26,7 +26,7 @@ class Selection(unittest.TestCase):
             ("node/console/src/lib.rs", "quick process"),
             ("node/engine/src/lib.rs", "quick own calls process seeds"),
             ("node/replication/raft/src/lib.rs", "quick process seeds"),
-            ("node/proto/reckon/v1/streams.proto", "client process"),
+            ("node/proto/reckon/v1/streams.proto", "generated client process"),
             ("operator/src/lib.rs", "quick own cluster"),
             ("Cargo.lock", "everything"),
             ("node/engine-2/src/lib.rs", "everything"),
@@ -61,7 +61,8 @@ class Selection(unittest.TestCase):
 
 class Table(unittest.TestCase):
     def test_each_crate_of_the_product_has_a_row(self):
-        manifests = git("ls-files", "*/Cargo.toml", ":!e2e", ":!node/test*", ":!node/bench").stdout.split()
+        tools = [":!e2e", ":!node/test*", ":!node/bench", ":!node/codegen"]
+        manifests = git("ls-files", "*/Cargo.toml", *tools).stdout.split()
         self.assertGreater(len(manifests), 20)
         for crate in (Path(manifest).parent for manifest in manifests):
             self.assertEqual(select([f"{crate}/src/lib.rs"]).get("quick"), [crate.name])
@@ -145,6 +146,20 @@ class Checkout(unittest.TestCase):
         self.shell(".ci/release files")
         self.shell("DURING=false .ci/release --again files", succeeds=False)
         self.assertEqual(self.count_runs(".ci/release files"), 1)
+
+    def test_wrapper_changes_only_builds_with_assertions(self):
+        for level in ["1", "2", "z"]:
+            self.assertEqual(self.shell(f".ci/rustc echo -C opt-level={level}"), f"-C opt-level={level}\n")
+        self.assertIn("opt-level=0", self.shell(".ci/rustc echo -C opt-level=1 -C debug-assertions=on"))
+
+    def test_complete_run_removes_what_quick_has_compiled(self):
+        compile_log = "CARGO_PKG_NAME=reckon-log .ci/rustc echo -C opt-level=1 -C debug-assertions=on"
+        self.assertIn("-C incremental=", self.shell(f"DURING='{compile_log}' .ci/run quick raft"))
+        # All of Debian's packages count as installed.
+        self.shell("printf '#!/bin/sh\\necho installed' > ../dpkg-query && chmod +x ../dpkg-query")
+        step = "DURING='echo $*' .ci/run simulation"
+        self.assertIn("clean --quiet --package=reckon-log\n", self.shell(step))
+        self.assertNotIn("clean", self.shell(step))
 
 
 if __name__ == "__main__":

@@ -36,8 +36,8 @@ impl ServiceAccountMetadata {
 /// `secret`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("has(self.configMap) != has(self.secret)")
         .message("trustedCertificates must have exactly one of configMap and secret")
 )]

@@ -11,8 +11,8 @@ pub const ARCHIVES_FOLDER: &str = "/archives";
 /// Where the store writes events before it removes them.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new(URL_IS_LOCATION)
         .message("archive.url must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///archives/folder, without credentials or query"),
     validation = Rule::new(VOLUME_MATCHES_URL)

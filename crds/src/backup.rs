@@ -28,8 +28,8 @@ const SCHEDULE_IS_CRON: &str = "self.schedule.matches('^ *([-0-9*/,]+( +[-0-9A-Z
 /// When to back up a store, where to, and which backups to keep.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new(URL_IS_LOCATION)
         .message("backup.url must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///backups/folder, without credentials or query"),
     validation = Rule::new(SCHEDULE_IS_CRON)
@@ -80,7 +80,7 @@ pub struct BackupSpec {
 /// The increments between the backups. Each is a point that can be restored.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(cel)]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 pub struct ContinuousBackup {
     /// The time between two increments while the store changes; from 1 second to 1 minute. A change replaces the pods.
     #[serde(default = "interval_default", deserialize_with = "duration::deserialize")]
@@ -112,8 +112,8 @@ fn window_default() -> Duration {
 /// Which backups to keep: those that match `last` or `within`. The newest backup is always kept.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("has(self.last) || has(self.within)")
         .message("backup.keep must have last, within, or both")
 )]
@@ -141,8 +141,8 @@ pub struct Keep {
 /// selects another. Set at most one of these.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new(URL_IS_LOCATION)
         .message("restoreFrom.url must be s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or file:///restore/folder, without credentials or query"),
     validation = Rule::new(VOLUME_MATCHES_URL)

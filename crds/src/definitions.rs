@@ -25,8 +25,8 @@ pub struct EncryptionSpec {
 /// Encrypts the data of new events. The rule for a stream has precedence, then the longest prefix.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("has(self.stream) != has(self.prefix)")
         .message("encryption.streams[] must have exactly one of stream and prefix")
 )]
@@ -123,8 +123,8 @@ pub struct UpcastStep {
 /// only `suspend` can be changed.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("!has(self.stream) || !has(self.pattern)")
         .message("links[] must have at most one of stream and pattern")
 )]

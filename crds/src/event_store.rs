@@ -37,6 +37,7 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
 
 /// The store that the operator creates and maintains.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "cel", kube(cel))]
 #[kube(
     group = "reckon.dev",
     version = "v1alpha1",
@@ -90,7 +91,6 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
         priority = "1"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    cel,
     validation = Rule::new("size(self.metadata.name) <= 52")
         .message("metadata.name must have at most 52 characters: pods, Services and labels are named after it"),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
@@ -286,8 +286,8 @@ fn replicas_default() -> i32 {
 /// The volumes of a store's nodes: one per node, created by a storage class.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0")
         .message("storage.size can grow but never shrink: Kubernetes cannot shrink volumes"),
     validation = Rule::new("quantity(self.size).isGreaterThan(quantity('0'))")
@@ -325,8 +325,8 @@ pub struct Storage {
 /// step.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("self.step.endsWith('%') || quantity(self.step).isGreaterThan(quantity('0'))")
         .message("storage.autoGrow.step must be greater than zero: a percentage of the size such as 20%, or a quantity such as 10Gi")
 )]

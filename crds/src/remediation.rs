@@ -18,7 +18,7 @@ pub const QUORUM_LOSS_GRACE_DEFAULT: std::time::Duration = std::time::Duration::
 /// What the operator does when a store or a member cannot recover by itself.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(cel)]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 pub struct RemediationSpec {
     /// Approves the plan in `status.remediation` that has this `nonce`, and the loss that the plan names. A nonce that
     /// is not the current plan's has no effect. Each nonce is carried out at most once.

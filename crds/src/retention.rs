@@ -14,7 +14,7 @@ const SCHEDULE_IS_CRON: &str = "self.matches('^ *([-0-9*/,]+( +[-0-9A-Za-z*/,#?]
 /// Which events the store removes in the background, and when.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(cel)]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 pub struct RetentionSpec {
     /// The first rule whose pattern matches a stream applies to it. Streams without a rule keep their events.
     #[schemars(length(min = 1, max = 100))]
@@ -42,7 +42,7 @@ pub struct RetentionSpec {
 /// Removes the events of a stream that are too old or too many. Without `maxAge` and `maxEvents` it keeps all events.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(cel)]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 pub struct RetentionRule {
     /// A pattern for the whole name of a stream: `*` is any text, `?` one character, and `\` makes the next character
     /// literal.
@@ -84,7 +84,7 @@ const fn require_snapshot_default() -> bool {
 /// A repeated time in which the retention rules may be applied.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(cel)]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 pub struct RetentionWindow {
     /// When the window begins: five cron fields in UTC (minute, hour, day of month, month, day of week), or `@hourly`,
     /// `@daily`, `@weekly`, `@monthly` or `@yearly`.

@@ -12,8 +12,8 @@ use crate::{duration, schema};
 /// TLS of a store. The operator creates a certificate authority for each store, and renews all certificates of it.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("!(has(self.secretName) && has(self.issuerRef))")
         .message("tls must not have both secretName and issuerRef")
 )]
@@ -170,8 +170,8 @@ pub struct Grant {
 /// The caller of a grant. Set exactly one field.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("(has(self.serviceAccount) ? 1 : 0) + (has(self.did) ? 1 : 0) + (has(self.oidc) ? 1 : 0) + (has(self.certificate) ? 1 : 0) + (has(self.user) ? 1 : 0) == 1")
         .message("access.grants[].to must have exactly one of serviceAccount, did, oidc, certificate and user")
 )]
@@ -205,8 +205,8 @@ pub struct Grantee {
 /// A subject or a group of an OIDC provider. Set exactly one of `subject` and `group`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("has(self.subject) != has(self.group)")
         .message("access.grants[].to.oidc must have exactly one of subject and group")
 )]

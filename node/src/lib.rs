@@ -1,14 +1,9 @@
 //! The store node of Reckon: one member of a replicated event store.
 //!
-//! This crate reads the configuration and connects the other crates in `node/`. It re-exports their modules, so that a
+//! This crate connects the other crates in `node/`. It re-exports their modules, so that a
 //! test can build a node with another clock, network or disk.
 
-pub mod command;
-pub mod config;
 mod console;
-pub mod logging;
-pub mod monitoring;
-pub mod repair;
 mod runtimes;
 pub mod serve;
 pub mod server;
@@ -26,6 +21,7 @@ pub use reckon_member::{formation, keys, node, recovery, shutdown};
 pub use reckon_net::{discovery, port};
 pub use reckon_raft as raft;
 pub use reckon_retention::{archive, scavenge};
+pub use reckon_setup::{command, config, logging, monitoring, repair};
 
 /// The security folder and TLS, the identity of callers, revocations and the audit log.
 pub mod security {

@@ -43,6 +43,7 @@ fn start(name: &'static str, threads: usize, prepare_thread: fn()) -> anyhow::Re
     Builder::new_multi_thread()
         .worker_threads(threads)
         .thread_name(name)
+        .thread_stack_size(limits::THREAD_STACK_BYTES)
         .event_interval(limits::TASKS_BETWEEN_POLLS)
         .on_thread_start(prepare_thread)
         .enable_all()

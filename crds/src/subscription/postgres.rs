@@ -11,7 +11,7 @@ use crate::{Resources, TrustedCertificates};
 /// A schema in PostgreSQL whose table `events` has each selected event once. The operator runs pods that fill it.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(cel)]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 pub struct Postgres {
     /// The Secret with the URL of the database, such as the key `uri` of the Secret `<cluster>-app` of CloudNativePG.
     /// When it changes, the operator restarts the pods.

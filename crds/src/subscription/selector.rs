@@ -11,8 +11,8 @@ use crate::schema;
 /// the stream exactly.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("[has(self.all), has(self.stream), has(self.eventType), has(self.eventPattern), has(self.eventPayload), has(self.tags)].filter(given, given).size() == 1")
         .message("selector must have exactly one of all, stream, eventType, eventPattern, eventPayload and tags"),
     validation = Rule::new("!has(self.all) || self.all")
@@ -65,8 +65,8 @@ impl Selector {
 /// A pattern. Set exactly one field.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("has(self.stream) != has(self.fields)")
         .message("selector.eventPattern must have exactly one of stream and fields")
 )]
@@ -88,8 +88,8 @@ pub struct EventPattern {
 /// both. An event does not match if a field is missing or has another type.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("has(self.expression) || (has(self.conditions) && size(self.conditions) > 0)")
         .message("selector.eventPayload must have conditions, an expression, or both")
 )]

@@ -13,8 +13,8 @@ use crate::{Resources, TrustedCertificates, duration, schema};
 /// of `url` and `service`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("has(self.url) != has(self.service)")
         .message("sink must have exactly one of url and service"),
     validation = Rule::new("!has(self.url) || self.url.matches('^https?://[^/?#\\\\s]+[^\\\\s]*$')")

@@ -17,6 +17,7 @@ pub const SUBSCRIPTION_NAME_LENGTH_MAX: usize = 58;
 
 /// Which events of a store to deliver, how, and where to.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[cfg_attr(feature = "cel", kube(cel))]
 #[kube(
     group = "reckon.dev",
     version = "v1alpha1",
@@ -63,7 +64,6 @@ pub const SUBSCRIPTION_NAME_LENGTH_MAX: usize = 58;
         priority = "1"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    cel,
     validation = Rule::new("size(self.metadata.name) <= 58")
         .message("metadata.name must have at most 58 characters: labels and the sink are named after it")
 )]
@@ -250,8 +250,8 @@ pub struct StoreRef {
 /// The event that a subscription starts from, inclusive. Set exactly one field.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("[has(self.beginning), has(self.end), has(self.position), has(self.time), has(self.version)].filter(given, given).size() == 1")
         .message("startFrom must have exactly one of beginning, end, position, time and version"),
     validation = Rule::new("!has(self.beginning) || self.beginning")
@@ -287,8 +287,8 @@ pub struct StartFrom {
 /// A share of the streams. A hash of the stream's id decides which share a stream belongs to.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new("self.index < self.count")
         .message("partition.index must be less than partition.count: it counts from 0")
 )]
@@ -305,8 +305,8 @@ pub struct Partition {
 /// The time between two attempts. It doubles after each failure, from `min` up to `max`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    cel,
     validation = Rule::new(duration::in_order("min", "max"))
         .message("retryBackoff.min must not be longer than retryBackoff.max, which is 30s by default")
 )]

@@ -33,6 +33,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
+use tonic::codegen::StdError;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
@@ -145,51 +146,61 @@ impl Resolver {
 
     /// Returns the addresses of a host, `IPv4` first. Never empty. An IP address (with or without brackets) and
     /// `localhost` are resolved without a name server.
-    pub async fn resolve(&self, host: &str) -> Result<Vec<IpAddr>, ResolveError> {
-        if let Some(addresses) = literal(host) {
-            return Ok(addresses);
-        }
-        let lookup = self
-            .dns()?
-            .lookup_ip(parse(host)?)
-            .await
-            .map_err(|source| ResolveError::of_lookup(host, source))?;
-        let mut addresses: Vec<IpAddr> = Vec::new();
-        for address in lookup.iter() {
-            if !addresses.contains(&address) {
-                addresses.push(address);
+    pub fn resolve<'a>(
+        &'a self,
+        host: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<IpAddr>, ResolveError>> {
+        Box::pin(async move {
+            if let Some(addresses) = literal(host) {
+                return Ok(addresses);
             }
-        }
-        if addresses.is_empty() {
-            return Err(ResolveError::NotFound { name: host.to_owned() });
-        }
-        Ok(addresses)
+            let lookup = self
+                .dns()?
+                .lookup_ip(parse(host)?)
+                .await
+                .map_err(|source| ResolveError::of_lookup(host, source))?;
+            let mut addresses: Vec<IpAddr> = Vec::new();
+            for address in lookup.iter() {
+                if !addresses.contains(&address) {
+                    addresses.push(address);
+                }
+            }
+            if addresses.is_empty() {
+                return Err(ResolveError::NotFound { name: host.to_owned() });
+            }
+            Ok(addresses)
+        })
     }
 
     /// Returns the instances of a service name such as `_peer._tcp.orders.shop.svc`, in any order. Never empty.
     /// Priorities and weights are ignored, because callers need all instances.
-    pub async fn resolve_service(&self, name: &str) -> Result<Vec<ServiceTarget>, ResolveError> {
-        let lookup = self
-            .dns()?
-            .srv_lookup(parse(name)?)
-            .await
-            .map_err(|source| ResolveError::of_lookup(name, source))?;
-        let targets: Vec<ServiceTarget> = lookup
-            .answers()
-            .iter()
-            .filter_map(|record| match &record.data {
-                // The target "." means that the service is not available at this domain.
-                RData::SRV(srv) if !srv.target.is_root() => Some(ServiceTarget {
-                    host: srv.target.to_string().trim_end_matches('.').to_owned(),
-                    port: srv.port,
-                }),
-                _ => None,
-            })
-            .collect();
-        if targets.is_empty() {
-            return Err(ResolveError::NotFound { name: name.to_owned() });
-        }
-        Ok(targets)
+    pub fn resolve_service<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Vec<ServiceTarget>, ResolveError>> {
+        Box::pin(async move {
+            let lookup = self
+                .dns()?
+                .srv_lookup(parse(name)?)
+                .await
+                .map_err(|source| ResolveError::of_lookup(name, source))?;
+            let targets: Vec<ServiceTarget> = lookup
+                .answers()
+                .iter()
+                .filter_map(|record| match &record.data {
+                    // The target "." means that the service is not available at this domain.
+                    RData::SRV(srv) if !srv.target.is_root() => Some(ServiceTarget {
+                        host: srv.target.to_string().trim_end_matches('.').to_owned(),
+                        port: srv.port,
+                    }),
+                    _ => None,
+                })
+                .collect();
+            if targets.is_empty() {
+                return Err(ResolveError::NotFound { name: name.to_owned() });
+            }
+            Ok(targets)
+        })
     }
 
     fn dns(&self) -> Result<&TokioResolver, ResolveError> {
@@ -361,17 +372,42 @@ pub trait Tunnel: fmt::Debug + Send + Sync {
 
 /// Creates a channel without TLS that connects when it is first used, and after a connection is lost.
 pub fn direct(endpoint: &Endpoint, mut connector: Connector) -> Channel {
-    endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
-        connector.call(uri).map_ok(|stream| TokioIo::new(Coalesced::new(stream.into_inner())))
-    }))
+    lazy_channel(endpoint, move |uri| {
+        connector.call(uri).map_ok(|stream| Coalesced::new(stream.into_inner()))
+    })
 }
 
 /// Creates a channel that opens its connections through a tunnel: when it is first used, and after a connection is
 /// lost. `timeout` limits the time to open a connection.
 pub fn through(endpoint: &Endpoint, tunnel: Arc<dyn Tunnel>, timeout: Duration) -> Channel {
-    endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
-        open_tunnel(tunnel.as_ref(), uri, timeout).map_ok(TokioIo::new)
-    }))
+    lazy_channel(endpoint, move |uri| open_tunnel(tunnel.as_ref(), uri, timeout))
+}
+
+/// Creates a channel that calls `open` for each connection. tonic compiles its client of HTTP/2 for each type of
+/// connector, so all channels have the same type.
+fn lazy_channel<F, S, E>(
+    endpoint: &Endpoint,
+    mut open: impl FnMut(Uri) -> F + Send + 'static,
+) -> Channel
+where
+    F: Future<Output = Result<S, E>> + Send + 'static,
+    S: Stream + 'static,
+    E: Into<StdError>,
+{
+    type Opening = BoxFuture<'static, Result<TokioIo<Box<dyn Stream>>, StdError>>;
+
+    fn create(endpoint: &Endpoint, open: Box<dyn FnMut(Uri) -> Opening + Send>) -> Channel {
+        endpoint.connect_with_connector_lazy(tower::service_fn(open))
+    }
+
+    let open = move |uri| -> Opening {
+        let opening = open(uri);
+        Box::pin(async move {
+            let stream: Box<dyn Stream> = Box::new(opening.await.map_err(Into::into)?);
+            Ok(TokioIo::new(stream))
+        })
+    };
+    create(endpoint, Box::new(open))
 }
 
 pub(crate) fn open_tunnel(

@@ -1,4 +1,4 @@
-//! Functions for the JSON form of messages. `build.rs` derives it and names these functions.
+//! Functions for the JSON form of messages. `node/codegen` derives it and names these functions.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -2,6 +2,8 @@
 //!
 //! This crate does not depend on the implementation of a node.
 
+#[doc(hidden)]
+pub mod calls;
 mod checkpoint;
 pub mod client;
 pub mod connect;
@@ -20,7 +22,6 @@ pub mod selector;
 pub mod testing;
 pub mod text;
 pub mod trace;
-mod unary;
 
 pub use client::Client;
 pub use event_id::{FOREIGN_ID_NAMESPACE, canonical_id, event_id, foreign_event_id};
@@ -31,11 +32,11 @@ pub use schedule::cron_fields;
 /// The generated messages, clients and servers of `reckon.v1`.
 #[allow(clippy::pedantic, clippy::large_enum_variant, deprecated, missing_debug_implementations)]
 pub mod v1 {
-    tonic::include_proto!("reckon.v1");
+    include!("../generated/reckon.v1.rs");
+    include!("../generated/wire_messages.rs");
 
     /// The encoded `FileDescriptorSet` of all services, for reflection.
-    pub const FILE_DESCRIPTOR_SET: &[u8] =
-        include_bytes!(concat!(env!("OUT_DIR"), "/reckon_descriptor.bin"));
+    pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("../generated/descriptors.bin");
 }
 
 // Compiles the Rust example of the manual.

@@ -70,7 +70,8 @@ impl Client {
 pub(super) fn name_events(request: &mut v1::AppendRequest) {
     for event in request.appends.iter_mut().flat_map(|append| &mut append.events) {
         if event.event_id.as_deref().is_none_or(str::is_empty) {
-            event.event_id = Some(Uuid::now_v7().to_string());
+            let id = Uuid::now_v7().hyphenated();
+            event.event_id = Some(id.encode_lower(&mut Uuid::encode_buffer()).to_owned());
         }
     }
 }

@@ -7,6 +7,7 @@
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 use tonic::{Request, Streaming};
@@ -22,12 +23,21 @@ use crate::v1::{self, consistency, read_all_response, read_from, read_response};
 impl Client {
     /// Reads one stream. Returns when the header has arrived.
     pub async fn read(&self, request: v1::ReadRequest) -> Result<ReadEvents, Error> {
-        self.open(request).await
+        self.open_stream(request).await
     }
 
     /// Reads all streams in the order of positions. Returns when the header has arrived.
     pub async fn read_all(&self, request: v1::ReadAllRequest) -> Result<ReadAllEvents, Error> {
-        self.open(request).await
+        self.open_all(request).await
+    }
+
+    /// Boxed, so that this crate compiles the read, and not each crate that awaits it.
+    fn open_stream(&self, request: v1::ReadRequest) -> BoxFuture<'_, Result<ReadEvents, Error>> {
+        Box::pin(self.open(request))
+    }
+
+    fn open_all(&self, request: v1::ReadAllRequest) -> BoxFuture<'_, Result<ReadAllEvents, Error>> {
+        Box::pin(self.open(request))
     }
 
     async fn open<R: Readable>(&self, request: R) -> Result<Reading<R::Header>, Error> {
@@ -200,11 +210,8 @@ impl<R: Readable> State<R> {
                         });
                     };
                     self.unreported.add_batch(&batch);
-                    let events: Vec<_> = batch
-                        .events
-                        .into_iter()
-                        .filter(|event| R::order_key(event) < self.bound.end)
-                        .collect();
+                    let mut events = batch.events;
+                    events.retain(|event| R::order_key(event) < self.bound.end);
                     if let Some(event) = events.last() {
                         self.last = Some(R::order_key(event));
                         self.delivered += events.len() as u64;

@@ -71,9 +71,9 @@ impl KeepAlive {
         S: Stream + 'static,
         E: Error + Send + Sync + 'static,
     {
-        endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
-            open(uri).map_ok(move |stream| TokioIo::new(self.client(stream.into_inner())))
-        }))
+        super::lazy_channel(endpoint, move |uri| {
+            open(uri).map_ok(move |stream| self.client(stream.into_inner()))
+        })
     }
 }
 

@@ -181,14 +181,13 @@ impl Tls {
         S: Stream + 'static,
     {
         let tls = self.clone();
-        let connector = tower::service_fn(move |uri: Uri| {
+        super::lazy_channel(&Self::with_https_origin(endpoint), move |uri: Uri| {
             let (tls, opening) = (tls.clone(), open(uri.clone()));
             async move {
                 let secured = tls.handshake_within(&uri, opening.await?, timeout).await;
-                secured.map(super::Coalesced::new).map(TokioIo::new)
+                secured.map(super::Coalesced::new)
             }
-        });
-        Self::with_https_origin(endpoint).connect_with_connector_lazy(connector)
+        })
     }
 
     pub(crate) fn with_https_origin(endpoint: &Endpoint) -> Endpoint {

@@ -26,7 +26,7 @@ pub use stock::{Outcome, Settled};
 /// Servers whose methods answer `UNIMPLEMENTED` by default. A test implements only those that it calls.
 #[allow(clippy::pedantic, missing_debug_implementations)]
 pub mod partial {
-    include!(concat!(env!("OUT_DIR"), "/partial/reckon.v1.rs"));
+    include!("../../generated/partial/reckon.v1.rs");
 }
 
 /// A server with one subscription. Clones refer to the same server; [`Self::replica`] starts another one.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures::stream::{BoxStream, select_all};
 use futures::{AsyncBufReadExt as _, StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{ListParams, LogParams};
+use kube::api::LogParams;
 use kube::{Api, ResourceExt};
-use reckon_crds::pods::{NODE_CONTAINER, selector_text};
+use reckon_crds::pods::NODE_CONTAINER;
 use serde::Serialize;
 
 use super::pods;
@@ -58,8 +58,8 @@ impl Logs {
     /// Fails if no pod returns its logs.
     pub async fn run(self, store: &Store, output: &mut Output) -> Result<(), Failure> {
         let all: Api<Pod> = Api::namespaced(store.client.clone(), &store.namespace);
-        let ours = ListParams::default().labels(&selector_text(&store.name));
-        let listed = all.list(&ours).await.map_err(Failure::cluster("the pods of the store"))?;
+        let listed = pods::PodTunnel::new(store).list().await;
+        let listed = listed.map_err(Failure::cluster("the pods of the store"))?;
         let mut names: Vec<String> = listed.iter().map(ResourceExt::name_any).collect();
         names.sort_unstable();
 

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
+use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, ResourceExt};
 use reckon_api::connect::{Stream, Tunnel};
 use reckon_crds::pods::{self, PORT_CLIENT};
@@ -53,9 +53,12 @@ impl PodTunnel {
         Ok(names.iter().map(|pod| format!("{pod}.{domain}:{PORT_CLIENT}")).collect())
     }
 
-    async fn list(&self) -> Result<Vec<Pod>, kube::Error> {
+    /// The pods as plain JSON, because the parser of a whole `Pod` is large.
+    pub async fn list(&self) -> Result<Vec<DynamicObject>, kube::Error> {
+        let client = self.all.clone().into_client();
+        let all = Api::namespaced_with(client, &self.namespace, &ApiResource::erase::<Pod>(&()));
         let ours = ListParams::default().labels(&pods::selector_text(&self.store));
-        Ok(self.all.list(&ours).await?.items)
+        Ok(all.list(&ours).await?.items)
     }
 
     /// The name of the pod that has this host name or IP address.
@@ -113,11 +116,10 @@ fn ordinal(pod: &str) -> Option<u32> {
     pod.rsplit_once('-')?.1.parse().ok()
 }
 
-fn has_address(pod: &Pod, ip: IpAddr) -> bool {
-    let status = pod.status.as_ref();
-    let all = status.and_then(|status| status.pod_ips.as_ref()).into_iter().flatten();
-    let first = status.and_then(|status| status.pod_ip.as_deref());
-    all.map(|address| address.ip.as_str()).chain(first).any(|address| address.parse() == Ok(ip))
+fn has_address(pod: &DynamicObject, ip: IpAddr) -> bool {
+    let status = &pod.data["status"];
+    let all = status["podIPs"].as_array().into_iter().flatten().map(|address| &address["ip"]);
+    all.chain([&status["podIP"]]).any(|it| it.as_str().is_some_and(|text| text.parse() == Ok(ip)))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures::future::BoxFuture;
 use prometheus::TEXT_FORMAT;
 use reckon_base::metrics::Metrics;
 use reckon_net::port::Port;
@@ -30,31 +31,33 @@ pub trait Probes: Debug + Send + Sync {
 }
 
 /// Serves the port until `stop` is cancelled. `pages` answers all other paths, and its layers apply only to those.
-pub async fn serve(
+pub fn serve(
     pages: Router,
     port: Port,
     metrics: Metrics,
     probes: Arc<dyn Probes>,
     stop: CancellationToken,
-) -> io::Result<()> {
-    let router = Router::new()
-        .route("/metrics", get(scrape))
-        .with_state(metrics)
-        .route("/livez", get(live))
-        .route("/readyz", get(ready))
-        .with_state(probes)
-        .fallback_service(pages);
-    let serving = axum::serve(port, router)
-        .with_graceful_shutdown(stop.clone().cancelled_owned())
-        .into_future();
-    let overdue = async {
-        stop.cancelled().await;
-        tokio::time::sleep(CLOSE_TIMEOUT).await;
-    };
-    tokio::select! {
-        ended = serving => ended,
-        () = overdue => Ok(()),
-    }
+) -> BoxFuture<'static, io::Result<()>> {
+    Box::pin(async move {
+        let router = Router::new()
+            .route("/metrics", get(scrape))
+            .with_state(metrics)
+            .route("/livez", get(live))
+            .route("/readyz", get(ready))
+            .with_state(probes)
+            .fallback_service(pages);
+        let serving = axum::serve(port, router)
+            .with_graceful_shutdown(stop.clone().cancelled_owned())
+            .into_future();
+        let overdue = async {
+            stop.cancelled().await;
+            tokio::time::sleep(CLOSE_TIMEOUT).await;
+        };
+        tokio::select! {
+            ended = serving => ended,
+            () = overdue => Ok(()),
+        }
+    })
 }
 
 async fn scrape(State(metrics): State<Metrics>) -> impl IntoResponse {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::{Command, Outcome};
@@ -113,30 +114,32 @@ pub async fn join(
 
 /// Forms or joins a store without an operator. Returns when this node is a voter of a store with at least `expect`
 /// voters that is open to clients. Retries without limit, since the other nodes may start at any time.
-pub async fn form(
+pub fn form(
     node: Node,
     discovery: Arc<dyn Discovery>,
     expect: u32,
     cluster_id: Option<String>,
-) {
-    let connections = Connections::new(Arc::clone(&node.environment().dial));
-    let mut last_reported = String::new();
-    loop {
-        let step =
-            step(&node, discovery.as_ref(), &connections, expect, cluster_id.as_deref()).await;
-        match step {
-            Ok(RoundEnd::Formed) => return,
-            Ok(RoundEnd::Again) => {}
-            Err(why) => {
-                // Logged once per reason, not once per round.
-                if why != last_reported {
-                    tracing::info!(%why, "the store is not formed yet");
-                    last_reported = why;
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let connections = Connections::new(Arc::clone(&node.environment().dial));
+        let mut last_reported = String::new();
+        loop {
+            let step =
+                step(&node, discovery.as_ref(), &connections, expect, cluster_id.as_deref()).await;
+            match step {
+                Ok(RoundEnd::Formed) => return,
+                Ok(RoundEnd::Again) => {}
+                Err(why) => {
+                    // Logged once per reason, not once per round.
+                    if why != last_reported {
+                        tracing::info!(%why, "the store is not formed yet");
+                        last_reported = why;
+                    }
                 }
             }
+            tokio::time::sleep(ROUND_DELAY).await;
         }
-        tokio::time::sleep(ROUND_DELAY).await;
-    }
+    })
 }
 
 const ROUND_DELAY: Duration = Duration::from_millis(200);

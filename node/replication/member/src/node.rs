@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 pub use error::NodeError;
+use futures::future::BoxFuture;
 pub use identity::Restored;
 use reckon_api::v1;
 use reckon_backup::{BackupError, Repository};
@@ -136,55 +137,61 @@ pub fn check_continuity(store: &Store, log: &LogStore) -> Result<(), OpenError> 
 
 impl Node {
     /// Opens the volume, and starts its member if it has one that is not fenced.
-    pub async fn open(options: Options, store: Store, upkeep: Handle) -> Result<Self, OpenError> {
-        let known = store.identity();
-        let may_be_replaced = known.is_some() && options.continuous_backup_url.is_some();
-        let node = Self {
-            shared: Opaque::new(Shared {
-                options,
-                store,
-                upkeep,
-                member: watch::Sender::new(None),
-                fenced_member: parking_lot::RwLock::default(),
-                fenced: AtomicBool::new(false),
-                restart: watch::Sender::new(None),
-                forming: Mutex::new(()),
-                deleting: Mutex::new(()),
-                measuring: Arc::default(),
-                last_holdings: Mutex::default(),
-                recovered: AtomicBool::new(false),
-                caught_up: AtomicBool::new(false),
-                current_at: parking_lot::Mutex::default(),
-                draining: watch::Sender::new(false),
-                expects: parking_lot::Mutex::default(),
-                may_be_replaced: AtomicBool::new(may_be_replaced),
-                awake_at: parking_lot::Mutex::default(),
-                standby: LocalStandby::default(),
-                keys: LocalKeys::default(),
-                continuous_backup: watch::Sender::default(),
-                backups: watch::Sender::default(),
-            }),
-        };
-        let Some(identity) = known else {
-            node.store().remove_unlisted_files()?;
-            return Ok(node);
-        };
-        let log = node.open_log(true).await?;
-        let continuity = check_continuity(node.store(), &log);
-        if continuity.is_ok() {
-            node.store().remove_unlisted_files()?;
-        }
-        if let Some(fence) = node.store().member_fence() {
-            tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
-            node.shared.fenced.store(true, Ordering::SeqCst);
-            let holdings = Holdings::replay(node.store(), &log).await?;
-            let fenced_member = FencedMember { identity, fence, log, holdings };
-            *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
-        } else if let Err(error) = node.start_member(identity, log).await {
-            // A start can close a gap with the checkpoint of another member.
-            return continuity.and(Err(error.into()));
-        }
-        Ok(node)
+    pub fn open(
+        options: Options,
+        store: Store,
+        upkeep: Handle,
+    ) -> BoxFuture<'static, Result<Self, OpenError>> {
+        Box::pin(async move {
+            let known = store.identity();
+            let may_be_replaced = known.is_some() && options.continuous_backup_url.is_some();
+            let node = Self {
+                shared: Opaque::new(Shared {
+                    options,
+                    store,
+                    upkeep,
+                    member: watch::Sender::new(None),
+                    fenced_member: parking_lot::RwLock::default(),
+                    fenced: AtomicBool::new(false),
+                    restart: watch::Sender::new(None),
+                    forming: Mutex::new(()),
+                    deleting: Mutex::new(()),
+                    measuring: Arc::default(),
+                    last_holdings: Mutex::default(),
+                    recovered: AtomicBool::new(false),
+                    caught_up: AtomicBool::new(false),
+                    current_at: parking_lot::Mutex::default(),
+                    draining: watch::Sender::new(false),
+                    expects: parking_lot::Mutex::default(),
+                    may_be_replaced: AtomicBool::new(may_be_replaced),
+                    awake_at: parking_lot::Mutex::default(),
+                    standby: LocalStandby::default(),
+                    keys: LocalKeys::default(),
+                    continuous_backup: watch::Sender::default(),
+                    backups: watch::Sender::default(),
+                }),
+            };
+            let Some(identity) = known else {
+                node.store().remove_unlisted_files()?;
+                return Ok(node);
+            };
+            let log = node.open_log(true).await?;
+            let continuity = check_continuity(node.store(), &log);
+            if continuity.is_ok() {
+                node.store().remove_unlisted_files()?;
+            }
+            if let Some(fence) = node.store().member_fence() {
+                tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
+                node.shared.fenced.store(true, Ordering::SeqCst);
+                let holdings = Holdings::replay(node.store(), &log).await?;
+                let fenced_member = FencedMember { identity, fence, log, holdings };
+                *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
+            } else if let Err(error) = node.start_member(identity, log).await {
+                // A start can close a gap with the checkpoint of another member.
+                return continuity.and(Err(error.into()));
+            }
+            Ok(node)
+        })
     }
 
     pub fn options(&self) -> &Options {

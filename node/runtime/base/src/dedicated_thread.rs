@@ -6,6 +6,7 @@ use std::{fmt, io, thread};
 
 use tokio::sync::oneshot;
 
+use crate::limits::THREAD_STACK_BYTES;
 use crate::offload::Offload;
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -25,7 +26,7 @@ impl DedicatedThread {
         }
         let (jobs, waiting) = mpsc::channel::<Job>();
         let work = move || waiting.into_iter().for_each(|job| job());
-        thread::Builder::new().name(name.to_owned()).spawn(work)?;
+        thread::Builder::new().name(name.to_owned()).stack_size(THREAD_STACK_BYTES).spawn(work)?;
         Ok(Self { jobs: Some(jobs) })
     }
 

@@ -16,6 +16,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::limits;
+use crate::limits::THREAD_STACK_BYTES;
 
 /// Runs blocking work. Clones share the limit.
 #[derive(Debug, Clone)]
@@ -130,7 +131,9 @@ fn start_in_background(work: Work) -> oneshot::Receiver<thread::Result<Erased>> 
         // The caller may have given up.
         let _ = done.send(catch_unwind(AssertUnwindSafe(work)));
     };
-    if let Err(error) = thread::Builder::new().name("aside".to_owned()).spawn(aside) {
+    if let Err(error) =
+        thread::Builder::new().name("aside".to_owned()).stack_size(THREAD_STACK_BYTES).spawn(aside)
+    {
         panic!("no thread can be started: {error}");
     }
     ended

@@ -65,7 +65,7 @@ impl Destination {
         let address = format!("http://{}:{port}", self.url.host().unwrap_or_default());
         let endpoint = Endpoint::from_shared(address)?.timeout(self.timeout);
         if !self.has_tls() {
-            return Ok(endpoint.connect_with_connector_lazy(Connector::default()));
+            return Ok(reckon_api::connect::direct(&endpoint, Connector::default()));
         }
         let tls = self.authorities.as_ref().map_or_else(|| Ok(Tls::system()), Tls::from_file)?;
         Ok(tls.channel(&endpoint.origin(self.url.clone()), Connector::default()))

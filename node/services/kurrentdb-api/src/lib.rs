@@ -12,7 +12,8 @@ use uuid::Uuid;
 
 #[allow(clippy::pedantic, clippy::large_enum_variant, reason = "generated code")]
 mod generated {
-    include!(concat!(env!("OUT_DIR"), "/protocol.rs"));
+    include!("../generated/protocol.rs");
+    include!("../generated/wire_messages.rs");
 }
 
 /// The key of the property with the type of an event.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckon_api::erased::Erased;
 use reckon_api::{Reason, v1};
 use reckon_base::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
 use reckon_engine::engine::{ReadError, Refusal, StateReader};
@@ -128,6 +129,17 @@ where
     F: FnOnce(&StateReader) -> Result<T, ReadError> + Send + 'static,
     T: Send + 'static,
 {
+    let read = Box::new(move |reader: &StateReader| Ok(Erased::new(read(reader)?)));
+    Ok(read_erased(member, deadline, read).await?.restore())
+}
+
+type ErasedRead = Box<dyn FnOnce(&StateReader) -> Result<Erased, ReadError> + Send>;
+
+async fn read_erased(
+    member: &Member,
+    deadline: Instant,
+    read: ErasedRead,
+) -> Result<Erased, Status> {
     let reader = member.reader();
     let reading = member.offload().run(move || read(&reader));
     match tokio::time::timeout_at(deadline, reading).await {

@@ -8,7 +8,6 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use reckon_api::proxy::PROXY_HEADER;
 use reckon_member::node::Node;
 use tonic::body::Body;
-use tonic::server::NamedService;
 use tower::Service;
 
 const LEADER_HEADER: &str = "reckon-leader";
@@ -33,10 +32,6 @@ impl<S> LeaderHint<S> {
         }
         self.node.member()?.other_leader()?.1.client_address.try_into().ok()
     }
-}
-
-impl<S: NamedService> NamedService for LeaderHint<S> {
-    const NAME: &'static str = S::NAME;
 }
 
 impl<S> Service<Request<Body>> for LeaderHint<S>

@@ -5,6 +5,7 @@
 
 pub mod admission;
 pub mod answer;
+mod any_server;
 pub mod audit;
 pub mod callers;
 pub mod condition;
@@ -30,7 +31,7 @@ pub mod traced;
 pub mod turn;
 pub mod upcast;
 
-include!(concat!(env!("OUT_DIR"), "/serve.rs"));
+include!("../generated/serve.rs");
 
 use reckon_api::Reason;
 use reckon_engine::engine::Outcome;

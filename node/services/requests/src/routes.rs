@@ -15,16 +15,17 @@ use reckon_base::metrics::Metrics;
 use reckon_member::node::Node;
 use tonic::body::Body;
 use tonic::server::NamedService;
-use tonic::service::{Routes, RoutesBuilder};
-use tower::Service;
+use tonic::service::{AxumBody, Routes};
+use tower::{Service, ServiceExt as _};
 
+use crate::any_server::AnyServer;
 use crate::connection_limit::ConnectionLimit;
 use crate::guard::Guard;
 use crate::leader_hint::LeaderHint;
 use crate::traced::Traced;
 
 /// The services of Reckon on the client port.
-pub const SERVICES: &[&str] = include!(concat!(env!("OUT_DIR"), "/services.rs"));
+pub const SERVICES: &[&str] = include!("../generated/services.rs");
 
 /// The largest message of a service of the class `data`.
 pub const DATA_MESSAGE_BYTES_MAX: usize = reckon_base::limits::CLIENT_MESSAGE_BYTES_MAX;
@@ -35,7 +36,14 @@ pub struct ClientRoutes {
     guard: Arc<Guard>,
     node: Node,
     metrics: Metrics,
-    routes: RoutesBuilder,
+    routes: Routes,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Class {
+    Unchecked,
+    Control,
+    Data,
 }
 
 /// A server that tonic has generated.
@@ -65,7 +73,7 @@ impl<S> GrpcServer for S where
 
 impl ClientRoutes {
     pub fn new(guard: Arc<Guard>, node: Node, metrics: Metrics) -> Self {
-        Self { guard, node, metrics, routes: RoutesBuilder::default() }
+        Self { guard, node, metrics, routes: Routes::default() }
     }
 
     pub fn guard(&self) -> Arc<Guard> {
@@ -74,13 +82,12 @@ impl ClientRoutes {
 
     /// Adds a service of the class `control`.
     pub fn add_control(&mut self, server: impl GrpcServer) {
-        self.routes.add_service(Traced(self.guard.authenticate(server)));
+        self.add(AnyServer::new(server), Class::Control);
     }
 
     /// Adds a service of the class `data`.
     pub fn add_data(&mut self, server: impl GrpcServer) {
-        let server = LeaderHint { server, node: self.node.clone() };
-        self.add_control(ConnectionLimit::new(server, &self.metrics));
+        self.add(AnyServer::new(server), Class::Data);
     }
 
     /// Puts a server of another protocol behind the same checks as a service of the class `data`.
@@ -90,11 +97,35 @@ impl ClientRoutes {
 
     /// Adds a server without any check. It must be [`Self::guarded`], or show nothing of the store.
     pub fn add_unchecked(&mut self, server: impl GrpcServer) {
-        self.routes.add_service(server);
+        self.add(AnyServer::new(server), Class::Unchecked);
     }
 
     pub fn finish(self) -> Routes {
-        self.routes.routes()
+        self.routes
+    }
+
+    fn add(&mut self, server: AnyServer, class: Class) {
+        let name = server.name;
+        match class {
+            Class::Unchecked => self.route(name, server),
+            Class::Control => self.route(name, Traced(self.guard.authenticate(server))),
+            Class::Data => {
+                let server = LeaderHint { server, node: self.node.clone() };
+                let server = ConnectionLimit::new(server, &self.metrics);
+                self.route(name, Traced(self.guard.authenticate(server)));
+            }
+        }
+    }
+
+    /// Like [`Routes::add_service`], which needs the name in the type.
+    fn route<S>(&mut self, name: &str, server: S)
+    where
+        S: Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send>,
+        S: Clone + Send + Sync + 'static,
+    {
+        let server = server.map_request(|request: Request<AxumBody>| request.map(Body::new));
+        let router = self.routes.axum_router_mut();
+        *router = std::mem::take(router).route_service(&format!("/{name}/{{*rest}}"), server);
     }
 }
 

@@ -12,9 +12,9 @@ use tokio::time::{Instant, Sleep};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::client::Grpc;
 use tonic::{Request, Response, Status, Streaming};
-use tonic_prost::ProstCodec;
 
 use super::job::{EncodedRequest, Job};
+use crate::calls::codec::WireCodec;
 use crate::client::backoff::Backoff;
 use crate::client::call::{breaks_connection, is_retried, is_starting, within};
 use crate::client::channel::NodeChannel;
@@ -293,6 +293,8 @@ impl Lane {
     }
 }
 
+crate::wire_messages!(EncodedRequest,);
+
 /// Opens an `AppendBatch` call whose appends are already encoded. Otherwise it does the same as the generated client.
 async fn append_batch(
     channel: NodeChannel,
@@ -301,7 +303,7 @@ async fn append_batch(
     let mut grpc = Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
     grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let path = PathAndQuery::from_static("/reckon.v1.Streams/AppendBatch");
-    grpc.streaming(Request::new(requests), path, ProstCodec::default()).await
+    grpc.streaming(Request::new(requests), path, WireCodec::default()).await
 }
 
 /// Waits until a time; with `None`, forever.

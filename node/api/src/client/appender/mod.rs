@@ -62,10 +62,10 @@ impl Appender {
         let (answer, answered) = oneshot::channel();
         let lane = self.turn.fetch_add(1, Ordering::Relaxed) % LANES;
         let ended = || Error::Protocol { message: "the appender's task has ended".to_owned() };
-        self.lanes[lane]
-            .send(Job::new(&request, deadline, answer))
-            .await
-            .map_err(|_closed| ended())?;
+        let job = Job::new(&request, deadline, answer);
+        // The job has a copy. After the wait, this memory would no longer be in the processor's cache.
+        drop(request);
+        self.lanes[lane].send(job).await.map_err(|_closed| ended())?;
         answered.await.unwrap_or_else(|_dropped| Err(ended()))
     }
 

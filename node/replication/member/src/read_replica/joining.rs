@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use reckon_api::v1;
 use reckon_base::limits;
@@ -18,27 +19,29 @@ use crate::recovery::sole_voter;
 
 /// Joins the store that discovery finds, which must be `cluster_id` if that is set, and joins it again after a removal
 /// or at a new address. Never returns.
-pub async fn follow(node: Node, cluster_id: Option<String>) {
-    let connections = Connections::new(Arc::clone(&node.environment().dial));
-    let (mut awaited, mut logged) = (None, None);
-    loop {
-        let is_current = match node.member() {
-            Some(member) => catch_up(&node, &member, &mut awaited).await,
-            None => false,
-        };
-        // In an idle store, a replica that the leader cannot reach is current too.
-        let former = node.member().and_then(|member| former_entry(&node, &member));
-        let has_moved = former.is_some_and(|it| it.peer_address != node.options().peer_address);
-        if is_current && !has_moved {
-            logged = None;
-        } else if let Err(why) = join(&node, &connections, cluster_id.as_deref()).await
-            && logged.as_ref() != Some(&why)
-        {
-            tracing::warn!(why, "the read replica cannot join its store");
-            logged = Some(why);
+pub fn follow(node: Node, cluster_id: Option<String>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let connections = Connections::new(Arc::clone(&node.environment().dial));
+        let (mut awaited, mut logged) = (None, None);
+        loop {
+            let is_current = match node.member() {
+                Some(member) => catch_up(&node, &member, &mut awaited).await,
+                None => false,
+            };
+            // In an idle store, a replica that the leader cannot reach is current too.
+            let former = node.member().and_then(|member| former_entry(&node, &member));
+            let has_moved = former.is_some_and(|it| it.peer_address != node.options().peer_address);
+            if is_current && !has_moved {
+                logged = None;
+            } else if let Err(why) = join(&node, &connections, cluster_id.as_deref()).await
+                && logged.as_ref() != Some(&why)
+            {
+                tracing::warn!(why, "the read replica cannot join its store");
+                logged = Some(why);
+            }
+            sleep(limits::REPLICA_LOOK_INTERVAL).await;
         }
-        sleep(limits::REPLICA_LOOK_INTERVAL).await;
-    }
+    })
 }
 
 /// Waits a limited time until the member has applied a read index. `awaited` keeps the index, with the time before its

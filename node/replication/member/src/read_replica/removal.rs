@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use reckon_api::v1;
 use reckon_base::limits;
 use tokio::time::{Instant, sleep};
@@ -9,24 +10,26 @@ use tokio::time::{Instant, sleep};
 use crate::node::Node;
 
 /// Removes silent read replicas while this node leads. Never returns.
-pub async fn remove_silent(node: Node) {
-    // The term and the membership, with the time since which this node has led them.
-    let mut led: Option<((u64, u64), Instant)> = None;
-    loop {
-        sleep(limits::REPLICA_SILENCE_MAX / 20).await;
-        let Some(member) = node.member() else { continue };
-        let Some(term) = member.leading_term() else { continue };
-        let membership = member.membership();
-        let now = (term, membership.log_index);
-        led.take_if(|(before, _)| *before != now);
-        let led_for = led.get_or_insert_with(|| (now, Instant::now())).1.elapsed();
-        for silent in membership.members.iter().filter(|it| is_silent_replica(it, led_for)) {
-            // The next round repeats a failed attempt.
-            if member.remove(silent.node_id, None).await.is_ok() {
-                tracing::warn!(name = silent.name, "a silent read replica is removed");
+pub fn remove_silent(node: Node) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        // The term and the membership, with the time since which this node has led them.
+        let mut led: Option<((u64, u64), Instant)> = None;
+        loop {
+            sleep(limits::REPLICA_SILENCE_MAX / 20).await;
+            let Some(member) = node.member() else { continue };
+            let Some(term) = member.leading_term() else { continue };
+            let membership = member.membership();
+            let now = (term, membership.log_index);
+            led.take_if(|(before, _)| *before != now);
+            let led_for = led.get_or_insert_with(|| (now, Instant::now())).1.elapsed();
+            for silent in membership.members.iter().filter(|it| is_silent_replica(it, led_for)) {
+                // The next round repeats a failed attempt.
+                if member.remove(silent.node_id, None).await.is_ok() {
+                    tracing::warn!(name = silent.name, "a silent read replica is removed");
+                }
             }
         }
-    }
+    })
 }
 
 /// A member that has never answered this leader has been silent for at least `led_for`.

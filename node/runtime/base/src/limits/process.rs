@@ -8,6 +8,9 @@ use super::{
     REPLICATION_IN_FLIGHT_BYTES_MAX, TRANSFER_LAG_BYTES_MAX,
 };
 
+/// The stack of a thread that may evaluate an expression. Without optimisation, each of its levels needs 50 KiB.
+pub const THREAD_STACK_BYTES: usize = if cfg!(debug_assertions) { 16 << 20 } else { 2 << 20 };
+
 /// Threads for the background tasks of a member.
 pub const UPKEEP_THREADS: usize = 2;
 /// A busy thread runs this many tasks before it looks for new messages and due timers. With tokio's 61, a saturated

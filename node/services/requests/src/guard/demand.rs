@@ -1,7 +1,7 @@
 //! The rights that each request needs. Pure. `docs/rights.md` describes them for users.
 //!
 //! The action of a request, `Self::ACTION`, is the option `right` of its method in the protocol. This file names the
-//! resources, and the further rights that some fields need. `build.rs` generates the demands for actions on the store.
+//! resources, and the further rights that some fields need. The demands for actions on the store are generated.
 
 use reckon_api::v1;
 use reckon_delivery::links::definition::source_selector;
@@ -81,7 +81,7 @@ macro_rules! demands {
     )+)+};
 }
 
-include!(concat!(env!("OUT_DIR"), "/rights.rs"));
+include!("../../generated/rights.rs");
 
 demands! {
     ReadRequest, GetStreamRequest, VersionAtRequest, DeleteRequest, TombstoneRequest, TruncateRequest,

@@ -51,7 +51,7 @@ impl Config {
 }
 
 const PREAMBLE: &str = "# Configuration of the store node\n\n\
-    Generated from the types in `node/src/config/mod.rs`; do not edit.\n\n\
+    Generated from the types in `node/setup/src/config/mod.rs`; do not edit.\n\n\
     Settings come from four sources. Each overrides the ones before it:\n\n\
     1. the defaults below\n\
     2. the YAML file that `--config` names\n\

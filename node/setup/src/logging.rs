@@ -19,12 +19,13 @@ const NODE: &str = "reckon_node";
 
 /// Where each crate is below [`NODE`]. So `reckon_node::raft` also selects `reckon_raft`. A module that is not
 /// below the place of its crate names its target in each log line.
-const MODULES: [(&str, &str); 15] = [
+const MODULES: [(&str, &str); 16] = [
     ("", "reckon_base"),
     ("", "reckon_net"),
     ("", "reckon_data"),
     ("", "reckon_member"),
     ("", "reckon_retention"),
+    ("", "reckon_setup"),
     ("::log", "reckon_log"),
     ("::raft", "reckon_raft"),
     ("::telemetry", "reckon_telemetry"),

@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn documented_arguments_are_valid() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let read = |path: PathBuf| read_to_string(path).unwrap();
         let compose = read(folder.join("compose.yaml"));
         let compose: serde_json::Value = serde_saphyr::from_str(&compose).unwrap();

@@ -1,14 +1,14 @@
 //! Generates from the protocol what the guard needs for each method of the client port: its right, its kind, and its
 //! place in the macro `serve!`.
 
-use std::error::Error;
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use anyhow::{Result, bail};
 use heck::{ToSnakeCase as _, ToUpperCamelCase as _};
 use protox::prost_reflect::{DescriptorPool, MethodDescriptor, ServiceDescriptor, Value};
 
-const PROTOCOL: &str = "../../proto";
+use crate::write_code;
 
 /// Rights of these groups are granted on streams or subscriptions, so `demand.rs` names the resources of each request.
 const SCOPED_GROUPS: [&str; 3] = ["stream", "snapshot", "subscription"];
@@ -17,15 +17,14 @@ const SCOPED_GROUPS: [&str; 3] = ["stream", "snapshot", "subscription"];
 const WITH_FURTHER_RIGHTS: [&str; 5] =
     ["Health/WatchHealth", "Links/Create", "Links/Delete", "Links/Start", "Links/Stop"];
 
-fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed={PROTOCOL}");
-    let mut services: Vec<ServiceDescriptor> = read_protocol()?.services().collect();
+pub fn generate(protocol: &DescriptorPool, out: &Path) -> Result<()> {
+    let mut services: Vec<ServiceDescriptor> = protocol.services().collect();
     services.retain(|service| !["Peer", "Registry"].contains(&service.name()));
     services.sort_by(|one, other| one.name().cmp(other.name()));
     let (mut rights, mut names, mut arms) = (String::new(), String::new(), String::new());
     for service in &services {
         let (name, module) = (service.name(), service.name().to_snake_case());
-        write!(names, "{:?}, ", service.full_name())?;
+        writeln!(names, "    {:?},", service.full_name())?;
         writeln!(
             arms,
             "({name} for $service:ty, $class:ident) => {{ $crate::implement_service! {{"
@@ -37,32 +36,20 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
         writeln!(arms, "}} }};")?;
     }
-    let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    std::fs::write(out.join("rights.rs"), rights)?;
-    std::fs::write(out.join("services.rs"), format!("&[{names}]"))?;
+    write_code(&out.join("rights.rs"), &rights)?;
+    write_code(&out.join("services.rs"), &format!("&[\n{names}]"))?;
     let docs =
         "/// Implements a service of the protocol with the handlers of a type: see [`routes`].";
-    std::fs::write(
-        out.join("serve.rs"),
-        format!("{docs}\n#[macro_export]\nmacro_rules! serve {{\n{arms}}}"),
-    )?;
-    Ok(())
-}
-
-fn read_protocol() -> Result<DescriptorPool, Box<dyn Error>> {
-    let mut compiler = protox::Compiler::new([PROTOCOL])?;
-    for file in Path::new(PROTOCOL).join("reckon/v1").read_dir()? {
-        compiler.open_file(file?.path())?;
-    }
-    Ok(compiler.descriptor_pool())
+    let serve = format!("{docs}\n#[macro_export]\nmacro_rules! serve {{\n{arms}}}");
+    write_code(&out.join("serve.rs"), &serve)
 }
 
 /// The action of a request, and its complete demand if that does not depend on its fields.
-fn right_of(method: &MethodDescriptor) -> Result<String, String> {
+fn right_of(method: &MethodDescriptor) -> Result<String> {
     let (name, request) = (short_name(method), method.input().name().to_owned());
     let right = option(method, "right");
     let (mut code, check) = match right.as_str().unwrap_or_default() {
-        "" => return Err(format!("{name} has no option `right`")),
+        "" => bail!("{name} has no option `right`"),
         "caller" => (String::new(), "|_, _| Ok(())"),
         "member" => (String::new(), "|_, holder| holder.require_member()"),
         action => {

@@ -355,7 +355,7 @@ fn schema_describes_every_value() {
 
 #[test]
 fn documented_files_are_valid() {
-    let page = include_str!("../../docs/install.md");
+    let page = include_str!("../../../docs/install.md");
     assert!(page.contains("```yaml\n"), "the page shows no file");
     for block in page.split("```yaml\n").skip(1) {
         let (text, _) = block.split_once("```").expect("a block has an end");

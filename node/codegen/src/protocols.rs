@@ -1,0 +1,63 @@
+//! Generates the messages, clients and servers of both protocols.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Result;
+use prost_types::FileDescriptorSet;
+use protox::Compiler;
+use tonic_prost_build::Builder;
+
+use crate::json::derive_json;
+use crate::shared_calls::SharedCalls;
+
+/// The services that tests replace.
+const REPLACED_SERVICES: [&str; 5] = ["Backups", "Cluster", "Scavenge", "Streams", "Subscriptions"];
+
+const WITHIN_API: SharedCalls = SharedCalls { api_crate: "crate" };
+const OUTSIDE_API: SharedCalls = SharedCalls { api_crate: "reckon_api" };
+
+pub fn generate_reckon(compiler: &Compiler, out: &Path) -> Result<()> {
+    // Only the encoded form contains the option `right` of the methods.
+    fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
+    let mut descriptors = compiler.file_descriptor_set();
+    descriptors.file.retain(|file| file.package() == "reckon.v1");
+    // Fields named `from` in Rust and JSON have another name in the protocol, because `from` is a keyword in Python.
+    let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
+    for field in messages.flat_map(|message| &mut message.field) {
+        if field.json_name() == "from" {
+            field.name = Some("from".to_owned());
+        }
+    }
+    // A release has these traits. `prost` does not derive them for a message with a list of messages.
+    let builder = builder(out).message_attribute(".reckon.v1.EraseResponse", "#[derive(Eq, Hash)]");
+    derive_json(builder, &descriptors).compile_fds(descriptors.clone())?;
+    WITHIN_API.rewrite_methods(out)?;
+    WITHIN_API.list_messages(&descriptors, ".reckon.v1.", out)?;
+    generate_partial_servers(descriptors, &out.join("partial"))
+}
+
+pub fn generate_kurrentdb(compiler: &Compiler, out: &Path) -> Result<()> {
+    let descriptors = compiler.file_descriptor_set();
+    builder(out).include_file("protocol.rs").compile_fds(descriptors.clone())?;
+    OUTSIDE_API.rewrite_methods(out)?;
+    OUTSIDE_API.list_messages(&descriptors, ".", out)
+}
+
+/// Generates `testing::partial`.
+fn generate_partial_servers(mut descriptors: FileDescriptorSet, out: &Path) -> Result<()> {
+    for file in &mut descriptors.file {
+        file.service.retain(|service| REPLACED_SERVICES.contains(&service.name()));
+        // The comments are in the complete services.
+        file.source_code_info = None;
+    }
+    fs::create_dir_all(out)?;
+    let builder = builder(out).build_client(false).generate_default_stubs(true);
+    builder.extern_path(".reckon.v1", "crate::v1").compile_fds(descriptors)?;
+    WITHIN_API.rewrite_methods(out)
+}
+
+fn builder(out: &Path) -> Builder {
+    // Maps are encoded in the order of their keys, so that equal messages have equal bytes.
+    tonic_prost_build::configure().bytes(".").btree_map(".").out_dir(out)
+}

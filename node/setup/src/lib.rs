@@ -1,0 +1,7 @@
+//! What `reckon-node` does before it serves: it reads its arguments and settings, starts its log, or repairs its folder.
+
+pub mod command;
+pub mod config;
+pub mod logging;
+pub mod monitoring;
+pub mod repair;
