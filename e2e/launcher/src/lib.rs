@@ -12,8 +12,8 @@ pub const CONTEXT_VARIABLE: &str = "RECKON_E2E_CONTEXT";
 pub const BUILD_AS_TESTED: [&str; 3] = ["build", "--workspace", "--test=receiver"];
 
 /// The prefixes of the environment variables with which cargo describes the package of a running program.
-const PACKAGE_VARIABLE_PREFIXES: [&str; 4] =
-    ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_", "CARGO_CRATE_"];
+const PACKAGE_VARIABLE_PREFIXES: [&str; 5] =
+    ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_", "CARGO_CRATE_", "OUT_DIR"];
 
 /// A call of the cargo that has started this program. It does not inherit the variables that describe this program:
 /// build scripts that watch them would run again, and cargo would build all packages that depend on these again.

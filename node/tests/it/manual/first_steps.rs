@@ -76,3 +76,11 @@ async fn installation_commands_form_stores() {
     page.change("store-1:7430", &endpoint(&three.nodes[0]));
     assert_contains(&page.run_rest().await, &names);
 }
+
+/// `ring` watches this variable, so tests would build the command line with all its dependencies again.
+#[test]
+fn nested_cargo_lacks_folder_of_build_script() {
+    let cargo = reckon_e2e_launcher::cargo();
+    let is_removed = cargo.get_envs().any(|(name, value)| name == "OUT_DIR" && value.is_none());
+    assert_eq!(is_removed, std::env::var_os("OUT_DIR").is_some());
+}
