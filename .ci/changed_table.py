@@ -14,6 +14,7 @@ any other word   a module of `node/tests/it`
 
 CLIENTS = "client:go client:python client:typescript process:package_passes_the_shared_cases"
 CLUSTER = "cluster:every_pod_of_a_ready_store_serves_requests"
+OPERATOR = "quick:operator own:operator"
 
 # The longest start of a path decides.
 ROWS = {
@@ -58,8 +59,11 @@ ROWS = {
     "node/clients/typescript/": "client:typescript clients::typescript",
     "charts/": f"own:crds cluster:api_server_accepts_charts_with_every_value {CLUSTER}",
     "crds/": f"quick:crds own:crds {CLUSTER}",
-    "operator/src/": f"quick:operator own:operator {CLUSTER}",
-    "operator/tests/": "quick:operator own:operator",
+    "operator/src/": f"{OPERATOR} {CLUSTER}",
+    "operator/src/gateway.rs": f"{OPERATOR} cluster:gateway_loses_nothing_and_separates_stores",
+    "operator/src/subscription/": f"{OPERATOR} cluster:subscription_in_store_follows_its_resource",
+    "operator/src/store/security/": f"{OPERATOR} cluster:projected_token_has_only_granted_rights",
+    "operator/tests/": OPERATOR,
     "node/docs/reasons.md": "client:go client:python client:typescript",
     "operator/docs/clouds.md": "backup::s3",
 }
