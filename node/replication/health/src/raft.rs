@@ -81,7 +81,7 @@ fn update_metrics(member: &Member, metrics: &Metrics) {
         commit_index: raft.local_committed.as_ref().map(openraft::LogId::index).unwrap_or_default(),
         applied_index: raft.last_applied.as_ref().map(openraft::LogId::index).unwrap_or_default(),
         voters: raft.membership_config.voter_ids().count(),
-        learners: raft.membership_config.membership().learner_ids().count(),
+        learners: raft.membership_config.membership().non_write_voter_ids().count(),
     });
     metrics.set_stalled(member.advance().stall().is_some());
     metrics.set_log_bytes(member.log().bytes_on_disk());

@@ -61,4 +61,4 @@ pub type StoredMembership = StoredMembershipOf<TypeConfig>;
 /// Voters and learners.
 pub type Membership = openraft::Membership<u64, PeerNode>;
 /// The payload of an entry.
-pub type Payload = openraft::EntryPayload<Group, u64, PeerNode>;
+pub type Payload = openraft::EntryPayload<Group, Membership>;

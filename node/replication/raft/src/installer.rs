@@ -101,7 +101,8 @@ impl Installer {
                 entries: Vec::new(),
                 leader_commit: last,
             };
-            raft.append_entries(heartbeat).await.map_err(RaftError::unwrap_fatal)?;
+            let _conflict_or_match =
+                raft.append_entries(heartbeat).await.map_err(RaftError::unwrap_fatal)?;
             raft.install_full_snapshot(vote, snapshot).await
         });
         let answer = installing.await.map_err(InstallError::Panicked)??;

@@ -1,8 +1,7 @@
 //! Linearizable reads by read index (Raft dissertation, §6.4). The leader names its last commit, and a quorum of the
 //! voters shows afterwards that it has no newer vote. One such round serves all reads that waited for it on a member.
 //!
-//! Leases are not used: a restarted voter forgets its lease. Heartbeats are not used: a follower answers them only after
-//! its pending sync.
+//! Leases are not used: they rely on clocks. Heartbeats are not used: each passes the core of Raft on every member.
 
 mod lines;
 mod rounds;

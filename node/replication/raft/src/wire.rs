@@ -1,9 +1,7 @@
 //! Converts between openraft's messages and those of the peer service. Pure; opens no connection.
 
-use openraft::entry::RaftEntry as _;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use reckon_api::v1;
@@ -13,7 +11,7 @@ use reckon_log::entry::{self, EntryError};
 use reckon_log::types::{Entry, LogId, TypeConfig, Vote};
 
 /// A follower's answer to one request of the replication stream.
-pub type StreamAppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
+pub type StreamAppendResult = Result<Option<LogId>, AppendError<TypeConfig>>;
 
 /// Why the message of a peer is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -86,17 +84,12 @@ pub fn append_from_wire(
     })
 }
 
-/// The last log id of a request, which a full success acknowledges.
-pub fn last_log_id(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
-    request.entries.last().map_or(request.prev_log_id, |entry| Some(entry.log_id()))
-}
-
 pub fn stream_result_to_wire(result: &StreamAppendResult) -> v1::ReplicateResponse {
     use v1::replicate_response::Outcome;
     let outcome = match result {
         Ok(matched) => Outcome::PartialSuccess(optional(matched.as_ref())),
-        Err(StreamAppendError::Conflict(log_id)) => Outcome::Conflict(optional(Some(log_id))),
-        Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
+        Err(AppendError::Conflict { log_id, .. }) => Outcome::Conflict(optional(Some(log_id))),
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
     };
     v1::ReplicateResponse { outcome: Some(outcome), ..v1::ReplicateResponse::default() }
 }
@@ -108,12 +101,11 @@ pub fn stream_result_from_wire(
     Ok(match response.outcome.ok_or(InvalidMessage::Missing("outcome"))? {
         Outcome::Success(_) => return Err(InvalidMessage::Missing("partial_success")),
         Outcome::PartialSuccess(matched) => Ok(matched.log_id.map(log_id_from_wire)),
-        Outcome::Conflict(at) => Err(StreamAppendError::Conflict(log_id_from_wire(
-            at.log_id.ok_or(InvalidMessage::Missing("conflict.log_id"))?,
-        ))),
-        Outcome::HigherVote(vote) => {
-            Err(StreamAppendError::HigherVote(vote_from_wire(Some(vote))?))
+        Outcome::Conflict(at) => {
+            let at = at.log_id.ok_or(InvalidMessage::Missing("conflict.log_id"))?;
+            Err(AppendError::Conflict { log_id: log_id_from_wire(at), hint: None })
         }
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(Some(vote))?)),
     })
 }
 
@@ -135,18 +127,6 @@ pub const fn pressure_from_wire(pressure: v1::MemoryPressure) -> Pressure {
     }
 }
 
-pub fn heartbeat_result(
-    response: AppendEntriesResponse<TypeConfig>,
-    prev: Option<LogId>,
-    last: Option<LogId>,
-) -> StreamAppendResult {
-    match (response, prev) {
-        // An empty log has no entry that could conflict, and openraft accepts no conflict without a log id.
-        (AppendEntriesResponse::Conflict, None) => Ok(None),
-        (response, prev) => response.into_stream_result(prev, last),
-    }
-}
-
 pub fn vote_request_to_wire(
     envelope: v1::Envelope,
     request: &VoteRequest<TypeConfig>,
@@ -157,17 +137,22 @@ pub fn vote_request_to_wire(
         vote: Some(vote_to_wire(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(log_id_to_wire),
         pre_vote,
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// `own` is the vote of the receiver. The message does not name the leader that has transferred its leadership: it is the
+/// only leader of the term before that of the candidate.
 pub fn vote_request_from_wire(
     request: &v1::VoteRequest,
+    own: Option<Vote>,
 ) -> Result<VoteRequest<TypeConfig>, InvalidMessage> {
+    let vote = vote_from_wire(request.vote)?;
+    let predecessor = own.filter(|own| own.leader_id.term + 1 == vote.leader_id.term);
     Ok(VoteRequest {
-        vote: vote_from_wire(request.vote)?,
+        vote,
         last_log_id: request.last_log_id.map(log_id_from_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer_from: predecessor.filter(|_| request.leadership_transfer),
     })
 }
 
@@ -213,4 +198,24 @@ pub fn transfer_from_wire(
 
 fn optional(log_id: Option<&LogId>) -> v1::OptionalLogId {
     v1::OptionalLogId { log_id: log_id.map(log_id_to_wire) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transfer_overrides_only_the_lease_of_its_leader() {
+        let leader = Some(Vote::new_committed(4, 1));
+        for (term, leadership_transfer, from) in
+            [(5, true, leader), (5, false, None), (6, true, None)]
+        {
+            let vote = Some(vote_to_wire(&Vote::new(term, 2)));
+            let request = v1::VoteRequest { vote, leadership_transfer, ..Default::default() };
+            assert_eq!(
+                vote_request_from_wire(&request, leader).unwrap().leadership_transfer_from,
+                from
+            );
+        }
+    }
 }

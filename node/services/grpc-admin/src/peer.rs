@@ -263,7 +263,7 @@ impl v1::peer_server::Peer for PeerService {
     ) -> Result<Response<v1::VoteResponse>, Status> {
         let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
-        let vote = wire::vote_request_from_wire(&request).or_status()?;
+        let vote = wire::vote_request_from_wire(&request, member.log().vote()).or_status()?;
         let envelope = request.envelope.as_ref();
         let found =
             envelope.and_then(|it| stale_volume::detect_stale_candidate(it, &vote, member.store()));
@@ -293,10 +293,13 @@ impl v1::peer_server::Peer for PeerService {
         let append =
             check_history(&self.node, &member, wire::append_from_wire(request).or_status()?)?;
         let offer = member.advance().offer_to_lead(append.vote.leader_id.term);
-        let (prev, last) = (append.prev_log_id, wire::last_log_id(&append));
-        let answer =
+        let result =
             member.raft().append_entries(append).await.map_err(|error| raft_stopped(&error))?;
-        let result = wire::heartbeat_result(answer, prev, last);
+        // Raft answers without its disk. A leader must not count this member for a quorum that cannot commit.
+        if let Some(stall) = member.advance().stall().filter(|it| it.cause == v1::StallCause::Disk)
+        {
+            return Err(Reason::NotReady.plain(format!("this member cannot advance: {stall}")));
+        }
         let intake = member.intake();
         let (full, takes_entries) =
             (intake.follower_refusal().is_some(), Some(intake.accept_entries(0).is_ok()));

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use openraft::errors::Fatal;
+use openraft::errors::{Fatal, RaftError};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::RwLock;
 use reckon_base::environment::Environment;
@@ -83,7 +83,7 @@ pub enum StartError {
     #[error("the first entries of the log cannot be written: {0}")]
     Beginning(std::io::Error),
     #[error("raft cannot start: {0}")]
-    Raft(#[from] Fatal<TypeConfig>),
+    Raft(#[from] RaftError<TypeConfig, openraft::ConfigError>),
 }
 
 impl Member {
@@ -157,9 +157,12 @@ impl Member {
         let raft_runtime = environment.raft_runtime.clone().unwrap_or_else(Handle::current);
         let starting =
             RaftCore::new(identity.node_id, Arc::new(config), network, log.clone(), state_machine);
-        let raft = raft_runtime.spawn(starting).await.map_err(|_ended| Fatal::Panicked)??;
+        let raft = raft_runtime
+            .spawn(starting)
+            .await
+            .map_err(|_ended| RaftError::Fatal(Fatal::Panicked))??;
         // Until Raft's core runs, its metrics have no voters, and the sole voter would pass for one of several.
-        raft.with_raft_state(|_| ()).await?;
+        raft.with_raft_state(|_| ()).await.map_err(RaftError::Fatal)?;
         let reader =
             StateReader::new(Arc::clone(&engine)).with_keyring(environment.keyring.clone());
         let on_raft_runtime = raft_runtime.enter();
