@@ -22,6 +22,11 @@ use crate::{CLIENT_CONNECTIONS, Reason};
 /// No attempt starts with less time than this, because it would fail anyway.
 const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(1);
 
+/// From when the failure of an attempt counts as a timeout: a node refuses shortly before the deadline.
+pub(super) fn late_from(start: Instant, timeout: Duration) -> Instant {
+    start + timeout / 4 * 3
+}
+
 impl Client {
     /// Sends `message` until a server answers or refuses it permanently, or the deadline passes. Only for messages that
     /// are safe to send twice.
@@ -147,6 +152,7 @@ impl Client {
             let target = endpoints.current();
             let left = deadline.saturating_duration_since(Instant::now());
             attempts += 1;
+            let late_at = late_from(Instant::now(), left.min(attempt_timeout));
             let error = match attempt(target.clone(), left.min(attempt_timeout)).await {
                 Ok(answer) => {
                     endpoints.record_answer(&target);
@@ -166,8 +172,8 @@ impl Client {
             let is_cut_short = left < attempt_timeout.min(options.deadline / 2);
             let reported = telling.record(&target.address, &error, is_cut_short);
             untried = untried.saturating_sub(1);
-            if matches!(error, Error::TimedOut { .. }) {
-                // A large answer may need more time on a slow line.
+            if matches!(error, Error::TimedOut { .. }) || Instant::now() >= late_at {
+                // A slow line or a slow store may need more time.
                 attempt_timeout = attempt_timeout.saturating_mul(2);
             }
 

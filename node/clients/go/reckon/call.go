@@ -39,12 +39,14 @@ func (c *Client) retry(ctx context.Context, attempt func(timeout time.Duration) 
 	var reported error
 	for attempts, timeout := 1, c.attemptTimeout; ; attempts++ {
 		turn := c.turn.Load()
+		// A node refuses shortly before the deadline of an attempt.
+		lateAt := time.Now().Add(timeout / 4 * 3)
 		err := c.explain(ctx, attempt(min(timeout, time.Until(deadline))))
 		if !isTransient(err) {
 			return err
 		}
 		failure := asError(err)
-		if failure.Code == codes.DeadlineExceeded {
+		if failure.Code == codes.DeadlineExceeded || time.Now().After(lateAt) {
 			timeout = min(2*timeout, c.settings.timeout)
 		}
 		// A timeout says less than any earlier error.

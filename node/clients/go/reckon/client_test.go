@@ -103,6 +103,21 @@ func TestUnusableNodesAreLeft(t *testing.T) {
 	}
 }
 
+func TestLateRefusalDoublesTheTimeout(t *testing.T) {
+	client := scripted(t)
+	client.attemptTimeout = time.Millisecond
+	var timeouts []time.Duration
+	err := client.retry(t.Context(), func(timeout time.Duration) error {
+		if timeouts = append(timeouts, timeout); len(timeouts) > 1 {
+			return nil
+		}
+		<-time.After(timeout)
+		return refuse(codes.Unavailable, "OUTCOME_UNKNOWN", nil)
+	})
+	equal(t, err, nil)
+	equal(t, timeouts[1], 2*time.Millisecond)
+}
+
 func TestRotatedFilesAreReadAgain(t *testing.T) {
 	t.Chdir(t.TempDir())
 	// One certificate is the authority, the node and the client.

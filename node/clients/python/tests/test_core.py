@@ -85,6 +85,19 @@ def batch(*versions, kind=ReadResponse, **fields):
     return kind(events={"events": [{"version": it, "position": it + 50, **fields} for it in versions]})
 
 
+def test_late_refusal_doubles_the_timeout():
+    class Slow(Script):
+        async def receive(self, timeout_s):
+            self.time_s += timeout_s - 0.05
+            if timeout_s < 3:
+                raise deepcopy(BROKEN)
+            return APPENDED
+
+    script = Slow()
+    script.store.append("s", [NewEvent("T")], expect=0)
+    assert len(script.requests) == 2
+
+
 def test_retries_send_the_same_event_id():
     script = Script(BROKEN, EXPIRED, APPENDED)
     script.store.append("s", [NewEvent("T")], expect=0)

@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::client::backoff::Backoff;
+use crate::client::call::late_from;
 use crate::client::error::Error;
 use crate::client::options::Options;
 use crate::client::telling::Telling;
@@ -32,6 +33,10 @@ pub(super) struct Job {
     trace: Option<TraceParent>,
     deadline: Instant,
     attempts: u32,
+    /// Doubles with each attempt that runs out of time.
+    timeout_factor: u32,
+    /// From when the running attempt is out of time.
+    late_at: Option<Instant>,
     backoff: Option<Backoff>,
     telling: Telling,
     /// `None` once the job is answered. The job can remain in a queue after that.
@@ -51,6 +56,8 @@ impl Job {
             trace: TraceParent::current(),
             deadline,
             attempts: 0,
+            timeout_factor: 1,
+            late_at: None,
             backoff: None,
             telling,
             answer: Some(answer),
@@ -71,8 +78,14 @@ impl Job {
         self.answer.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 
+    /// The timeout of the next attempt, if that of the first one is `first`.
+    pub fn attempt_timeout(&self, first: Duration) -> Duration {
+        first.saturating_mul(self.timeout_factor)
+    }
+
     /// Returns the message for the next attempt, with the attempt's timeout.
-    pub fn next_request(&mut self, timeout: Duration) -> EncodedRequest {
+    pub fn next_request(&mut self, now: Instant, timeout: Duration) -> EncodedRequest {
+        self.late_at = Some(late_from(now, timeout));
         self.attempts += 1;
         EncodedRequest {
             append: self.request.clone(),
@@ -114,6 +127,9 @@ impl Job {
         next: Instant,
         options: &Options,
     ) {
+        if self.late_at.take().is_some_and(|late_at| Instant::now() >= late_at) {
+            self.timeout_factor = self.timeout_factor.saturating_mul(2);
+        }
         let reported = self.telling.record(endpoint, error, self.deadline <= Instant::now());
         if self.deadline <= next {
             let (attempts, last) = (self.attempts, Box::new(reported.clone()));
@@ -128,6 +144,24 @@ mod tests {
 
     use super::*;
 
+    #[tokio::test(start_paused = true)]
+    async fn only_late_failure_doubles_the_timeout() {
+        let options = Options::new(["node"]);
+        let first = Duration::from_secs(2);
+        let error = Error::Protocol { message: String::new() };
+        let mut job = Job::new(
+            &v1::AppendRequest::default(),
+            Instant::now() + options.deadline,
+            oneshot::channel().0,
+        );
+        for (failed_after_ms, factor) in [(100, 1), (1_950, 2), (1_950, 2)] {
+            job.next_request(Instant::now(), job.attempt_timeout(first));
+            tokio::time::advance(Duration::from_millis(failed_after_ms)).await;
+            job.retry_at("node", &error, &options);
+            assert_eq!(job.attempt_timeout(first), first * factor);
+        }
+    }
+
     #[test]
     fn encoded_append_equals_embedded_message() {
         let events = vec![v1::NewEvent { event_type: "T".to_owned(), ..Default::default() }];
@@ -135,7 +169,7 @@ mod tests {
         let request = v1::AppendRequest { appends: vec![append], condition: None };
         let (answer, _answered) = oneshot::channel();
         let mut job = Job::new(&request, Instant::now(), answer);
-        let sent = job.next_request(Duration::from_millis(70)).encode_to_vec();
+        let sent = job.next_request(Instant::now(), Duration::from_millis(70)).encode_to_vec();
         let plain =
             v1::AppendBatchRequest { append: Some(request), timeout_ms: 70, ..Default::default() };
         assert_eq!(v1::AppendBatchRequest::decode(&*sent).unwrap(), plain);

@@ -201,9 +201,10 @@ impl Lane {
                 continue;
             }
             let left = job.deadline().saturating_duration_since(now);
-            let timeout =
-                self.client.options().attempt_timeout.saturating_add(transfer_time(job.bytes()));
-            let message = job.next_request(left.min(timeout));
+            let timeout = job
+                .attempt_timeout(self.client.options().attempt_timeout)
+                .saturating_add(transfer_time(job.bytes()));
+            let message = job.next_request(now, left.min(timeout));
             // The job may wait on the line behind all unanswered ones.
             let timeout = left.min(timeout.saturating_add(transfer_time(self.sent_bytes)));
             self.sent_bytes += job.bytes();

@@ -92,13 +92,15 @@ class Caller:
         reported: ReckonError | None = None
         while not self.transport.is_closed:
             attempts += 1
+            # A node refuses shortly before the deadline of an attempt.
+            late_s = self.transport.now_s() + attempt_s * 0.75
             try:
                 left_s = max(deadline_s - self.transport.now_s(), limits.ATTEMPT_TIMEOUT_MIN_S)
                 return await attempt(min(attempt_s, left_s, self.timeout_s))
             except ReckonError as error:
                 if not _is_transient(error):
                     raise
-                if error.code == StatusCode.DEADLINE_EXCEEDED:
+                if error.code == StatusCode.DEADLINE_EXCEEDED or self.transport.now_s() >= late_s:
                     attempt_s *= 2
                 reported = max(error, reported or error, key=_rank_cause)
                 await self.transport.sleep(
