@@ -12,7 +12,7 @@ use crate::digest;
 use crate::error::BackupError;
 use crate::job::{Job, Phase};
 use crate::keys::{KeySource, check_keys};
-use crate::lock::Lock;
+use crate::lock::{self, Lock};
 use crate::manifest::{FORMAT_VERSION, File, LastLog, Manifest};
 use crate::repository::Folder;
 use crate::upload::{Contents, upload};
@@ -51,7 +51,7 @@ pub async fn create(
 ) -> Result<Created, BackupError> {
     let checkpoint = pin.checkpoint().cloned().ok_or(BackupError::Empty)?;
     let volume_id = source.store.volume_id().to_string();
-    let lock = Lock::acquire(folder, &volume_id, "backup", job).await?;
+    let lock = Lock::acquire(folder, &volume_id, lock::BACKUP, job).await?;
     let created = write(folder, source, &checkpoint, &lock, job).await;
     drop(pin);
     lock.release(created).await
@@ -116,6 +116,11 @@ async fn write(
         // Another process has removed a file without the lock, so the backup is incomplete.
         folder.delete_manifest(&id).await?;
         return Err(BackupError::damaged(&lost.digest, "it was lost during the backup"));
+    }
+    if let Err(lost @ BackupError::LockLost) = lock.check().await {
+        // A prune may have listed the manifests before this one arrived.
+        folder.delete_manifest(&id).await?;
+        return Err(lost);
     }
     let uploaded_bytes = uploaded.iter().map(|file| file.bytes).sum();
     Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })

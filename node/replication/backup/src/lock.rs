@@ -19,6 +19,9 @@ use crate::error::BackupError;
 use crate::job::Job;
 use crate::repository::Folder;
 
+/// The kind of job that only adds files.
+pub const BACKUP: &str = "backup";
+
 /// The contents of the lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Claim {
@@ -27,7 +30,7 @@ struct Claim {
     volume_id: String,
     /// Unique for each claim.
     nonce: String,
-    /// The kind of job, for messages.
+    /// The kind of job.
     work: String,
     /// The number of renewals.
     renewals: u64,
@@ -44,7 +47,7 @@ pub struct Lock {
 
 impl Lock {
     /// Acquires the lock, or fails with the job of its holder. An active holder is detected by its next
-    /// renewal, an inactive one after [`limits::BACKUP_LOCK_STALE`].
+    /// renewal, an inactive one after at most [`limits::BACKUP_LOCK_STALE`].
     pub async fn acquire(
         folder: &Folder,
         volume_id: &str,
@@ -66,7 +69,12 @@ impl Lock {
                 Some(_) => return Err(BackupError::Busy(other.work)),
                 None => std::time::Duration::ZERO,
             };
-            if other.volume_id == volume_id || unchanged_for >= limits::BACKUP_LOCK_STALE {
+            let stale_after = if work == BACKUP && other.work == BACKUP {
+                limits::BACKUP_LOCK_STALE_BETWEEN_BACKUPS
+            } else {
+                limits::BACKUP_LOCK_STALE
+            };
+            if other.volume_id == volume_id || unchanged_for >= stale_after {
                 tracing::warn!(
                     work = other.work,
                     "taking over a lock on backups that its holder does not renew"
@@ -199,6 +207,19 @@ mod tests {
         // Releasing a lost lock changes nothing.
         dead.release(Ok(())).await.unwrap();
         taken.check().await.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_backup_replaces_a_backup_early() {
+        for (crashed, next, is_early) in
+            [(BACKUP, BACKUP, true), (BACKUP, "prune", false), ("prune", BACKUP, false)]
+        {
+            let folder = folder();
+            drop(Lock::acquire(&folder, "a", crashed, &job()).await.unwrap());
+            let before = Instant::now();
+            Lock::acquire(&folder, "b", next, &job()).await.unwrap();
+            assert_eq!(before.elapsed() < limits::BACKUP_LOCK_STALE, is_early, "{crashed}, {next}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

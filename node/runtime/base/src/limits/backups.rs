@@ -30,10 +30,12 @@ pub const OBJECT_DELETIONS_MAX: usize = 3;
 /// Longest URL of a backup repository, in bytes.
 pub const BACKUP_URL_BYTES_MAX: usize = 2_048;
 /// How often the holder of the repository lock renews it.
-pub const BACKUP_LOCK_RENEWAL: Duration = Duration::from_secs(10);
+pub const BACKUP_LOCK_RENEWAL: Duration = Duration::from_secs(5);
 /// Time without a renewal after which another node may take the lock. It is well above the timeout of a
 /// request.
 pub const BACKUP_LOCK_STALE: Duration = Duration::from_mins(3);
+/// The same time if both nodes make a backup. The holder deletes no files, and withdraws a manifest that arrives late.
+pub const BACKUP_LOCK_STALE_BETWEEN_BACKUPS: Duration = Duration::from_secs(20);
 /// Time that a node waits after it took the lock in a repository without conditional writes. Another node may
 /// have written the lock at the same moment; the last writer holds it.
 pub const BACKUP_LOCK_SETTLE: Duration = Duration::from_secs(5);
@@ -103,5 +105,6 @@ const _: () = {
     assert!(BACKUP_LOCK_STALE.as_secs() > 2 * BACKUP_CALL_TIMEOUT.as_secs());
     assert!(PROMOTION_WRITE_TIMEOUT.as_secs() > 2 * BACKUP_LOCK_SETTLE.as_secs());
     assert!(PROMOTION_QUIET_TIME.as_secs() > 2 * PROMOTION_LOOK_INTERVAL_MAX.as_secs());
+    assert!(BACKUP_LOCK_STALE_BETWEEN_BACKUPS.as_secs() > 3 * BACKUP_LOCK_RENEWAL.as_secs());
     assert!(BACKUP_LOCK_RENEWAL.as_secs() < BACKUP_CALL_TIMEOUT.as_secs());
 };
