@@ -33,8 +33,10 @@ ROWS = {
     "node/processing/retention/": "quick:retention scavenges data::archives data::sweeps",
     "node/replication/backup/": "quick:backup seeds backup",
     "node/replication/health/": "quick:health seeds health memory",
-    "node/replication/log/": "quick:log seeds damaged_folder failover stored",
-    "node/replication/member/": "quick:member seeds backup::standby joining older_copies read_replicas remediation",
+    "node/replication/log/": "quick:log seeds damaged_folder failover stored wrong_folders",
+    "node/replication/member/": (
+        "quick:member seeds backup::standby joining older_copies read_replicas remediation wrong_folders"
+    ),
     "node/replication/net/": "quick:net seeds connections discovery open_files security::tls",
     "node/replication/raft/": "quick:raft seeds failover joining sealed_state stalls three_nodes",
     "node/runtime/base/": "quick:base calls memory three_nodes",

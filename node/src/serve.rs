@@ -109,8 +109,9 @@ async fn serve(
     let (store, disk) =
         open_volume(&config, memory_limit).await.context("the volume cannot be opened")?;
     let new_place = detect_copy(&config, &store);
-    let options =
+    let mut options =
         node_options(&config, &metrics, environment, security, found.discovery, disk, memory_limit);
+    options.member.log.is_copy = new_place.is_some();
     let opening = Node::open(options, store, upkeep.clone());
     let node = tokio::select! {
         opened = opening => opened.context("the node cannot start")?,
@@ -329,9 +330,9 @@ fn node_options(
             log: log::Options {
                 file_bytes: log_file_bytes,
                 cache_bytes: config.log.cache_bytes.min(memory / limits::LOG_CACHE_MEMORY_PART),
-                must_exist: false,
                 on_fsync: Arc::new(move |took| fsyncs.observe_fsync(took)),
                 offload: environment.offload.clone(),
+                ..log::Options::default()
             },
             retain_bytes: config.log.retain_bytes,
             peer_address: config.advertised_peer(),

@@ -10,6 +10,7 @@
 mod backups;
 mod cert_manager;
 mod charts;
+mod damage;
 mod data;
 mod failpoints;
 mod failures;
@@ -78,6 +79,7 @@ const TESTS: &[Test] = tests![
     Namespace: read_models::documented_resource_fills_a_table,
     Namespace: failures::killing_leaders_loses_no_acknowledged_event,
     Namespace: maintenance::member_with_lost_volume_is_replaced,
+    Namespace: damage::lost_log_is_named_and_repaired,
     Namespace: manual::documented_operations_change_the_store,
     Namespace: subscriptions::subscription_in_store_follows_its_resource,
     Namespace: data::definitions_follow_the_specification,

@@ -193,11 +193,7 @@ pub async fn stale_volume_is_fenced_and_healed_after_approval(fixture: Arc<Fixtu
     writers.finish().await?;
     drop((client, endpoint));
     let (folder, node) = volume_of(&fixture, "orders-0").await?;
-    patch_store(&fixture, r#"{"spec":{"hibernate":true}}"#).await?;
-    wait_until("all pods are deleted", SOON, || async {
-        Ok(fixture.kubernetes.pods(&fixture.namespace, "orders").await?.is_empty().then_some(()))
-    })
-    .await?;
+    hibernate(&fixture).await?;
     let copy = tempfile::tempdir()?;
     run("cp", &["--archive", &contents_of(&folder), &copy.path().display().to_string()])?;
 
@@ -269,6 +265,15 @@ pub async fn stale_volume_is_fenced_and_healed_after_approval(fixture: Arc<Fixtu
         "the data of the stale volume must be kept in the folder `aside`"
     );
     Ok(())
+}
+
+/// Stops all pods of the store.
+pub async fn hibernate(fixture: &Fixture) -> Result<()> {
+    patch_store(fixture, r#"{"spec":{"hibernate":true}}"#).await?;
+    wait_until("all pods are deleted", SOON, || async {
+        Ok(fixture.kubernetes.pods(&fixture.namespace, "orders").await?.is_empty().then_some(()))
+    })
+    .await
 }
 
 /// Creates a client of the first pod, if this pod exists and has an address.
@@ -362,7 +367,7 @@ async fn claim_uid(fixture: &Fixture, pod: &str) -> Result<Option<String>> {
 }
 
 /// Returns the folder of a pod's volume on this machine, and the name of its node.
-async fn volume_of(fixture: &Fixture, pod: &str) -> Result<(PathBuf, String)> {
+pub async fn volume_of(fixture: &Fixture, pod: &str) -> Result<(PathBuf, String)> {
     let claim = format!("data-{pod}");
     let name = ["get", "pvc", &claim, "--output=jsonpath={.spec.volumeName}"];
     let name = fixture.kubectl(&name).await?;

@@ -5909,6 +5909,9 @@ pub struct StatusResponse {
     /// The calls of `Backups.Create` on this node since its start. Absent: none has ended.
     #[prost(message, optional, tag = "47")]
     pub backups: ::core::option::Option<BackupAttempts>,
+    /// Unless it is intact, the member abstains from elections, and `stall` names the cause.
+    #[prost(enumeration = "FolderState", tag = "48")]
+    pub folder_state: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupAttempts {
@@ -6434,6 +6437,42 @@ impl Role {
             "ROLE_FOLLOWER" => Some(Self::Follower),
             "ROLE_CANDIDATE" => Some(Self::Candidate),
             "ROLE_LEADER" => Some(Self::Leader),
+            _ => None,
+        }
+    }
+}
+/// Whether a member can vouch for its log and its votes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum FolderState {
+    /// The node runs no member, or its version is before 0.2.5.
+    Unspecified = 0,
+    Intact = 1,
+    /// The data folder is a copy, which may be out of date.
+    Copied = 2,
+    /// The log has lost data that was on stable storage.
+    Damaged = 3,
+}
+impl FolderState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FOLDER_STATE_UNSPECIFIED",
+            Self::Intact => "FOLDER_STATE_INTACT",
+            Self::Copied => "FOLDER_STATE_COPIED",
+            Self::Damaged => "FOLDER_STATE_DAMAGED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FOLDER_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "FOLDER_STATE_INTACT" => Some(Self::Intact),
+            "FOLDER_STATE_COPIED" => Some(Self::Copied),
+            "FOLDER_STATE_DAMAGED" => Some(Self::Damaged),
             _ => None,
         }
     }
@@ -12106,6 +12145,9 @@ pub struct ReplicateResponse {
     /// Only in answers to heartbeats. The disk of the follower is far from full.
     #[prost(bool, tag = "9")]
     pub has_ample_space: bool,
+    /// With `conflict`: the last entry of the follower. It shortens the leader's search for a common entry.
+    #[prost(message, optional, tag = "10")]
+    pub last_log_id: ::core::option::Option<LogId>,
     #[prost(oneof = "replicate_response::Outcome", tags = "1, 2, 3, 4")]
     pub outcome: ::core::option::Option<replicate_response::Outcome>,
 }
@@ -12206,7 +12248,7 @@ pub struct ReadIndexResponse {
     #[prost(uint64, tag = "1")]
     pub index: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstallSnapshotRequest {
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
@@ -12222,6 +12264,10 @@ pub struct InstallSnapshotRequest {
     /// Set if `checkpoint` is empty. Members up to release 0.1.0 do not support this field and refuse the offer.
     #[prost(message, optional, tag = "5")]
     pub checkpoint_file: ::core::option::Option<CheckpointFile>,
+    /// Entries that the checkpoint covers: the first and the last one of each term that the sender remembers. A member
+    /// that has applied another history fences itself.
+    #[prost(message, repeated, tag = "6")]
+    pub history: ::prost::alloc::vec::Vec<LogId>,
 }
 /// An encoded checkpoint that the receiver fetches from the sender: with `FetchFile` and the name `checkpoint`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -376,6 +376,8 @@ pub const CHECKPOINT_BYTES_MAX: u64 = 2 << 30;
 
 /// Members for which the highest log index seen is stored: all current members and many replaced ones.
 pub const HIGH_WATER_MARKS_MAX: usize = 64;
+/// Terms of the log whose first and last committed entry are stored.
+pub const TERMS_REMEMBERED_MAX: usize = 1_024;
 
 // ---- Open files: files and connections share one limit of the process ----
 

@@ -57,7 +57,11 @@ pub fn repair_log(folder: &Path) -> anyhow::Result<String> {
     let identity = store.identity().context("the data folder belongs to no member")?;
     let log_folder = folder.join(LOG_FOLDER);
     let disk = Arc::new(Directory::open(&log_folder)?);
-    let options = Options { file_bytes: limits::LOG_FILE_BYTES_MIN, ..Options::default() };
+    let options = Options {
+        file_bytes: limits::LOG_FILE_BYTES_MIN,
+        owner: Some(store.volume_id().as_u128()),
+        ..Options::default()
+    };
     let existing = Options { must_exist: true, ..options.clone() };
     let damage = match LogStore::open_driven(disk.clone(), existing) {
         Ok((log, _driver)) => {
@@ -75,7 +79,7 @@ pub fn repair_log(folder: &Path) -> anyhow::Result<String> {
         log_folder.display()
     );
     let checkpoint = store.checkpoint().map(|it| snapshot::log_id(it.applied));
-    let salvage = Salvage::read(&*disk, checkpoint)?;
+    let salvage = Salvage::after(&damage, &*disk, checkpoint)?;
     let Some(last) = salvage.last_log_id() else {
         bail!("the data folder has neither a checkpoint nor the start of its log: {RESTORE}");
     };

@@ -6,7 +6,7 @@ use std::process::Command;
 use reckon_testkit::{NodeProcess, append, one_node, read_all, reckon, sorted_entries};
 use uuid::Uuid;
 
-async fn assert_start_is_refused(node: &mut NodeProcess, parts: &[&str]) {
+pub async fn assert_start_is_refused(node: &mut NodeProcess, parts: &[&str]) {
     node.start();
     assert!(!node.wait_for_exit().await);
     let log = fs::read_to_string(node.data.with_extension("log")).unwrap();

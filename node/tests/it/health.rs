@@ -355,6 +355,7 @@ async fn member_is_not_ready_during_snapshot_installation() {
         vote: Some(v1::Vote { term: own.term, node_id: leader_id, committed: true }),
         checkpoint: offered.into_inner().checkpoint,
         checkpoint_file: None,
+        history: Vec::new(),
         sender_address: silent.local_addr().expect("an address").to_string(),
     };
     let progress = node.peers().install_snapshot(request).await.expect("the installation starts");

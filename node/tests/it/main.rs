@@ -35,3 +35,4 @@ mod stalls;
 mod stored;
 mod telemetry;
 mod three_nodes;
+mod wrong_folders;

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 /// Appends an event and waits for the acknowledgement.
-async fn append_event(node: &NodeProcess) {
+pub async fn append_event(node: &NodeProcess) {
     let request = append("s", &Uuid::now_v7().to_string(), "{}");
     node.streams().append(request).await.expect("an acknowledgement");
 }
@@ -21,10 +21,11 @@ fn kill_and_copy(node: &mut NodeProcess) -> TempDir {
     folder
 }
 
-/// Replaces the volume of a killed node with an older copy.
-fn restore_copy(node: &NodeProcess, older: &TempDir) {
+/// Rolls the volume of a killed node back, so that the node cannot notice it by itself.
+pub fn roll_back(node: &NodeProcess, older: &TempDir) {
     std::fs::remove_dir_all(&node.data).expect("the volume is removed");
     copy_folder(older.path(), &node.data);
+    std::fs::remove_file(node.data.join("place.json")).expect("each start records the place");
 }
 
 /// Waits until a running node fences itself, which ends its process, and restarts it.
@@ -70,7 +71,7 @@ async fn follower_on_stale_volume_fences_itself() {
     wait_for_checks(&store, leader, follower).await;
 
     store.nodes[follower].kill();
-    restore_copy(&store.nodes[follower], &older);
+    roll_back(&store.nodes[follower], &older);
     store.nodes[follower].start();
     wait_for_fence(&mut store.nodes[follower]).await;
     assert_eq!(read_all(&store.nodes[leader]).await.unwrap().len(), 6);
@@ -100,7 +101,7 @@ async fn leader_on_stale_volume_fences_after_full_restart() {
     }
 
     store.nodes.iter_mut().for_each(NodeProcess::kill);
-    restore_copy(&store.nodes[leader], &older[leader]);
+    roll_back(&store.nodes[leader], &older[leader]);
     store.nodes.iter_mut().for_each(NodeProcess::start);
     wait_for_fence(&mut store.nodes[leader]).await;
     let other = (leader + 1) % 3;
@@ -129,7 +130,7 @@ async fn sole_voter_on_stale_volume_does_not_lead() {
     assert!(events > 0);
 
     store.nodes[0].kill();
-    restore_copy(&store.nodes[0], &older);
+    roll_back(&store.nodes[0], &older);
     let peers = [store.nodes[0].peer, store.nodes[1].peer];
     let peers = peers.map(|port| format!("\"127.0.0.1:{port}\"")).join(",");
     store.nodes[0].set(&format!("discovery.static=[{peers}]"));
@@ -217,7 +218,7 @@ async fn diverged_sole_voter_fences_and_keeps_its_events() {
     }
 
     store.nodes.iter_mut().for_each(NodeProcess::kill);
-    restore_copy(&store.nodes[0], &older);
+    roll_back(&store.nodes[0], &older);
     store.nodes[0].start();
     let stray = Uuid::now_v7().to_string();
     eventually("the stale member leads as sole voter", || async {

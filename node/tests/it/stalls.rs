@@ -161,6 +161,7 @@ async fn entries_behind_an_offered_checkpoint_are_applied() {
         checkpoint,
         sender_address,
         checkpoint_file: None,
+        history: Vec::new(),
     };
     let mut progress = node.peers().install_snapshot(offer).await.unwrap().into_inner();
     while progress.message().await.unwrap().is_some() {}

@@ -19,6 +19,7 @@ pub enum Only {
     Data,
     Liveness,
     Histories,
+    Slowness,
 }
 
 /// How to run seeds.
@@ -81,6 +82,7 @@ impl Arguments {
                 "--only-data" => own.only = Some(Only::Data),
                 "--only-liveness" => own.only = Some(Only::Liveness),
                 "--only-histories" => own.only = Some(Only::Histories),
+                "--only-slowness" => own.only = Some(Only::Slowness),
                 "--trace" => own.trace = true,
                 "--here" => own.here = true,
                 _ => others.push(word),
@@ -90,9 +92,7 @@ impl Arguments {
             bail!("--jobs is {}, --seeds is {}: both must be at least 1", own.jobs, own.seeds);
         }
         if own.only.is_some() && own.bug.is_some() {
-            bail!(
-                "--bug selects its own seeds: omit --only-data, --only-liveness and --only-histories"
-            );
+            bail!("--bug selects its own seeds: omit the arguments that begin with --only");
         }
         Ok((own, libtest_mimic::Arguments::from_iter(others)))
     }
@@ -146,6 +146,7 @@ impl Arguments {
             Some(Only::Data) => self.scenario(*seed).data.is_some(),
             Some(Only::Liveness) => self.scenario(*seed).liveness.is_some(),
             Some(Only::Histories) => self.scenario(*seed).has_backups,
+            Some(Only::Slowness) => self.scenario(*seed).slowness.is_some(),
         };
         (first..).filter(is_wanted).take(self.seeds as usize).collect()
     }

@@ -1,6 +1,6 @@
 //! Known bugs that can be planted one at a time, to prove that the simulation catches them.
 //!
-//! The harness itself implements `ack-before-fsync` and `node-id-reused`, with its disk and its volumes. The others are
+//! The harness itself implements `ack-before-fsync` and the last three, with its disk and its volumes. The others are
 //! in the node's code behind the feature `planted-bugs`, which is enabled only for this test.
 //!
 //! | bug | fault | caught by |
@@ -24,6 +24,8 @@
 //! | `loss-unreported` | a follower is not told about the removed events that it passes | `losses-are-reported` |
 //! | `false-alarm` | a follower is told about removed events that it does not select | `reports-are-true` |
 //! | `node-id-reused` | a node with an emptied volume keeps its old node id | `serves-again`, `linearizable`, `real-time-order`; in a debug build also `no-panic`, `nodes-live` |
+//! | `damage-is-cut` | without its receipt, a log takes a zeroed end for an interrupted write | `nodes-live`, `serves-again` |
+//! | `copy-votes` | a node does not notice that its folder is a copy | `nodes-live`, `serves-again` |
 
 use std::str::FromStr;
 
@@ -55,10 +57,12 @@ pub enum Bug {
     ReleasedEarly,
     LossUnreported,
     FalseAlarm,
+    DamageIsCut,
+    CopyVotes,
 }
 
 impl Bug {
-    const ALL: [Self; 19] = [
+    const ALL: [Self; 21] = [
         Self::AckBeforeFsync,
         Self::VoteBehindLog,
         Self::PurgeMarkLost,
@@ -78,6 +82,8 @@ impl Bug {
         Self::ReleasedEarly,
         Self::LossUnreported,
         Self::FalseAlarm,
+        Self::DamageIsCut,
+        Self::CopyVotes,
     ];
 
     /// The name on the command line.
@@ -102,6 +108,8 @@ impl Bug {
             Self::ReleasedEarly => "released-early",
             Self::LossUnreported => "loss-unreported",
             Self::FalseAlarm => "false-alarm",
+            Self::DamageIsCut => "damage-is-cut",
+            Self::CopyVotes => "copy-votes",
         }
     }
 
@@ -111,6 +119,7 @@ impl Bug {
             Self::VoteBehindLog => Some(Fault::ForgottenVote),
             Self::NodeIdReused => Some(Fault::VolumeLoss),
             Self::PageCacheTrusted => Some(Fault::FailedSync),
+            Self::DamageIsCut | Self::CopyVotes => Some(Fault::WrongFolder),
             // These bugs need frequent changes of the leader.
             Self::InFlightIsDone | Self::PendingForgotten => Some(Fault::Crash),
             Self::AckBeforeFsync
@@ -147,7 +156,9 @@ impl Bug {
         {
             use reckon_node::planted::{self, Planted};
             let planted = match self {
-                Self::AckBeforeFsync | Self::NodeIdReused => return true,
+                Self::AckBeforeFsync | Self::NodeIdReused | Self::DamageIsCut | Self::CopyVotes => {
+                    return true;
+                }
                 Self::VoteBehindLog => Planted::VoteBehindLog,
                 Self::PurgeMarkLost => Planted::PurgeMarkLost,
                 Self::ReadWithoutReadIndex => Planted::ReadWithoutReadIndex,
@@ -170,7 +181,10 @@ impl Bug {
             true
         }
         #[cfg(not(feature = "planted-bugs"))]
-        matches!(self, Self::AckBeforeFsync | Self::NodeIdReused)
+        matches!(
+            self,
+            Self::AckBeforeFsync | Self::NodeIdReused | Self::DamageIsCut | Self::CopyVotes
+        )
     }
 }
 

@@ -27,11 +27,12 @@ pub enum Fault {
     DiskError,
     FailedSync,
     ForgottenVote,
+    WrongFolder,
 }
 
 impl Fault {
     /// Every fault and its weight.
-    const ALL: [(Self, u32); 19] = [
+    const ALL: [(Self, u32); 20] = [
         (Self::Crash, 18),
         (Self::PowerLoss, 6),
         (Self::Restart, 7),
@@ -51,6 +52,7 @@ impl Fault {
         (Self::DiskError, 4),
         (Self::FailedSync, 6),
         (Self::ForgottenVote, 4),
+        (Self::WrongFolder, 12),
     ];
 
     /// Draws the next fault. With a planted bug, half of the faults are its revealing fault.
@@ -92,6 +94,7 @@ impl Fault {
             Self::Damage => "damage to a sealed file",
             Self::DiskError => "disk error",
             Self::FailedSync => "failed sync, then loss of power",
+            Self::WrongFolder => "damaged log, or restored copy of a folder",
             Self::ForgottenVote => "loss of power on voters after an election",
         }
     }

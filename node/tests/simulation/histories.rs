@@ -2,9 +2,7 @@
 //! crashes. Then all volumes are rolled back, so that the store has two histories with the same ids and seals. Each
 //! restored point, and the promoted standby, must have the events of only one of them.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -284,15 +282,7 @@ impl Backups {
         work: impl AsyncFnOnce(SimulatedDial) -> T + 'static,
     ) -> Result<T, Violation> {
         self.calls += 1;
-        let (host, result) = (format!("backup-client-{}", self.calls), Rc::new(RefCell::new(None)));
-        let (dial, done) = (SimulatedDial::new(&host), Rc::clone(&result));
-        run.sim.client(host.as_str(), async move {
-            let found = work(dial).await;
-            *done.borrow_mut() = Some(found);
-            Ok(())
-        });
-        run.step_until(RECOVERY_MAX, &format!("{host} ends"), |_| result.borrow().is_some())?;
-        Ok(result.take().expect("the client has ended"))
+        run.call(&format!("backup-client-{}", self.calls), work)
     }
 }
 

@@ -11,6 +11,7 @@ use reckon_engine::storage::volume::{Volume, VolumeFile};
 use reckon_node::log::files::{Disk, FileNumber, LogFile, Space};
 
 const FOLDER: &str = "log";
+pub const RECEIPT_PATH: &str = "log/receipt";
 
 /// The folder `log` of a volume.
 #[derive(Debug)]
@@ -51,6 +52,23 @@ impl<V: Volume> Disk for VolumeDisk<V> {
 
     fn open(&self, number: FileNumber) -> io::Result<Arc<dyn LogFile>> {
         Ok(self.file(self.volume.open(&Self::path(number))?))
+    }
+
+    fn open_receipt(&self) -> io::Result<Arc<dyn LogFile>> {
+        let file = match self.volume.open(RECEIPT_PATH) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.volume.create(RECEIPT_PATH)?
+            }
+            opened => opened?,
+        };
+        file.set_bytes(reckon_node::log::RECEIPT_FILE_BYTES)?;
+        Ok(self.file(file))
+    }
+
+    /// No check reads the files again.
+    fn set_aside(&self, _name: &str) -> io::Result<()> {
+        self.list()?.into_iter().rev().try_for_each(|number| self.remove(number))?;
+        self.sync()
     }
 
     fn list(&self) -> io::Result<Vec<FileNumber>> {

@@ -103,6 +103,8 @@ pub struct DiskDelays {
     pub log_hangs_until: Duration,
     /// The same for all other files.
     pub files_hang_until: Duration,
+    /// The further time that each operation of the log takes.
+    pub log_delay: Duration,
 }
 
 impl DiskDelays {
@@ -123,6 +125,7 @@ pub struct Exit {
 
 /// One machine.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is drawn on its own")]
 pub struct Machine {
     pub name: String,
     pub volume: FaultyVolume,
@@ -140,6 +143,10 @@ pub struct Machine {
     bug: Option<Bug>,
     /// Whether the nemesis has damaged a file. The node may then exit with an error.
     pub has_damaged_file: bool,
+    /// Whether the nemesis has damaged the log or restored a copy. Only then may the member abstain.
+    pub has_wrong_folder: bool,
+    /// Whether the node finds that its folder is a copy.
+    pub is_copy: bool,
     /// For the bug `node-id-reused`: the identity that the empty volume gets before the node starts.
     reused_identity: Option<Identity>,
     small_memory: bool,
@@ -215,6 +222,7 @@ impl Machines {
             most_us,
             log_hangs_until: Duration::ZERO,
             files_hang_until: Duration::ZERO,
+            log_delay: Duration::ZERO,
         };
         let machine = Machine {
             name: name.to_owned(),
@@ -229,6 +237,8 @@ impl Machines {
             seed,
             bug: self.bug,
             has_damaged_file: false,
+            has_wrong_folder: false,
+            is_copy: false,
             reused_identity: None,
             small_memory: self.small_memory,
             newest_level: FeatureLevel::NEWEST,
@@ -253,6 +263,7 @@ impl Machines {
     pub fn replace_volume(&self, name: &str, reused_identity: Option<Identity>) {
         self.with(name, |machine| {
             machine.reused_identity = reused_identity;
+            machine.is_copy = false;
             // The store may have the newest feature level already.
             machine.newest_level = FeatureLevel::NEWEST;
             machine.volume = FaultyVolume::default();
@@ -350,6 +361,8 @@ impl Machines {
                 ));
             }
             machine.committed_at_start = None;
+            // A ready node records its new place.
+            machine.is_copy = false;
         }
         None
     }
@@ -387,16 +400,27 @@ impl Machines {
             options.continuous_backup_url = Some(LOCATION.to_owned());
             options.member.checkpointer.backup_interval = Some(Duration::from_millis(500));
         }
+        let has_wrong_folder = self.with(name, |machine| machine.has_wrong_folder);
+        if has_wrong_folder {
+            // The membership may be lost.
+            let peers: Vec<_> =
+                self.names().iter().map(|name| format!("{name}:{PEER_PORT}")).collect();
+            options.discovery = Arc::new(FixedDiscovery::parse(&peers)?);
+        }
         let new_id = Arc::clone(&options.member.environment.new_id);
         let cache = storage::Options { cache_bytes: BLOCK_CACHE_BYTES };
         let store = Store::open(Arc::new(volume), &cache, || new_id())?;
         if let Some(reused_identity) = self.with(name, |machine| machine.reused_identity.take()) {
+            options.member.log.owner = Some(store.volume_id().as_u128());
             let begun =
                 LogStore::open(Arc::clone(&options.member.disk), options.member.log.clone())?;
             begun.shutdown();
             store.assign(reused_identity)?;
         }
         let node = Node::open(options, store, Handle::current()).await?;
+        if let Some(damage) = node.store().log_damage().filter(|_| !has_wrong_folder) {
+            anyhow::bail!("no fault explains this: {damage}");
+        }
         let at = turmoil::sim_elapsed().unwrap_or_default();
         trace::record(at, name, Kind::Started, 0);
         self.with(name, |machine| machine.node = Some(node.clone()));
@@ -505,7 +529,11 @@ impl Machine {
                     file_bytes: LOG_FILE_BYTES,
                     // Small, so that replication and apply also read files.
                     cache_bytes: 4 << 10,
-                    offload: self.offload(|disk| disk.log_hangs_until),
+                    offload: self.offload(|disk| {
+                        disk.log_hangs_until
+                            .max(turmoil::sim_elapsed().unwrap_or_default() + disk.log_delay)
+                    }),
+                    is_copy: self.is_copy,
                     ..log::Options::default()
                 },
                 // The log below a checkpoint is purged, so that members that were offline need a snapshot installation.

@@ -14,11 +14,12 @@
 //! - `operator`, `client`, `workload`, `snapshots` and `retention` send requests. `delivery` receives events.
 //! - `data` uses and checks links, schemas, archives, erasure and imports, in a third of the seeds. `-- --only-data`
 //!   runs only those.
-//! - `nemesis` injects the faults of `faults`.
+//! - `nemesis` injects the faults of `faults`. `wrong_folder` damages a log or restores a copy.
 //! - `liveness` then makes the faults of a minority permanent and requires progress, in a sixth of the seeds.
 //!   `-- --only-liveness` runs only those.
 //! - `histories` adds a continuous backup and a standby, and ends with a rollback of all volumes, in a tenth of the
 //!   seeds. `-- --only-histories` runs only those.
+//! - `slowness` slows down all connections or all logs, in one seed of twenty. `-- --only-slowness` runs only those.
 //! - `history` records the requests and their outcomes, and `checks` verifies them.
 
 mod arguments;
@@ -42,10 +43,12 @@ mod operator;
 mod retention;
 mod run;
 mod scenario;
+mod slowness;
 mod snapshots;
 mod trace;
 mod workload;
 mod world;
+mod wrong_folder;
 
 use std::process::ExitCode;
 

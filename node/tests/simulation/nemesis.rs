@@ -16,6 +16,7 @@ use crate::machine::{DISK_MARGIN_BYTES, Machines};
 use crate::operator::{Operator, Task};
 use crate::scenario::Scenario;
 use crate::trace::{self, Kind};
+use crate::wrong_folder;
 
 /// A scheduled action, which mostly undoes a fault.
 #[derive(Debug, Clone)]
@@ -33,6 +34,8 @@ enum Scheduled {
     CutPower(String),
     /// The second half of [`Fault::ForgottenVote`]. It waits for a new leader until this time.
     ForgetVotes(Duration),
+    /// The second half of [`Fault::WrongFolder`], with the victim, its earlier volume, and the machines that are down.
+    HarmFolder(String, testing::FaultyVolume, Vec<String>),
 }
 
 /// Injects faults, and counts them by kind.
@@ -89,7 +92,10 @@ impl Nemesis {
     /// Undoes all faults, and upgrades all machines.
     pub fn undo_all(&mut self, sim: &mut Sim<'_>) {
         let harms = |action: &Scheduled| {
-            matches!(action, Scheduled::ForgetVotes(_) | Scheduled::CutPower(_))
+            matches!(
+                action,
+                Scheduled::ForgetVotes(_) | Scheduled::CutPower(_) | Scheduled::HarmFolder(..)
+            )
         };
         self.scheduled.retain(|(_, action)| !harms(action));
         self.run_due_actions(sim, Duration::MAX);
@@ -160,6 +166,9 @@ impl Nemesis {
                 }
             }
             Scheduled::ForgetVotes(until) => self.forget_votes(sim, now, until),
+            Scheduled::HarmFolder(name, older, absent) => {
+                self.harm_folder(sim, now, &name, older, &absent);
+            }
             Scheduled::CutPower(name) => {
                 if !self.down.contains(&name) {
                     self.crash(sim, &name, Survival::Nothing);
@@ -241,6 +250,7 @@ impl Nemesis {
             {
                 return false;
             }
+            Fault::WrongFolder => return self.prepare_wrong_folder(sim, now, victim),
             Fault::Damage => return self.damage_sealed_file(),
             Fault::DiskError => self.break_disk(now, victim),
             Fault::FailedSync => self.fail_sync(now, victim),
@@ -370,12 +380,61 @@ impl Nemesis {
         let replaced = reused.is_none();
         self.crash(sim, victim, Survival::Nothing);
         self.machines.replace_volume(victim, reused);
+        self.scheduled.retain(|(_, action)| !matches!(action, Scheduled::HarmFolder(..)));
         self.schedule(now, 300..=1_500, Scheduled::StartNode(victim.to_owned()));
         if replaced {
             self.operator.add_task(Task::Remove(victim.to_owned()));
             self.operator.add_task(Task::AddVoter(victim.to_owned()));
         }
         true
+    }
+
+    /// Copies the volume of a member. In half of the cases, crashes a minority, so that commits need this member.
+    fn prepare_wrong_folder(&mut self, sim: &mut Sim<'_>, now: Duration, victim: &str) -> bool {
+        let victim = self.damaged.clone().unwrap_or_else(|| victim.to_owned());
+        // A copy would bring back the keys that `data` has erased or replaced.
+        if self.scenario.data.is_some()
+            || !self.operator.is_idle()
+            || !self.machines.with(&victim, |it| it.is_ready())
+        {
+            return false;
+        }
+        let older = self.machines.with(&victim, |it| it.volume.crash(Survival::Everything));
+        let mut absent = self.running_machines();
+        absent.retain(|name| *name != victim && !self.machines.with(name, |it| it.leads()));
+        absent.truncate(if self.rng.random() { self.scenario.founders / 2 } else { 0 });
+        for name in &absent {
+            self.crash(sim, name, Survival::Everything);
+            self.schedule(now, 1_000..=1_200, Scheduled::StartNode(name.clone()));
+        }
+        self.schedule(now, 500..=900, Scheduled::HarmFolder(victim.clone(), older, absent));
+        self.damaged = Some(victim);
+        true
+    }
+
+    /// If members have missed commits, all others crash, and return only after the time of an election.
+    fn harm_folder(
+        &mut self,
+        sim: &mut Sim<'_>,
+        now: Duration,
+        victim: &str,
+        older: testing::FaultyVolume,
+        absent: &[String],
+    ) {
+        // A loss of power may have undone the last receipt.
+        if self.down.contains(victim) || !self.machines.with(victim, |it| it.is_ready()) {
+            return;
+        }
+        self.crash(sim, victim, Survival::Everything);
+        self.machines
+            .with(victim, |it| wrong_folder::harm(it, older, self.scenario.bug, &mut self.rng));
+        self.schedule(now, 100..=300, Scheduled::StartNode(victim.to_owned()));
+        if !absent.is_empty() {
+            for name in self.running_machines() {
+                self.crash(sim, &name, Survival::Nothing);
+                self.schedule(now, 3_000..=4_500, Scheduled::StartNode(name));
+            }
+        }
     }
 
     /// Overwrites 64 bytes of a sealed file with random ones.

@@ -211,6 +211,9 @@ impl Run<'_> {
         report.recovery_ms = self.sim.elapsed().saturating_sub(healed).as_millis() as u64;
         let found = found.borrow_mut().take().expect("the audit has ended");
         self.check(&found, report);
+        if let Some(slowness) = self.scenario.slowness {
+            return self.run_slowness(slowness, report);
+        }
         backups.map_or(Ok(()), |backups| backups.check_two_histories(self, report))
     }
 
@@ -343,6 +346,24 @@ impl Run<'_> {
             self.step()?;
         }
         Ok(())
+    }
+
+    /// Runs a client on a new host to its end.
+    pub fn call<T: 'static>(
+        &mut self,
+        host: &str,
+        work: impl AsyncFnOnce(SimulatedDial) -> T + 'static,
+    ) -> Result<T, Violation> {
+        let result = Rc::new(RefCell::new(None));
+        let done = Rc::clone(&result);
+        let dial = SimulatedDial::new(host);
+        self.sim.client(host, async move {
+            let found = work(dial).await;
+            *done.borrow_mut() = Some(found);
+            Ok(())
+        });
+        self.step_until(RECOVERY_MAX, &format!("{host} ends"), |_| result.borrow().is_some())?;
+        Ok(result.take().expect("the client has ended"))
     }
 
     fn start_clients(&mut self) {

@@ -9,6 +9,7 @@ use crate::bugs::Bug;
 use crate::data::DataPlan;
 use crate::delivery::plan::Plan;
 use crate::liveness::LivenessPlan;
+use crate::slowness::Slowness;
 use crate::workload::Mix;
 
 /// The parameters of a run. A seed always draws the same ones.
@@ -49,6 +50,8 @@ pub struct Scenario {
     pub liveness: Option<LivenessPlan>,
     /// Whether the store has a continuous backup and a standby.
     pub has_backups: bool,
+    /// `None`: the run has no phase of slowness.
+    pub slowness: Option<Slowness>,
     /// The planted bug.
     pub bug: Option<Bug>,
 }
@@ -89,6 +92,7 @@ impl Scenario {
             data: (bug.is_none() && rng.random_ratio(1, 3)).then(|| DataPlan::draw(&mut rng)),
             liveness: None,
             has_backups: false,
+            slowness: None,
         };
         // The further clients replace one of the workload, to limit the duration of the run.
         scenario.clients -= usize::from(scenario.data.is_some());
@@ -102,6 +106,12 @@ impl Scenario {
         let is_plain =
             bug.is_none() && !has_liveness && scenario.data.is_none() && !scenario.versions;
         scenario.has_backups = is_plain && rng.random_ratio(2, 5);
+        if is_plain && !scenario.has_backups && rng.random_ratio(1, 3) {
+            scenario.slowness = Some(Slowness::draw(&mut rng));
+            // The phase needs intact members, and is long.
+            scenario.duration = Duration::ZERO;
+            scenario.disk_us = scenario.disk_us.min((2_000, 40_000));
+        }
         scenario
     }
 

@@ -75,6 +75,62 @@ func (Role) EnumDescriptor() ([]byte, []int) {
 	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
+// Whether a member can vouch for its log and its votes.
+type FolderState int32
+
+const (
+	// The node runs no member, or its version is before 0.2.5.
+	FolderState_FOLDER_STATE_UNSPECIFIED FolderState = 0
+	FolderState_FOLDER_STATE_INTACT      FolderState = 1
+	// The data folder is a copy, which may be out of date.
+	FolderState_FOLDER_STATE_COPIED FolderState = 2
+	// The log has lost data that was on stable storage.
+	FolderState_FOLDER_STATE_DAMAGED FolderState = 3
+)
+
+// Enum value maps for FolderState.
+var (
+	FolderState_name = map[int32]string{
+		0: "FOLDER_STATE_UNSPECIFIED",
+		1: "FOLDER_STATE_INTACT",
+		2: "FOLDER_STATE_COPIED",
+		3: "FOLDER_STATE_DAMAGED",
+	}
+	FolderState_value = map[string]int32{
+		"FOLDER_STATE_UNSPECIFIED": 0,
+		"FOLDER_STATE_INTACT":      1,
+		"FOLDER_STATE_COPIED":      2,
+		"FOLDER_STATE_DAMAGED":     3,
+	}
+)
+
+func (x FolderState) Enum() *FolderState {
+	p := new(FolderState)
+	*p = x
+	return p
+}
+
+func (x FolderState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (FolderState) Descriptor() protoreflect.EnumDescriptor {
+	return file_reckon_v1_cluster_proto_enumTypes[1].Descriptor()
+}
+
+func (FolderState) Type() protoreflect.EnumType {
+	return &file_reckon_v1_cluster_proto_enumTypes[1]
+}
+
+func (x FolderState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use FolderState.Descriptor instead.
+func (FolderState) EnumDescriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
 type StallCause int32
 
 const (
@@ -117,11 +173,11 @@ func (x StallCause) String() string {
 }
 
 func (StallCause) Descriptor() protoreflect.EnumDescriptor {
-	return file_reckon_v1_cluster_proto_enumTypes[1].Descriptor()
+	return file_reckon_v1_cluster_proto_enumTypes[2].Descriptor()
 }
 
 func (StallCause) Type() protoreflect.EnumType {
-	return &file_reckon_v1_cluster_proto_enumTypes[1]
+	return &file_reckon_v1_cluster_proto_enumTypes[2]
 }
 
 func (x StallCause) Number() protoreflect.EnumNumber {
@@ -130,7 +186,7 @@ func (x StallCause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use StallCause.Descriptor instead.
 func (StallCause) EnumDescriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{1}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 type InitialiseRequest struct {
@@ -679,7 +735,9 @@ type StatusResponse struct {
 	// Only set on the member that has restored the store, or has founded it as a standby.
 	Origin *OriginStatus `protobuf:"bytes,46,opt,name=origin,proto3,oneof" json:"origin,omitempty"`
 	// The calls of `Backups.Create` on this node since its start. Absent: none has ended.
-	Backups       *BackupAttempts `protobuf:"bytes,47,opt,name=backups,proto3,oneof" json:"backups,omitempty"`
+	Backups *BackupAttempts `protobuf:"bytes,47,opt,name=backups,proto3,oneof" json:"backups,omitempty"`
+	// Unless it is intact, the member abstains from elections, and `stall` names the cause.
+	FolderState   FolderState `protobuf:"varint,48,opt,name=folder_state,json=folderState,proto3,enum=reckon.v1.FolderState" json:"folder_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1020,6 +1078,13 @@ func (x *StatusResponse) GetBackups() *BackupAttempts {
 		return x.Backups
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetFolderState() FolderState {
+	if x != nil {
+		return x.FolderState
+	}
+	return FolderState_FOLDER_STATE_UNSPECIFIED
 }
 
 type BackupAttempts struct {
@@ -3886,7 +3951,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x16AllocateNodeIdResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
-	"\rStatusRequest\"\xd2\x0e\n" +
+	"\rStatusRequest\"\x8d\x0f\n" +
 	"\x0eStatusResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -3937,7 +4002,8 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\astandby\x18, \x01(\v2\x18.reckon.v1.StandbyStatusH\x06R\astandby\x88\x01\x01\x12\x1a\n" +
 	"\breplaced\x18- \x01(\bR\breplaced\x124\n" +
 	"\x06origin\x18. \x01(\v2\x17.reckon.v1.OriginStatusH\aR\x06origin\x88\x01\x01\x128\n" +
-	"\abackups\x18/ \x01(\v2\x19.reckon.v1.BackupAttemptsH\bR\abackups\x88\x01\x01\x1a8\n" +
+	"\abackups\x18/ \x01(\v2\x19.reckon.v1.BackupAttemptsH\bR\abackups\x88\x01\x01\x129\n" +
+	"\ffolder_state\x180 \x01(\x0e2\x16.reckon.v1.FolderStateR\vfolderState\x1a8\n" +
 	"\n" +
 	"BytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4161,7 +4227,12 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\fROLE_LEARNER\x10\x01\x12\x11\n" +
 	"\rROLE_FOLLOWER\x10\x02\x12\x12\n" +
 	"\x0eROLE_CANDIDATE\x10\x03\x12\x0f\n" +
-	"\vROLE_LEADER\x10\x04*\xaa\x01\n" +
+	"\vROLE_LEADER\x10\x04*w\n" +
+	"\vFolderState\x12\x1c\n" +
+	"\x18FOLDER_STATE_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13FOLDER_STATE_INTACT\x10\x01\x12\x17\n" +
+	"\x13FOLDER_STATE_COPIED\x10\x02\x12\x18\n" +
+	"\x14FOLDER_STATE_DAMAGED\x10\x03*\xaa\x01\n" +
 	"\n" +
 	"StallCause\x12\x1b\n" +
 	"\x17STALL_CAUSE_UNSPECIFIED\x10\x00\x12\x19\n" +
@@ -4212,150 +4283,152 @@ func file_reckon_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_reckon_v1_cluster_proto_rawDescData
 }
 
-var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_reckon_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                         // 0: reckon.v1.Role
-	(StallCause)(0),                   // 1: reckon.v1.StallCause
-	(*InitialiseRequest)(nil),         // 2: reckon.v1.InitialiseRequest
-	(*InitialiseResponse)(nil),        // 3: reckon.v1.InitialiseResponse
-	(*ActivateRequest)(nil),           // 4: reckon.v1.ActivateRequest
-	(*ActivateResponse)(nil),          // 5: reckon.v1.ActivateResponse
-	(*JoinRequest)(nil),               // 6: reckon.v1.JoinRequest
-	(*JoinResponse)(nil),              // 7: reckon.v1.JoinResponse
-	(*AllocateNodeIdRequest)(nil),     // 8: reckon.v1.AllocateNodeIdRequest
-	(*AllocateNodeIdResponse)(nil),    // 9: reckon.v1.AllocateNodeIdResponse
-	(*StatusRequest)(nil),             // 10: reckon.v1.StatusRequest
-	(*StatusResponse)(nil),            // 11: reckon.v1.StatusResponse
-	(*BackupAttempts)(nil),            // 12: reckon.v1.BackupAttempts
-	(*OriginStatus)(nil),              // 13: reckon.v1.OriginStatus
-	(*StandbyStatus)(nil),             // 14: reckon.v1.StandbyStatus
-	(*PromotionStatus)(nil),           // 15: reckon.v1.PromotionStatus
-	(*ContinuousBackupStatus)(nil),    // 16: reckon.v1.ContinuousBackupStatus
-	(*Stall)(nil),                     // 17: reckon.v1.Stall
-	(*ReportMajorityRequest)(nil),     // 18: reckon.v1.ReportMajorityRequest
-	(*ReportMajorityResponse)(nil),    // 19: reckon.v1.ReportMajorityResponse
-	(*SecurityStatus)(nil),            // 20: reckon.v1.SecurityStatus
-	(*AppendRoom)(nil),                // 21: reckon.v1.AppendRoom
-	(*FenceStatus)(nil),               // 22: reckon.v1.FenceStatus
-	(*RecoveryStatus)(nil),            // 23: reckon.v1.RecoveryStatus
-	(*Seal)(nil),                      // 24: reckon.v1.Seal
-	(*DiscoverRequest)(nil),           // 25: reckon.v1.DiscoverRequest
-	(*DiscoverResponse)(nil),          // 26: reckon.v1.DiscoverResponse
-	(*MembersRequest)(nil),            // 27: reckon.v1.MembersRequest
-	(*Membership)(nil),                // 28: reckon.v1.Membership
-	(*Member)(nil),                    // 29: reckon.v1.Member
-	(*MembersResponse)(nil),           // 30: reckon.v1.MembersResponse
-	(*MembershipToken)(nil),           // 31: reckon.v1.MembershipToken
-	(*AddLearnerRequest)(nil),         // 32: reckon.v1.AddLearnerRequest
-	(*PromoteRequest)(nil),            // 33: reckon.v1.PromoteRequest
-	(*RemoveRequest)(nil),             // 34: reckon.v1.RemoveRequest
-	(*MembershipResponse)(nil),        // 35: reckon.v1.MembershipResponse
-	(*TransferLeaderRequest)(nil),     // 36: reckon.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),    // 37: reckon.v1.TransferLeaderResponse
-	(*SetLogLevelRequest)(nil),        // 38: reckon.v1.SetLogLevelRequest
-	(*SetLogLevelResponse)(nil),       // 39: reckon.v1.SetLogLevelResponse
-	(*RaiseFeatureLevelRequest)(nil),  // 40: reckon.v1.RaiseFeatureLevelRequest
-	(*RaiseFeatureLevelResponse)(nil), // 41: reckon.v1.RaiseFeatureLevelResponse
-	(*CheckpointRequest)(nil),         // 42: reckon.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),        // 43: reckon.v1.CheckpointResponse
-	(*FenceRequest)(nil),              // 44: reckon.v1.FenceRequest
-	(*FenceResponse)(nil),             // 45: reckon.v1.FenceResponse
-	(*RecoverRequest)(nil),            // 46: reckon.v1.RecoverRequest
-	(*RecoverResponse)(nil),           // 47: reckon.v1.RecoverResponse
-	(*SetAsideRequest)(nil),           // 48: reckon.v1.SetAsideRequest
-	(*SetAsideResponse)(nil),          // 49: reckon.v1.SetAsideResponse
-	(*ListSetAsideRequest)(nil),       // 50: reckon.v1.ListSetAsideRequest
-	(*ListSetAsideResponse)(nil),      // 51: reckon.v1.ListSetAsideResponse
-	(*SetAsideFolder)(nil),            // 52: reckon.v1.SetAsideFolder
-	(*DeleteSetAsideRequest)(nil),     // 53: reckon.v1.DeleteSetAsideRequest
-	(*DeleteSetAsideResponse)(nil),    // 54: reckon.v1.DeleteSetAsideResponse
-	(*HoldsRequest)(nil),              // 55: reckon.v1.HoldsRequest
-	(*HoldsResponse)(nil),             // 56: reckon.v1.HoldsResponse
-	(*HoldingsRequest)(nil),           // 57: reckon.v1.HoldingsRequest
-	(*HoldingsResponse)(nil),          // 58: reckon.v1.HoldingsResponse
-	nil,                               // 59: reckon.v1.StatusResponse.BytesEntry
-	(*MemoryStatsRequest)(nil),        // 60: reckon.v1.MemoryStatsRequest
-	(*CheckMemoryRequest)(nil),        // 61: reckon.v1.CheckMemoryRequest
-	(*MemoryStatsResponse)(nil),       // 62: reckon.v1.MemoryStatsResponse
-	(*CheckMemoryResponse)(nil),       // 63: reckon.v1.CheckMemoryResponse
+	(FolderState)(0),                  // 1: reckon.v1.FolderState
+	(StallCause)(0),                   // 2: reckon.v1.StallCause
+	(*InitialiseRequest)(nil),         // 3: reckon.v1.InitialiseRequest
+	(*InitialiseResponse)(nil),        // 4: reckon.v1.InitialiseResponse
+	(*ActivateRequest)(nil),           // 5: reckon.v1.ActivateRequest
+	(*ActivateResponse)(nil),          // 6: reckon.v1.ActivateResponse
+	(*JoinRequest)(nil),               // 7: reckon.v1.JoinRequest
+	(*JoinResponse)(nil),              // 8: reckon.v1.JoinResponse
+	(*AllocateNodeIdRequest)(nil),     // 9: reckon.v1.AllocateNodeIdRequest
+	(*AllocateNodeIdResponse)(nil),    // 10: reckon.v1.AllocateNodeIdResponse
+	(*StatusRequest)(nil),             // 11: reckon.v1.StatusRequest
+	(*StatusResponse)(nil),            // 12: reckon.v1.StatusResponse
+	(*BackupAttempts)(nil),            // 13: reckon.v1.BackupAttempts
+	(*OriginStatus)(nil),              // 14: reckon.v1.OriginStatus
+	(*StandbyStatus)(nil),             // 15: reckon.v1.StandbyStatus
+	(*PromotionStatus)(nil),           // 16: reckon.v1.PromotionStatus
+	(*ContinuousBackupStatus)(nil),    // 17: reckon.v1.ContinuousBackupStatus
+	(*Stall)(nil),                     // 18: reckon.v1.Stall
+	(*ReportMajorityRequest)(nil),     // 19: reckon.v1.ReportMajorityRequest
+	(*ReportMajorityResponse)(nil),    // 20: reckon.v1.ReportMajorityResponse
+	(*SecurityStatus)(nil),            // 21: reckon.v1.SecurityStatus
+	(*AppendRoom)(nil),                // 22: reckon.v1.AppendRoom
+	(*FenceStatus)(nil),               // 23: reckon.v1.FenceStatus
+	(*RecoveryStatus)(nil),            // 24: reckon.v1.RecoveryStatus
+	(*Seal)(nil),                      // 25: reckon.v1.Seal
+	(*DiscoverRequest)(nil),           // 26: reckon.v1.DiscoverRequest
+	(*DiscoverResponse)(nil),          // 27: reckon.v1.DiscoverResponse
+	(*MembersRequest)(nil),            // 28: reckon.v1.MembersRequest
+	(*Membership)(nil),                // 29: reckon.v1.Membership
+	(*Member)(nil),                    // 30: reckon.v1.Member
+	(*MembersResponse)(nil),           // 31: reckon.v1.MembersResponse
+	(*MembershipToken)(nil),           // 32: reckon.v1.MembershipToken
+	(*AddLearnerRequest)(nil),         // 33: reckon.v1.AddLearnerRequest
+	(*PromoteRequest)(nil),            // 34: reckon.v1.PromoteRequest
+	(*RemoveRequest)(nil),             // 35: reckon.v1.RemoveRequest
+	(*MembershipResponse)(nil),        // 36: reckon.v1.MembershipResponse
+	(*TransferLeaderRequest)(nil),     // 37: reckon.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),    // 38: reckon.v1.TransferLeaderResponse
+	(*SetLogLevelRequest)(nil),        // 39: reckon.v1.SetLogLevelRequest
+	(*SetLogLevelResponse)(nil),       // 40: reckon.v1.SetLogLevelResponse
+	(*RaiseFeatureLevelRequest)(nil),  // 41: reckon.v1.RaiseFeatureLevelRequest
+	(*RaiseFeatureLevelResponse)(nil), // 42: reckon.v1.RaiseFeatureLevelResponse
+	(*CheckpointRequest)(nil),         // 43: reckon.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),        // 44: reckon.v1.CheckpointResponse
+	(*FenceRequest)(nil),              // 45: reckon.v1.FenceRequest
+	(*FenceResponse)(nil),             // 46: reckon.v1.FenceResponse
+	(*RecoverRequest)(nil),            // 47: reckon.v1.RecoverRequest
+	(*RecoverResponse)(nil),           // 48: reckon.v1.RecoverResponse
+	(*SetAsideRequest)(nil),           // 49: reckon.v1.SetAsideRequest
+	(*SetAsideResponse)(nil),          // 50: reckon.v1.SetAsideResponse
+	(*ListSetAsideRequest)(nil),       // 51: reckon.v1.ListSetAsideRequest
+	(*ListSetAsideResponse)(nil),      // 52: reckon.v1.ListSetAsideResponse
+	(*SetAsideFolder)(nil),            // 53: reckon.v1.SetAsideFolder
+	(*DeleteSetAsideRequest)(nil),     // 54: reckon.v1.DeleteSetAsideRequest
+	(*DeleteSetAsideResponse)(nil),    // 55: reckon.v1.DeleteSetAsideResponse
+	(*HoldsRequest)(nil),              // 56: reckon.v1.HoldsRequest
+	(*HoldsResponse)(nil),             // 57: reckon.v1.HoldsResponse
+	(*HoldingsRequest)(nil),           // 58: reckon.v1.HoldingsRequest
+	(*HoldingsResponse)(nil),          // 59: reckon.v1.HoldingsResponse
+	nil,                               // 60: reckon.v1.StatusResponse.BytesEntry
+	(*MemoryStatsRequest)(nil),        // 61: reckon.v1.MemoryStatsRequest
+	(*CheckMemoryRequest)(nil),        // 62: reckon.v1.CheckMemoryRequest
+	(*MemoryStatsResponse)(nil),       // 63: reckon.v1.MemoryStatsResponse
+	(*CheckMemoryResponse)(nil),       // 64: reckon.v1.CheckMemoryResponse
 }
 var file_reckon_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.StatusResponse.role:type_name -> reckon.v1.Role
-	28, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
-	59, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
-	24, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
-	22, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
-	23, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
-	21, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
-	20, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
-	17, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
-	16, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
-	14, // 10: reckon.v1.StatusResponse.standby:type_name -> reckon.v1.StandbyStatus
-	13, // 11: reckon.v1.StatusResponse.origin:type_name -> reckon.v1.OriginStatus
-	12, // 12: reckon.v1.StatusResponse.backups:type_name -> reckon.v1.BackupAttempts
-	15, // 13: reckon.v1.StandbyStatus.promotion:type_name -> reckon.v1.PromotionStatus
-	1,  // 14: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
-	29, // 15: reckon.v1.Membership.members:type_name -> reckon.v1.Member
-	28, // 16: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
-	31, // 17: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
-	31, // 18: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
-	31, // 19: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
-	28, // 20: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
-	52, // 21: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
-	2,  // 22: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
-	4,  // 23: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
-	6,  // 24: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
-	8,  // 25: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
-	10, // 26: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
-	18, // 27: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
-	25, // 28: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
-	60, // 29: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
-	61, // 30: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
-	38, // 31: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
-	27, // 32: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
-	32, // 33: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
-	33, // 34: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
-	34, // 35: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
-	36, // 36: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
-	40, // 37: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
-	42, // 38: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
-	44, // 39: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
-	46, // 40: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
-	48, // 41: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
-	50, // 42: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
-	53, // 43: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
-	55, // 44: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
-	57, // 45: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
-	3,  // 46: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
-	5,  // 47: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
-	7,  // 48: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
-	9,  // 49: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
-	11, // 50: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
-	19, // 51: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
-	26, // 52: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
-	62, // 53: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
-	63, // 54: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
-	39, // 55: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
-	30, // 56: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
-	35, // 57: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
-	35, // 58: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
-	35, // 59: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
-	37, // 60: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
-	41, // 61: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
-	43, // 62: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
-	45, // 63: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
-	47, // 64: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
-	49, // 65: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
-	51, // 66: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
-	54, // 67: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
-	56, // 68: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
-	58, // 69: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
-	46, // [46:70] is the sub-list for method output_type
-	22, // [22:46] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	29, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
+	60, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
+	25, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
+	23, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
+	24, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
+	22, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
+	21, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
+	18, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
+	17, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
+	15, // 10: reckon.v1.StatusResponse.standby:type_name -> reckon.v1.StandbyStatus
+	14, // 11: reckon.v1.StatusResponse.origin:type_name -> reckon.v1.OriginStatus
+	13, // 12: reckon.v1.StatusResponse.backups:type_name -> reckon.v1.BackupAttempts
+	1,  // 13: reckon.v1.StatusResponse.folder_state:type_name -> reckon.v1.FolderState
+	16, // 14: reckon.v1.StandbyStatus.promotion:type_name -> reckon.v1.PromotionStatus
+	2,  // 15: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
+	30, // 16: reckon.v1.Membership.members:type_name -> reckon.v1.Member
+	29, // 17: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
+	32, // 18: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
+	32, // 19: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
+	32, // 20: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
+	29, // 21: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
+	53, // 22: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
+	3,  // 23: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
+	5,  // 24: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
+	7,  // 25: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
+	9,  // 26: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
+	11, // 27: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
+	19, // 28: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
+	26, // 29: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
+	61, // 30: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
+	62, // 31: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
+	39, // 32: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
+	28, // 33: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
+	33, // 34: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
+	34, // 35: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
+	35, // 36: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
+	37, // 37: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
+	41, // 38: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
+	43, // 39: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
+	45, // 40: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
+	47, // 41: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
+	49, // 42: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
+	51, // 43: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
+	54, // 44: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
+	56, // 45: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
+	58, // 46: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
+	4,  // 47: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
+	6,  // 48: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
+	8,  // 49: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
+	10, // 50: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
+	12, // 51: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
+	20, // 52: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
+	27, // 53: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
+	63, // 54: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
+	64, // 55: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
+	40, // 56: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
+	31, // 57: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
+	36, // 58: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
+	36, // 59: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
+	36, // 60: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
+	38, // 61: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
+	42, // 62: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
+	44, // 63: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
+	46, // 64: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
+	48, // 65: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
+	50, // 66: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
+	52, // 67: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
+	55, // 68: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
+	57, // 69: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
+	59, // 70: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
+	47, // [47:71] is the sub-list for method output_type
+	23, // [23:47] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_cluster_proto_init() }
@@ -4373,7 +4446,7 @@ func file_reckon_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_cluster_proto_rawDesc), len(file_reckon_v1_cluster_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use redb::{Builder, Database, ReadableDatabase as _, ReadableTable, TableDefinition};
 use uuid::Uuid;
 
+use super::LogPosition;
 use super::backend::VolumeBackend;
 use super::checkpoint::Checkpoint;
 use super::error::is_temporary;
@@ -31,6 +32,7 @@ use super::identity::{FORMAT_VERSION, Identity, Origin};
 use super::names;
 use super::recovery::Recovery;
 use super::standby::Standby;
+use super::terms::Terms;
 use super::volume::Volume;
 
 /// The name of the catalogue's file.
@@ -51,7 +53,11 @@ const KEY_ORIGIN: &str = "origin";
 const KEY_FENCE: &str = "fence";
 const KEY_RECOVERY: &str = "recovery";
 const KEY_HIGH_WATER: &str = "high_water";
+const KEY_TERMS: &str = "terms";
 const KEY_STANDBY: &str = "standby";
+
+/// Damage of the log is stored as a fence with this nonce: releases up to 0.2.4 cannot abstain, and must not vote.
+const LOG_DAMAGE_NONCE: &str = "log-awaits-repair";
 
 /// Bytes of the checksum before each row.
 const CHECKSUM_BYTES: usize = 4;
@@ -142,6 +148,8 @@ pub(super) struct Catalogue {
     state: Mutex<State>,
     /// The current marks. They are written with every checkpoint.
     high_water: Mutex<HighWaterMarks>,
+    /// Written with every checkpoint, as far as it covers them.
+    terms: Mutex<Terms>,
 }
 
 #[derive(Debug)]
@@ -161,6 +169,7 @@ struct Rows {
     fence: Option<Fence>,
     recovery: Option<Recovery>,
     high_water: HighWaterMarks,
+    terms: Terms,
     standby: Option<Standby>,
 }
 
@@ -180,8 +189,9 @@ impl Catalogue {
         let (database, rows) = open(&*volume, &path)?;
         let volume_id = rows.volume_id;
         let high_water = Mutex::new(rows.high_water.clone());
+        let terms = Mutex::new(rows.terms.clone());
         let state = Mutex::new(State { database: Some(database), rows });
-        Ok(Self { volume, path, volume_id, state, high_water })
+        Ok(Self { volume, path, volume_id, state, high_water, terms })
     }
 
     pub const fn volume_id(&self) -> Uuid {
@@ -245,7 +255,7 @@ impl Catalogue {
     }
 
     pub fn fence(&self) -> Option<Fence> {
-        self.state.lock().rows.fence.clone()
+        self.state.lock().rows.fence.clone().filter(|it| it.nonce != LOG_DAMAGE_NONCE)
     }
 
     pub fn recovery(&self) -> Option<Recovery> {
@@ -293,11 +303,47 @@ impl Catalogue {
         let mut state = self.state.lock();
         let high_water = self.high_water.lock().clone();
         let marks = serde_json::to_vec(&high_water).expect("marks are plain data");
+        let terms = self.terms_up_to(checkpoint.applied.index);
+        let terms_row = serde_json::to_vec(&terms).expect("terms are plain data");
         let checkpoint_row = encode_checkpoint(checkpoint);
         let checkpoint = Some(Arc::clone(checkpoint));
-        let rows = Rows { checkpoint, high_water, ..state.rows.clone() };
-        let changed = [(KEY_CHECKPOINT, checkpoint_row), (KEY_HIGH_WATER, with_checksum(&marks))];
+        let rows = Rows { checkpoint, high_water, terms, ..state.rows.clone() };
+        let changed = [
+            (KEY_CHECKPOINT, checkpoint_row),
+            (KEY_HIGH_WATER, with_checksum(&marks)),
+            (KEY_TERMS, with_checksum(&terms_row)),
+        ];
         self.commit_rows(&mut state, &changed, rows)
+    }
+
+    pub fn record_committed(&self, position: LogPosition) {
+        self.terms.lock().record(position);
+    }
+
+    pub fn terms_up_to(&self, index: u64) -> Terms {
+        self.terms.lock().up_to(index)
+    }
+
+    pub fn log_damage(&self) -> Option<String> {
+        let fence = self.state.lock().rows.fence.clone();
+        fence.filter(|it| it.nonce == LOG_DAMAGE_NONCE).map(|it| it.reason)
+    }
+
+    /// Does nothing on a fenced member.
+    pub fn set_log_damage(&self, damage: Option<String>) -> Result<(), CatalogueError> {
+        let fence = damage.map(|reason| Fence {
+            nonce: LOG_DAMAGE_NONCE.to_owned(),
+            reason,
+            ..Fence::default()
+        });
+        let mut state = self.state.lock();
+        let is_fenced = state.rows.fence.as_ref().is_some_and(|it| it.nonce != LOG_DAMAGE_NONCE);
+        if is_fenced || state.rows.fence == fence {
+            return Ok(());
+        }
+        let row = fence_row(fence.as_ref());
+        let rows = Rows { fence, ..state.rows.clone() };
+        Ok(self.commit(&mut state, &[(KEY_FENCE, &row)], rows)?)
     }
 
     pub fn standby(&self) -> Option<Standby> {
@@ -508,6 +554,10 @@ fn read_rows(database: &Database, path: &str) -> Result<Rows, CatalogueError> {
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_HIGH_WATER)))
         .transpose()?
         .unwrap_or_default();
+    let terms = checked(KEY_TERMS)?
+        .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_TERMS)))
+        .transpose()?
+        .unwrap_or_default();
     let standby = checked(KEY_STANDBY)?
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_STANDBY)))
         .transpose()?;
@@ -515,7 +565,17 @@ fn read_rows(database: &Database, path: &str) -> Result<Rows, CatalogueError> {
         .map(|row| Checkpoint::decode(&row).map_err(|error| damaged(path, error.to_string())))
         .transpose()?
         .map(Arc::new);
-    Ok(Rows { volume_id, identity, checkpoint, origin, fence, recovery, high_water, standby })
+    Ok(Rows {
+        volume_id,
+        identity,
+        checkpoint,
+        origin,
+        fence,
+        recovery,
+        high_water,
+        terms,
+        standby,
+    })
 }
 
 fn read(

@@ -32,6 +32,7 @@ mod sealed;
 mod standby;
 mod store;
 mod table;
+mod terms;
 #[cfg(test)]
 mod tests;
 pub mod traces;

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use openraft::async_runtime::watch::WatchReceiver as _;
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_base::metrics::Metrics;
@@ -192,7 +191,7 @@ impl Emitters {
 /// Stops the emitters when this node is no longer the leader, or is the leader of a new term: another node may have
 /// been the leader in between. Also stops them when the store is closed.
 async fn stop_when_leadership_changes(node: Node, emitters: Emitters) {
-    let mut metrics = emitters.0.member.raft().server_metrics();
+    let mut roles = emitters.0.member.role_changes();
     let mut replaced = emitters.0.member.watch_replaced();
     let drained = node.wait_for_drain();
     tokio::pin!(drained);
@@ -200,7 +199,7 @@ async fn stop_when_leadership_changes(node: Node, emitters: Emitters) {
         emitters.stop_other_terms(emitters.term()).await;
         tokio::select! {
             Ok(()) = replaced.changed() => {}
-            changed = metrics.changed() => if changed.is_err() { break },
+            changed = roles.changed() => if changed.is_err() { break },
             () = &mut drained => break,
         }
     }

@@ -12,6 +12,7 @@ use std::{fmt, io};
 use parking_lot::Mutex;
 use rand::RngExt as _;
 use reckon_engine::open_files::open_when_possible;
+use reckon_engine::storage::ASIDE_FOLDER;
 use rustix::fs::{CWD, FlockOperation, RenameFlags};
 
 use crate::OpenError;
@@ -31,6 +32,7 @@ const SPARE_SPACE_PART: u64 = 8;
 
 /// The name of the file that becomes the next log file. It is not a number, so it is never taken for a log file.
 const SPARE_NAME: &str = "spare";
+const RECEIPT_NAME: &str = "receipt";
 
 /// The space of a disk, in bytes. The system may reserve a part that is neither available nor used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +49,10 @@ pub trait Disk: fmt::Debug + Send + Sync + 'static {
     fn prepare(&self, _bytes: u64) {}
     /// Opens a file for reading and writing.
     fn open(&self, number: FileNumber) -> io::Result<Arc<dyn LogFile>>;
+    /// Opens the file of the receipt, which needs up to [`crate::RECEIPT_FILE_BYTES`]. Creates it if it is missing.
+    fn open_receipt(&self) -> io::Result<Arc<dyn LogFile>>;
+    /// Moves all numbered files durably into a new set-aside folder of the volume.
+    fn set_aside(&self, name: &str) -> io::Result<()>;
     /// The numbers of all files, ascending.
     fn list(&self) -> io::Result<Vec<FileNumber>>;
     /// Removes a file. A crash may restore it until [`Disk::sync`] has returned. Open handles stay readable.
@@ -140,6 +146,25 @@ impl Disk for Directory {
         let path = self.path_of(number);
         let file = open_when_possible(|| OpenOptions::new().read(true).write(true).open(&path))?;
         Ok(Arc::new(RealFile(file)))
+    }
+
+    fn open_receipt(&self) -> io::Result<Arc<dyn LogFile>> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false);
+        Ok(Arc::new(RealFile(open_when_possible(|| options.open(self.path.join(RECEIPT_NAME)))?)))
+    }
+
+    fn set_aside(&self, name: &str) -> io::Result<()> {
+        let folder = std::path::absolute(self.path.with_file_name(ASIDE_FOLDER).join(name))?;
+        fs::create_dir_all(&folder)?;
+        for path in self.list()?.into_iter().rev().map(|number| self.path_of(number)) {
+            fs::rename(&path, folder.join(path.file_name().expect("it ends with a number")))?;
+        }
+        // The folder, the parent of all set-aside folders, and the data folder.
+        for changed in folder.ancestors().take(3) {
+            File::open(changed)?.sync_all()?;
+        }
+        self.sync()
     }
 
     fn list(&self) -> io::Result<Vec<FileNumber>> {

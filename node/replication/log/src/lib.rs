@@ -10,6 +10,7 @@
 //! - [`files`]: the operations that the log needs from a disk; simulations and tests replace the disk here.
 //! - `state`, `index` and `cache`: the log's state in memory, the location of each entry, and the newest entries.
 //! - `reader`: reads for replication and apply, from the cache or, for older entries, from the files.
+//! - `receipt`: records apart from the frames how far they are durable.
 //! - `recovery`: restores the state from the files, after a clean end or a crash.
 //! - [`salvage`]: copies the usable entries of a log that recovery refuses.
 //!
@@ -17,8 +18,8 @@
 //!
 //! Data that was written before a successful `fdatasync` survives a loss of power. Of later writes any combination of
 //! sectors may survive. Creating or removing a file may be undone until its folder is synced. A sector (512 bytes) is
-//! written completely or not at all. Stored bits may change: if synced data does not match its checksum, the node ends
-//! with an error that names the file and the offset.
+//! written completely or not at all. Stored bits may change: if synced data does not match its checksum, the log is
+//! refused with an error that names the file and the offset.
 //!
 //! After a failed sync the contents of the disk are unknown, so this process never retries one. Linux reports the
 //! failure once and marks the pages as written: a later process on the same machine reads them, and its syncs skip
@@ -36,6 +37,7 @@ mod frame;
 mod index;
 mod queue;
 mod reader;
+mod receipt;
 mod recovery;
 mod spare;
 mod state;
@@ -50,6 +52,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 pub use reader::LogReader;
+pub use receipt::RECEIPT_FILE_BYTES;
 use reckon_base::offload::Offload;
 pub use storage::{Driver, LogStore};
 
@@ -78,6 +81,10 @@ pub struct Options {
     pub cache_bytes: u64,
     /// Whether the log must exist: a member whose log is lost must not start an empty one and vote again.
     pub must_exist: bool,
+    /// The id of the volume. The log of another volume is refused. `None`: any log opens, and keeps its owner.
+    pub owner: Option<u128>,
+    /// Whether the files were copied. The receipt may have been copied later than the frames, so it is ignored.
+    pub is_copy: bool,
     /// Receives the duration of each sync. Called on the writer's thread, so it must not block.
     pub on_fsync: FsyncObserver,
     /// Runs reads of files. If it uses the caller's thread, the writer is a task instead of a thread.
@@ -91,6 +98,8 @@ impl Default for Options {
             file_bytes: FILE_BYTES_DEFAULT,
             cache_bytes: CACHE_BYTES_DEFAULT,
             must_exist: false,
+            owner: None,
+            is_copy: false,
             on_fsync: Arc::new(|_| ()),
             offload: Offload::pool(),
         }
@@ -123,6 +132,9 @@ pub enum OpenError {
     /// The log does not exist, but `must_exist` is set.
     #[error("there is no log, although this volume belongs to a member")]
     Missing,
+    /// The receipt names another owner, or another file with the same number.
+    #[error("the log has files of another volume than store.redb")]
+    Foreign,
     /// Durable data does not match its checksum or contradicts itself. The node must not continue with this log.
     #[error("the log is damaged: {file} at byte {offset}: {what}")]
     Damaged {
@@ -160,7 +172,7 @@ pub enum OpenError {
 impl OpenError {
     /// Whether durable data is lost.
     pub const fn is_damage(&self) -> bool {
-        matches!(self, Self::Missing | Self::Damaged { .. })
+        matches!(self, Self::Missing | Self::Foreign | Self::Damaged { .. })
     }
 
     pub(crate) fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> Self {

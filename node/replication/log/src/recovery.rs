@@ -1,14 +1,14 @@
 //! Restores the log's state from its files: replays intact frames, cuts a torn end, and refuses damage.
 //!
-//! An invalid frame is *damaged* if the log proves that it was durable, and otherwise *torn*. The proof is a later
-//! file, which is created only after earlier files are synced, or a later frame of the same file whose stamp says so.
+//! An invalid frame is *damaged* if the log proves that it was durable, and otherwise *torn*. The proof is the receipt,
+//! a later file, which is created only after earlier files are synced, or a later frame whose stamp says so.
 //! The torn part is overwritten with zeroes before the log continues, so that no later frame can join up with bytes
 //! behind it. An intact frame that only a newer version can read is neither: the log is refused and stays unchanged.
 //!
 //! Data without proof that it is durable may exist only in the page cache (see [`super`]), so it is written again.
 
-use std::fmt;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use crate::files::{Disk, FileNumber};
 use crate::frame::{
@@ -16,9 +16,10 @@ use crate::frame::{
     FrameHeader, HeaderError, Kind, read_vote,
 };
 use crate::index::Location;
+use crate::receipt::{Receipt, ReceiptFile, Slot};
 use crate::state::{OpenFile, State};
 use crate::writer::{MARK_BYTES, Tail, create_file};
-use crate::{FILE_BYTES_MIN, OpenError, entry};
+use crate::{FILE_BYTES_MIN, OpenError, Options, entry};
 
 /// The most bytes of a file that are read at once.
 const WINDOW_BYTES: u64 = 1 << 20;
@@ -27,19 +28,49 @@ const WINDOW_BYTES: u64 = 1 << 20;
 /// durable.
 pub fn recover(
     disk: &dyn Disk,
-    file_bytes: u64,
-    must_exist: bool,
+    options: &Options,
+    state: &mut State,
+) -> Result<(Tail, ReceiptFile), OpenError> {
+    let files = open_files(disk, options.must_exist)?;
+    if files.is_empty() && options.must_exist {
+        return Err(OpenError::Missing);
+    }
+    let file =
+        ReceiptFile(disk.open_receipt().map_err(OpenError::io("opening the receipt of the log"))?);
+    let receipts = file.read().map_err(OpenError::io("reading the receipt of the log"))?;
+    let tail = recover_files(disk, files, options, &receipts, state)?;
+    let owner = options.owner.or(receipts.first().map(|it| it.owner)).unwrap_or_default();
+    state.receipt = Receipt::new(owner, &tail, state.committed);
+    let written = Slot::ALL.into_iter().try_for_each(|slot| file.write(slot, &state.receipt));
+    // A full disk must not prevent the first start with a receipt. But an old receipt may no longer be true.
+    if let Err(error) = written.and_then(|()| file.sync())
+        && (error.kind() != io::ErrorKind::StorageFull || !receipts.is_empty())
+    {
+        return Err(OpenError::io("writing the receipt of the log")(error));
+    }
+    Ok((tail, file))
+}
+
+fn recover_files(
+    disk: &dyn Disk,
+    files: Vec<(OpenFile, FileHeader)>,
+    options: &Options,
+    receipts: &[Receipt],
     state: &mut State,
 ) -> Result<Tail, OpenError> {
-    let mut files = open_files(disk, must_exist)?;
     let Some((oldest, _)) = files.first().cloned() else {
-        if must_exist {
-            return Err(OpenError::Missing);
-        }
-        return create_log(disk, file_bytes, state);
+        return create_log(disk, options.file_bytes.max(FILE_BYTES_MIN), state);
     };
+    for receipt in receipts {
+        let is_replaced = files
+            .iter()
+            .any(|(file, _)| file.number == receipt.file && file.nonce != receipt.nonce);
+        if is_replaced || options.owner.is_some_and(|owner| owner != receipt.owner) {
+            return Err(OpenError::Foreign);
+        }
+    }
     let mut replay = Replay { state, tail: None, previous: None, durable_bytes: 0 };
-    for (file, header) in files.drain(..) {
+    for (file, header) in files {
         replay.recover_file(file, &header)?;
     }
     let (durable_bytes, previous) = (replay.durable_bytes, replay.previous.take());
@@ -49,6 +80,18 @@ pub fn recover(
     }
     if header_behind(&tail)?.is_some_and(|mark| mark.sequence == CONTINUED) {
         return Err(damaged(&disk.name(tail.file.number + 1), 0, "the file is missing or empty"));
+    }
+    for receipt in receipts {
+        if receipt.sequence >= tail.next_sequence && !options.is_copy {
+            let what = format!(
+                "frame {} is missing or invalid, but the receipt proves that it was durable",
+                tail.next_sequence
+            );
+            return Err(damaged(&tail.file.name, tail.offset, what));
+        }
+        let committed =
+            receipt.committed.filter(|mark| state.index.log_id(mark.index) == Some(*mark));
+        state.committed = state.committed.max(committed);
     }
     cut_torn_end(&tail)?;
     rewrite_unproven(&tail, durable_bytes)?;

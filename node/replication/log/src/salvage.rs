@@ -1,6 +1,6 @@
 //! Copies the usable entries of a damaged log to a new one.
 //!
-//! The copy may lack votes and acknowledged entries, so its member must not take part in its epoch again.
+//! The copy may lack votes and acknowledged entries, so its member must abstain or be fenced.
 
 use std::io;
 
@@ -10,10 +10,11 @@ use openraft::storage::{IOFlushed, RaftLogStorage as _};
 use crate::files::Disk;
 use crate::frame::{
     ALIGNMENT, CONTINUED, FILE_HEADER_BYTES, FRAME_HEADER_BYTES, FileHeader, FrameHeader, Kind,
+    frame_bytes,
 };
 use crate::recovery::{Window, last_written, open_file, unknown};
 use crate::state::OpenFile;
-use crate::types::{Entry, LogId, Vote};
+use crate::types::{Entry, LogId, Membership, Payload, Vote};
 use crate::{LogStore, OpenError, entry};
 
 /// The intact entries that follow a checkpoint without a gap.
@@ -28,15 +29,26 @@ pub struct Salvage {
 }
 
 impl Salvage {
-    /// Reads the log of `disk`, and changes nothing. `checkpoint` is the last entry that the sealed state covers.
-    pub fn read(disk: &dyn Disk, checkpoint: Option<LogId>) -> Result<Self, OpenError> {
-        let mut salvage = Self {
-            checkpoint,
-            entries: Vec::new(),
-            highest_index: 0,
-            last_sequence: 0,
-            has_gap: false,
-        };
+    /// The usable entries of a log that recovery has refused. `checkpoint` is the last entry that the sealed state covers.
+    pub fn after(
+        damage: &OpenError,
+        disk: &dyn Disk,
+        checkpoint: Option<LogId>,
+    ) -> Result<Self, OpenError> {
+        match damage {
+            // The entries may be those of another store.
+            OpenError::Foreign => Ok(Self::empty(checkpoint)),
+            _ => Self::read(disk, checkpoint),
+        }
+    }
+
+    const fn empty(checkpoint: Option<LogId>) -> Self {
+        Self { checkpoint, entries: Vec::new(), highest_index: 0, last_sequence: 0, has_gap: false }
+    }
+
+    /// Reads the log of `disk`, and changes nothing.
+    pub(crate) fn read(disk: &dyn Disk, checkpoint: Option<LogId>) -> Result<Self, OpenError> {
+        let mut salvage = Self::empty(checkpoint);
         for number in disk.list().map_err(OpenError::io("listing the files of the log"))? {
             salvage.read_file(&open_file(disk, number)?)?;
         }
@@ -46,6 +58,19 @@ impl Salvage {
     /// The last entry, or the checkpoint if no entry follows it.
     pub fn last_log_id(&self) -> Option<LogId> {
         self.entries.last().map(|entry| entry.log_id).or(self.checkpoint)
+    }
+
+    /// The size of the entries in a log.
+    pub fn bytes(&self) -> u64 {
+        self.entries.iter().map(|it| frame_bytes(entry::encoded_bytes(it))).sum()
+    }
+
+    /// The last membership among the entries.
+    pub fn membership(&self) -> Option<&Membership> {
+        self.entries.iter().rev().find_map(|entry| match &entry.payload {
+            Payload::Membership(membership) => Some(membership),
+            _ => None,
+        })
     }
 
     /// The highest index of an intact entry, also behind a gap.

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use crate::cache::Cache;
 use crate::files::{FileNumber, LogFile};
 use crate::index::{Index, Location};
+use crate::receipt::Receipt;
 use crate::types::{Entry, LogId, Vote};
 use crate::{ENTRY_BYTES_MAX, entry};
 
@@ -37,6 +38,8 @@ pub struct State {
     pub vote: Option<Vote>,
     /// The last commit mark that openraft saved. It may be ahead of the durable entries.
     pub committed: Option<LogId>,
+    /// The receipt of the last sync.
+    pub receipt: Receipt,
     pub files: BTreeMap<FileNumber, OpenFile>,
     /// Entries beyond this index stay in the cache. `None` until apply reports for the first time: until then only
     /// unflushed entries must stay.
@@ -53,6 +56,7 @@ impl State {
             cache: Cache::default(),
             vote: None,
             committed: None,
+            receipt: Receipt::default(),
             files: BTreeMap::new(),
             applied: None,
             cache_bytes_max,

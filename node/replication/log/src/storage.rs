@@ -19,11 +19,12 @@ use crate::entry::encoded_bytes;
 use crate::files::Disk;
 use crate::queue::{Done, Op, Queue};
 use crate::reader::LogReader;
+use crate::receipt::{Receipt, ReceiptFile, Slot};
 use crate::recovery::recover;
 use crate::state::{Shared, State};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use crate::writer::Writer;
-use crate::{FILE_BYTES_MIN, OpenError, Options, queue};
+use crate::{OpenError, Options, queue};
 
 /// A handle to the open log. Cheap to clone. The log closes with [`LogStore::shutdown`] or with the last handle.
 #[derive(Clone)]
@@ -34,6 +35,7 @@ pub struct LogStore {
 
 struct Inner {
     queue: Arc<Queue>,
+    receipts: ReceiptFile,
     /// The driver owns it, so that a closed log releases its disk.
     writer: Weak<Mutex<Writer>>,
     in_place_bytes_max: AtomicUsize,
@@ -58,15 +60,22 @@ impl LogStore {
 
     /// Opens the log without a thread for the writer: operations reach the disk only when the caller runs the driver.
     pub fn open_driven(disk: Arc<dyn Disk>, options: Options) -> Result<(Self, Driver), OpenError> {
-        let file_bytes = options.file_bytes.max(FILE_BYTES_MIN);
         let mut state = State::new(options.cache_bytes);
-        let tail = recover(&*disk, file_bytes, options.must_exist, &mut state)?;
+        let (tail, receipts) = recover(&*disk, &options, &mut state)?;
         let shared = Arc::new(Mutex::new(state));
         let queue = Arc::new(Queue::default());
-        let writer = Writer::new(disk, Arc::clone(&shared), file_bytes, options.on_fsync, tail);
+        let writer = Writer::new(
+            disk,
+            Arc::clone(&shared),
+            options.file_bytes,
+            options.on_fsync,
+            tail,
+            receipts.clone(),
+        );
         let driver = Driver { writer: Arc::new(Mutex::new(writer)), queue: Arc::clone(&queue) };
         let inner = Inner {
             queue,
+            receipts,
             writer: Arc::downgrade(&driver.writer),
             in_place_bytes_max: AtomicUsize::new(0),
             thread: Mutex::new(None),
@@ -144,25 +153,59 @@ impl LogStore {
         self.inner.in_place_bytes_max.store(bytes, Ordering::Relaxed);
     }
 
+    /// A value that changes whenever [`Self::write_receipt`] has something new to record.
+    pub fn receipt_version(&self) -> (u64, Option<LogId>) {
+        let state = self.shared.lock();
+        (state.receipt.sequence, state.committed)
+    }
+
+    /// Records the last sync and the commit mark, which the frames record only with the next write. May block.
+    pub fn write_receipt(&self) -> io::Result<()> {
+        let state = self.shared.lock();
+        let receipt = Receipt { committed: state.committed, ..state.receipt };
+        drop(state);
+        self.inner.receipts.write(Slot::Background, &receipt)
+    }
+
+    /// Lets the receipt survive a loss of power. Blocks.
+    pub fn sync_receipt(&self) -> io::Result<()> {
+        self.inner.receipts.sync()
+    }
+
     /// Writes all queued operations and closes the log. Blocks until that is done. A second call does nothing.
     pub fn shutdown(&self) {
         self.inner.shutdown();
     }
 
-    /// Queues the operation that `prepare` returns after changing the state, and waits until it is durable. `None` from
-    /// `prepare`: there is nothing to do.
-    async fn queue_and_wait(
+    /// Queues a purge at once. No other purge and no truncation may begin before the future has completed.
+    pub fn begin_purge(&self, upto: LogId) -> impl Future<Output = io::Result<()>> + use<> {
+        self.queue_and_wait(&|state, done| {
+            if state.purged.is_some_and(|purged| purged.index >= upto.index) {
+                return None;
+            }
+            state.purge(upto);
+            Some(Op::Purge { upto, done })
+        })
+    }
+
+    /// Queues the operation that `prepare` returns after changing the state. The future waits until it is durable. `None`
+    /// from `prepare`: there is nothing to do.
+    fn queue_and_wait(
         &self,
-        prepare: impl FnOnce(&mut State, Done) -> Option<Op> + Send,
-    ) -> io::Result<()> {
+        prepare: &(dyn Fn(&mut State, Done) -> Option<Op> + Sync),
+    ) -> impl Future<Output = io::Result<()>> + use<> {
         let (done, durable) = oneshot::channel();
-        {
-            let mut state = self.shared.lock();
-            state.check()?;
-            let Some(op) = prepare(&mut state, done) else { return Ok(()) };
-            self.inner.queue.push(op)?;
+        let mut state = self.shared.lock();
+        let queued = state.check().and_then(|()| {
+            prepare(&mut state, done).map(|op| self.inner.queue.push(op)).transpose()
+        });
+        drop(state);
+        async move {
+            match queued? {
+                Some(()) => durable.await.unwrap_or_else(|_| Err(queue::closed())),
+                None => Ok(()),
+            }
         }
-        durable.await.unwrap_or_else(|_| Err(queue::closed()))
     }
 }
 
@@ -212,7 +255,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// Returns when the vote and every earlier append are durable. openraft regards every earlier append as flushed
     /// then. This holds because the vote is a frame in the same files.
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        self.queue_and_wait(|_, done| Some(Op::Vote { vote: *vote, done })).await
+        self.queue_and_wait(&|_, done| Some(Op::Vote { vote: *vote, done })).await
     }
 
     /// Saves the commit mark in memory. The next frame makes it durable.
@@ -261,7 +304,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        self.queue_and_wait(|state, done| {
+        self.queue_and_wait(&|state, done| {
             let after = last_log_id.max(state.purged);
             let last = state.last_log_id()?;
             if after.is_some_and(|after| after.index >= last.index) {
@@ -274,14 +317,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        self.queue_and_wait(|state, done| {
-            if state.purged.is_some_and(|purged| purged.index >= log_id.index) {
-                return None;
-            }
-            state.purge(log_id);
-            Some(Op::Purge { upto: log_id, done })
-        })
-        .await
+        self.begin_purge(log_id).await
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::storage::IOFlushed;
+use reckon_base::limits;
 
 use crate::entry::{encode_into, encoded_bytes};
 use crate::files::{Disk, FileNumber};
@@ -17,6 +18,7 @@ use crate::frame::{
 };
 use crate::index::Location;
 use crate::queue::Op;
+use crate::receipt::{Receipt, ReceiptFile, Slot};
 use crate::state::{OpenFile, Shared};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use crate::{FILE_BYTES_MIN, FsyncObserver};
@@ -64,6 +66,7 @@ impl Tail {
 pub struct Writer {
     disk: Arc<dyn Disk>,
     shared: Arc<Shared>,
+    receipts: ReceiptFile,
     file_bytes: u64,
     on_fsync: FsyncObserver,
     /// The end of the log, including frames in the buffer.
@@ -89,10 +92,12 @@ impl Writer {
         file_bytes: u64,
         on_fsync: FsyncObserver,
         tail: Tail,
+        receipts: ReceiptFile,
     ) -> Self {
         Self {
             disk,
             shared,
+            receipts,
             file_bytes: file_bytes.max(FILE_BYTES_MIN),
             on_fsync,
             durable: tail.next_sequence - 1,
@@ -160,13 +165,21 @@ impl Writer {
                 Op::Purge { upto, .. } => self.put_purge(*upto)?,
             }
         }
+        let started = Instant::now();
         self.flush()?;
+        let are_writes_cached = started.elapsed() <= limits::CACHED_WRITE_MAX;
         self.sync()?;
 
         let mut state = self.shared.lock();
+        let receipt = Receipt::new(state.receipt.owner, &self.tail, state.committed);
+        state.receipt = receipt;
         state.vote = self.tail.vote;
         state.locate(self.located.drain(..));
         drop(state);
+        if are_writes_cached {
+            // The group is durable without it. `LogStore::write_receipt` repeats the write, and returns its error.
+            let _ = self.receipts.write(Slot::Writer, &receipt);
+        }
         if group.iter().any(|op| matches!(op, Op::Purge { .. })) {
             self.remove_purged_files()?;
         }

@@ -57,6 +57,8 @@ pub async fn settle(
     } else {
         settled = Some(ask_leader(member, declared).await.ok_or(ProposeError::Unknown)?);
     }
+    // Until the place is recorded, a restarted member abstains again.
+    let place = place.filter(|_| !member.abstention().is_active());
     if let Some(place) = place.filter(|_| blocking::read(member.engine()).incarnation() == settled)
     {
         match member.offload().run(move || place.record()).await {

@@ -33,6 +33,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use crate::fitness;
 use crate::keys::LocalKeys;
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::holdings::{Holdings, HoldingsError};
@@ -175,7 +176,8 @@ impl Node {
                 node.store().remove_unlisted_files()?;
                 return Ok(node);
             };
-            let log = node.open_log(true).await?;
+            let log = node.open_or_salvage_log(&identity).await?;
+            let is_copy = node.options().member.log.is_copy;
             let continuity = check_continuity(node.store(), &log);
             if continuity.is_ok() {
                 node.store().remove_unlisted_files()?;
@@ -186,7 +188,7 @@ impl Node {
                 let holdings = Holdings::replay(node.store(), &log).await?;
                 let fenced_member = FencedMember { identity, fence, log, holdings };
                 *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
-            } else if let Err(error) = node.start_member(identity, log).await {
+            } else if let Err(error) = node.start_member(identity, log, is_copy).await {
                 // A start can close a gap with the checkpoint of another member.
                 return continuity.and(Err(error.into()));
             }
@@ -349,23 +351,35 @@ impl Node {
         }
     }
 
-    async fn open_log(&self, must_exist: bool) -> Result<LogStore, StartError> {
+    pub(crate) async fn open_log(&self, must_exist: bool) -> Result<LogStore, StartError> {
         let options = &self.options().member;
         let disk = Arc::clone(&options.disk);
-        let log = log::Options { must_exist, ..options.log.clone() };
+        let owner = Some(self.store().volume_id().as_u128());
+        let log = log::Options { must_exist, owner, ..options.log.clone() };
         Ok(self.environment().offload.run(move || LogStore::open(disk, log)).await?)
     }
 
+    /// `is_copy`: the member has run on another folder before.
     pub(crate) async fn start_member(
         &self,
         identity: Identity,
         log: LogStore,
+        is_copy: bool,
     ) -> Result<Arc<Member>, StartError> {
         let options = self.options().member.clone();
         let store = self.shared.store.clone();
         let own = self.peer_node();
         let started = self.shared.upkeep.spawn(Member::start(identity, own, log, store, options));
         let member = Arc::new(started.await.expect("starting a member does not panic")?);
+        if let Some(cause) = self.cause_of_abstention(&member, is_copy) {
+            member.abstention().begin(cause);
+        } else if fitness::former_entry(self, &member)
+            .is_some_and(|it| it.peer_address != self.options().peer_address)
+            && !member.is_sole_voter()
+        {
+            // A clone of a whole disk does not show that it is a copy.
+            member.abstention().require_proof_of_identity();
+        }
         let node = self.clone();
         let recovering = Arc::clone(&member);
         task::spawn_on(
@@ -379,7 +393,10 @@ impl Node {
         });
         task::spawn_on(&self.shared.upkeep, advance::monitor(Arc::clone(&member)));
         task::spawn_on(&self.shared.upkeep, self.clone().fence_on_newer_epoch(Arc::clone(&member)));
-        if member.is_sole_voter() {
+        self.shared.member.send_replace(Some(Arc::clone(&member)));
+        if member.abstention().is_active() {
+            task::spawn_on(&self.shared.upkeep, self.clone().abstain(Arc::clone(&member)));
+        } else if member.is_sole_voter() {
             task::spawn_on(
                 &self.shared.upkeep,
                 self.clone().allow_elections_unless_stale(Arc::clone(&member)),
@@ -387,7 +404,6 @@ impl Node {
         } else {
             member.allow_elections();
         }
-        self.shared.member.send_replace(Some(Arc::clone(&member)));
         Ok(member)
     }
 

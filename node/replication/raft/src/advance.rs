@@ -110,8 +110,8 @@ impl Advance {
         (metrics.state == ServerState::Leader && !is_suspended).then_some(term)
     }
 
-    /// Whether the leader of this term must send no heartbeats and entries. Each would renew the lease in which its
-    /// receiver refuses to elect another leader.
+    /// Whether the leader of this term must send no heartbeats, entries or checkpoints. Each would renew the lease in
+    /// which its receiver refuses to elect another leader.
     pub(crate) fn is_muted(&self, term: u64) -> bool {
         term != 0 && self.muted_term.load(Ordering::Relaxed) == term
     }

@@ -39,6 +39,7 @@ impl Applier {
     pub fn apply(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         for (entry, responder) in entries {
             let log_id = entry.log_id();
+            self.store.record_committed(log_position(&log_id));
             let (outcome, next_position) = match entry.payload {
                 EntryPayload::Blank => (GroupOutcome::default(), None),
                 EntryPayload::Membership(membership) => {

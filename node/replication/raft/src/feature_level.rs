@@ -87,9 +87,8 @@ impl Levels {
 
     /// Raises the level whenever this member is the leader and every member supports the next one. Ends at the newest
     /// level, or with the member.
-    pub async fn run(self) {
+    pub async fn run(self, mut roles: watch::Receiver<()>) {
         let mut last_logged = None;
-        let mut roles = self.raft.server_metrics();
         while engine_summary::read_briefly(&self.engine, Engine::level)
             .is_none_or(|level| level < self.options.newest)
         {

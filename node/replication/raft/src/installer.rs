@@ -5,9 +5,8 @@
 
 use std::sync::Arc;
 
-use openraft::errors::RaftError;
-use openraft::raft::AppendEntriesRequest;
 use reckon_api::v1;
+use reckon_engine::storage::LogPosition;
 use reckon_log::types::{TypeConfig, Vote};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -87,22 +86,16 @@ impl Installer {
         self.fetcher.fetch(&checkpoint, &source, progress).await?;
         self.intake.set_state_bytes(checkpoint.state_bytes());
         let snapshot = snapshot::snapshot(checkpoint).map_err(UnreadableCheckpoint::Membership)?;
+        for committed in offer.history {
+            self.fetcher
+                .store
+                .record_committed(LogPosition { term: committed.term, index: committed.index });
+        }
         let raft = self.raft.clone();
         let begun = Instant::now();
         // Raft finishes the installation even if the leader cancels its call.
         let installing = tokio::spawn(async move {
             let _alone = alone;
-            // If the log has the checkpoint's last entry, this heartbeat commits it, and Raft skips the installation.
-            // openraft would otherwise take the entries behind it for unwritten, and not apply them until the next one.
-            let last = snapshot.meta.last_log_id;
-            let heartbeat = AppendEntriesRequest {
-                vote,
-                prev_log_id: last,
-                entries: Vec::new(),
-                leader_commit: last,
-            };
-            let _conflict_or_match =
-                raft.append_entries(heartbeat).await.map_err(RaftError::unwrap_fatal)?;
             raft.install_full_snapshot(vote, snapshot).await
         });
         let answer = installing.await.map_err(InstallError::Panicked)??;

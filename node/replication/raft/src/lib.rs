@@ -2,11 +2,13 @@
 //!
 //! Uses the engine only to apply groups. Does not depend on the services.
 
+pub mod abstention;
 pub mod advance;
 mod applier;
 mod channels;
 pub mod checkpointer;
 pub mod compactor;
+mod election_pause;
 mod engine_summary;
 pub mod feature_level;
 pub mod fetcher;
@@ -19,10 +21,12 @@ pub mod new_epoch;
 pub mod offers;
 pub mod prefetcher;
 pub mod proposer;
+mod raft_log;
 pub mod reads;
 mod recent_misses;
 pub mod repairer;
 pub mod restored;
+mod role_changes;
 pub mod sealer;
 pub mod seals;
 pub mod sends;

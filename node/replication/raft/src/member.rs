@@ -26,6 +26,7 @@ use tokio::sync::watch;
 
 pub use self::standby_upkeep::StandbyUpkeep;
 pub use self::start::{Options, StartError};
+use crate::abstention::Abstention;
 use crate::advance::Advance;
 use crate::engine_summary::{EngineSummary, LastSummary};
 use crate::feature_level::Levels;
@@ -36,6 +37,7 @@ use crate::offers::Offers;
 use crate::prefetcher::Prefetcher;
 use crate::proposer::Proposer;
 use crate::reads::ReadIndexes;
+use crate::role_changes::RoleChanges;
 use crate::seals::Seals;
 use crate::state_machine::{Applied, SharedEngine};
 use crate::{RaftCore, membership};
@@ -72,6 +74,8 @@ pub struct Parts {
     recovery: Option<Recovery>,
     origin: Option<Origin>,
     advance: Arc<Advance>,
+    abstention: Arc<Abstention>,
+    role_changes: RoleChanges,
     connections: Connections,
     raft_connections: Connections,
     offload: Offload,
@@ -106,6 +110,7 @@ impl Member {
     /// log had at the start. A commit in a later term suffices, even below that end: the entries beyond it were never
     /// committed, and an idle store may never reach that end.
     pub async fn recovered(&self) -> Result<(), WaitError> {
+        self.abstention.wait_for_end().await;
         let Some(tail) = self.tail_at_start else { return Ok(()) };
         let committed = self
             .raft
@@ -235,8 +240,13 @@ impl Member {
         &self.advance
     }
 
+    /// Whether this member can vouch for its log and its identity.
+    pub fn abstention(&self) -> &Abstention {
+        &self.abstention
+    }
+
     /// The unit of the times after which this member is stalled.
-    pub(crate) fn stall_period(&self) -> Duration {
+    pub fn stall_period(&self) -> Duration {
         self.election_timeout_max.max(limits::STALL_PERIOD_MIN)
     }
 
@@ -327,12 +337,18 @@ impl Member {
         known.await.is_ok()
     }
 
+    /// Notifies of each later change of the vote, the role, the leader or the membership.
+    pub fn role_changes(&self) -> watch::Receiver<()> {
+        self.role_changes.subscribe()
+    }
+
     /// Completes when the term of this call has ended, or Raft has stopped.
     pub fn next_term(&self) -> impl Future<Output = ()> + Send + use<> {
-        let mut roles = self.raft.server_metrics();
+        let mut changes = self.role_changes();
+        let roles = self.raft.server_metrics();
         let term = roles.borrow_watched().vote.leader_id.term;
         async move {
-            while roles.changed().await.is_ok()
+            while changes.changed().await.is_ok()
                 && roles.borrow_watched().vote.leader_id.term == term
             {}
         }

@@ -44,18 +44,38 @@ use super::offers::Offers;
 use super::sends::{self, SnapshotSends};
 use super::snapshot::SnapshotData;
 use super::wire::{self, InvalidMessage, StreamAppendResult};
+use crate::abstention::Abstention;
+use crate::election_pause::ElectionPause;
 
 /// Makes a client per peer for openraft.
 #[derive(Debug, Clone)]
 pub struct PeerNetwork {
     identity: Identity,
     connections: Connections,
-    advance: Arc<Advance>,
+    restraints: Restraints,
     commits: Arc<Commits>,
     intake: Arc<Intake>,
     source: Arc<CheckpointSource>,
-    election_timeout: Duration,
+    period: Duration,
     superseded: watch::Sender<u64>,
+}
+
+/// What can keep a member from sending.
+#[derive(Debug, Clone)]
+pub struct Restraints {
+    pub advance: Arc<Advance>,
+    pub abstention: Arc<Abstention>,
+    pub(crate) election_pause: Arc<ElectionPause>,
+}
+
+impl Restraints {
+    pub fn new(period: Duration) -> Self {
+        Self {
+            advance: Arc::default(),
+            abstention: Arc::default(),
+            election_pause: Arc::new(ElectionPause::new(period)),
+        }
+    }
 }
 
 /// The checkpoints that this member offers, and what keeps them available.
@@ -72,23 +92,14 @@ impl PeerNetwork {
     pub fn new(
         identity: Identity,
         connections: Connections,
-        advance: Arc<Advance>,
+        restraints: Restraints,
         intake: Arc<Intake>,
         source: Arc<CheckpointSource>,
-        election_timeout: Duration,
+        period: Duration,
         superseded: watch::Sender<u64>,
     ) -> Self {
         let commits = Arc::default();
-        Self {
-            identity,
-            connections,
-            advance,
-            commits,
-            intake,
-            source,
-            election_timeout,
-            superseded,
-        }
+        Self { identity, connections, restraints, commits, intake, source, period, superseded }
     }
 
     pub fn commits(&self) -> Arc<Commits> {
@@ -100,12 +111,12 @@ impl PeerNetwork {
             envelope: wire::envelope(&self.identity, target),
             address: node.peer_address.clone(),
             connections: self.connections.clone(),
-            advance: Arc::clone(&self.advance),
+            restraints: self.restraints.clone(),
             commits: self.commits(),
             intake: Arc::clone(&self.intake),
             source: Arc::clone(&self.source),
             lane,
-            answer_timeout: self.election_timeout,
+            period: self.period,
             superseded: self.superseded.clone(),
         }
     }
@@ -136,13 +147,14 @@ pub struct PeerLink {
     envelope: v1::Envelope,
     address: String,
     connections: Connections,
-    advance: Arc<Advance>,
+    restraints: Restraints,
     commits: Arc<Commits>,
     /// Receives the peer's reports about its free space.
     intake: Arc<Intake>,
     source: Arc<CheckpointSource>,
     lane: Lane,
-    answer_timeout: Duration,
+    /// The unit of timeouts.
+    period: Duration,
     /// Receives the newer epoch of a peer, if it is in one.
     superseded: watch::Sender<u64>,
 }
@@ -164,10 +176,15 @@ impl PeerLink {
         }
     }
 
-    /// Makes one unary call on the control connection, limited by openraft's timeout for it.
+    /// The timeout of requests that wait for the peer's disk. Keep-alives detect a dead peer much earlier.
+    fn sync_timeout(&self) -> Duration {
+        self.period * limits::DISK_HANG_PERIODS
+    }
+
+    /// Makes one unary call on the control connection. openraft also counts answers that come after its own timeout.
     async fn call_unary<T, F>(
         &self,
-        option: &RPCOption,
+        timeout: Duration,
         call: impl FnOnce(PeerClient<Channel>) -> F,
     ) -> Result<T, RPCError<TypeConfig>>
     where
@@ -176,7 +193,7 @@ impl PeerLink {
         let client = self.connections.control(&self.address).map_err(unreachable)?;
         // This timeout does not mean that the connection has failed: it may still be opening. Keep-alives detect a dead
         // one. Dropping it at every missed heartbeat could prevent it from ever opening.
-        let outcome = tokio::time::timeout(option.hard_ttl(), call(client))
+        let outcome = tokio::time::timeout(timeout, call(client))
             .await
             .map_err(|_elapsed| unreachable("the peer did not answer in time"))?;
         outcome.map(tonic::Response::into_inner).map_err(|status| {
@@ -191,7 +208,7 @@ impl PeerLink {
     }
 
     /// Sends heartbeats one after the other, each as a unary call.
-    fn heartbeats<S>(&mut self, input: S, option: RPCOption) -> Answers<'_>
+    fn heartbeats<S>(&mut self, input: S) -> Answers<'_>
     where
         S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>>
             + OptionalSend
@@ -200,18 +217,18 @@ impl PeerLink {
     {
         let link = &*self;
         stream::unfold(Some(input), move |input| {
-            let option = option.clone();
+            let timeout = link.period * limits::HEARTBEAT_ANSWER_PERIODS;
             async move {
                 let mut input = input?;
                 let request = input.next().await?;
                 link.remember_acknowledged(&request);
-                if link.advance.is_muted(request.vote.leader_id.term) {
+                if link.restraints.advance.is_muted(request.vote.leader_id.term) {
                     return Some((Err(muted()), None));
                 }
                 link.commits.announce(&request);
                 let message = wire::append_to_wire(link.envelope(), &request);
                 let answer =
-                    link.call_unary(&option, |mut client| async move {
+                    link.call_unary(timeout, |mut client| async move {
                         client.heartbeat(message).await
                     })
                     .await
@@ -219,7 +236,7 @@ impl PeerLink {
                         // A peer without this field refuses all entries while it is full.
                         let takes_entries = answer.takes_entries.unwrap_or(!answer.full);
                         let follower = link.envelope.to_node_id;
-                        link.advance.record_heartbeat_answer(follower, &answer);
+                        link.restraints.advance.record_heartbeat_answer(follower, &answer);
                         link.intake.set_follower(follower, answer.full, takes_entries);
                         let pressure = wire::pressure_from_wire(answer.memory_pressure());
                         link.intake.memory().set_follower(follower, pressure);
@@ -237,7 +254,7 @@ impl NetStreamAppend<TypeConfig> for PeerLink {
     fn stream_append<S>(
         &mut self,
         input: S,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> futures::future::BoxFuture<'_, Result<Answers<'_>, RPCError<TypeConfig>>>
     where
         S: futures::Stream<Item = AppendEntriesRequest<TypeConfig>>
@@ -247,7 +264,7 @@ impl NetStreamAppend<TypeConfig> for PeerLink {
     {
         Box::pin(async move {
             match self.lane {
-                Lane::Control => Ok(self.heartbeats(input, option)),
+                Lane::Control => Ok(self.heartbeats(input)),
                 Lane::Replication => self.replicate(input).await,
             }
         })
@@ -258,17 +275,23 @@ impl NetVote<TypeConfig> for PeerLink {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_for_vote(&request, &option, false).await
+        self.ask_for_vote(&request, false).await
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_for_vote(&request, &option, true).await
+        if self.restraints.election_pause.is_active() {
+            return Err(unreachable("the last election may still succeed"));
+        }
+        let mut answer = self.ask_for_vote(&request, true).await?;
+        // The request is sent nevertheless, because it may prove the identity of its receiver.
+        answer.vote_granted &= self.restraints.abstention.has_proven_identity();
+        Ok(answer)
     }
 }
 
@@ -276,12 +299,13 @@ impl PeerLink {
     async fn ask_for_vote(
         &self,
         request: &VoteRequest<TypeConfig>,
-        option: &RPCOption,
         pre_vote: bool,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.restraints.abstention.check_candidate(request, pre_vote).map_err(unreachable)?;
         let message = wire::vote_request_to_wire(self.envelope(), request, pre_vote);
-        let answer =
-            self.call_unary(option, |mut client| async move { client.vote(message).await }).await?;
+        let answer = self
+            .call_unary(self.sync_timeout(), |mut client| async move { client.vote(message).await })
+            .await?;
         wire::vote_response_from_wire(answer).map_err(invalid_answer)
     }
 }
@@ -290,11 +314,13 @@ impl NetTransferLeader<TypeConfig> for PeerLink {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = wire::transfer_to_wire(self.envelope(), &request);
         let answer = self
-            .call_unary(&option, |mut client| async move { client.transfer_leader(message).await })
+            .call_unary(self.sync_timeout(), |mut client| async move {
+                client.transfer_leader(message).await
+            })
             .await?;
         if answer.refused.is_empty() {
             return Ok(Ok(()));
@@ -317,6 +343,9 @@ impl NetSnapshot<TypeConfig> for PeerLink {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        if self.restraints.advance.is_muted(vote.leader_id.term) {
+            return Err(muted().into());
+        }
         let checkpoint = snapshot.snapshot;
         // Keeps the files, and the log behind them, until the peer has both. A pin would keep all later files too.
         let _files = self.source.store.sealed();
@@ -345,12 +374,19 @@ impl PeerLink {
         let refused = |status: Status| unreachable(status.message());
         // The peer can fetch the checkpoint while `offer` lives.
         let offer = self.source.offers.offer(checkpoint).await;
+        let history = self
+            .source
+            .store
+            .history_up_to(checkpoint.applied.index)
+            .into_iter()
+            .chain([checkpoint.applied]);
         let request = v1::InstallSnapshotRequest {
             envelope: Some(self.envelope.clone()),
             vote: Some(wire::vote_to_wire(&vote)),
             checkpoint: offer.checkpoint.clone(),
             sender_address: self.source.own_address.clone(),
             checkpoint_file: offer.checkpoint_file.clone(),
+            history: history.map(|it| v1::LogId { term: it.term, index: it.index }).collect(),
         };
         let channel = self.connections.open(&self.address).map_err(unreachable)?;
         let mut client = client(channel);

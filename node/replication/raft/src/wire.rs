@@ -1,7 +1,8 @@
 //! Converts between openraft's messages and those of the peer service. Pure; opens no connection.
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, ConflictHint, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use reckon_api::v1;
@@ -91,7 +92,17 @@ pub fn stream_result_to_wire(result: &StreamAppendResult) -> v1::ReplicateRespon
         Err(AppendError::Conflict { log_id, .. }) => Outcome::Conflict(optional(Some(log_id))),
         Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
     };
-    v1::ReplicateResponse { outcome: Some(outcome), ..v1::ReplicateResponse::default() }
+    let last_log_id = match result {
+        Err(AppendError::Conflict { hint: Some(hint), .. }) => {
+            hint.log_ids.last().map(log_id_to_wire)
+        }
+        _ => None,
+    };
+    v1::ReplicateResponse {
+        outcome: Some(outcome),
+        last_log_id,
+        ..v1::ReplicateResponse::default()
+    }
 }
 
 pub fn stream_result_from_wire(
@@ -103,7 +114,9 @@ pub fn stream_result_from_wire(
         Outcome::PartialSuccess(matched) => Ok(matched.log_id.map(log_id_from_wire)),
         Outcome::Conflict(at) => {
             let at = at.log_id.ok_or(InvalidMessage::Missing("conflict.log_id"))?;
-            Err(AppendError::Conflict { log_id: log_id_from_wire(at), hint: None })
+            let hint =
+                response.last_log_id.map(|last| ConflictHint::new(vec![log_id_from_wire(last)]));
+            Err(AppendError::Conflict { log_id: log_id_from_wire(at), hint })
         }
         Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(Some(vote))?)),
     })

@@ -8,13 +8,12 @@ use std::sync::Arc;
 
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::metrics::RaftMetrics;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
 use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::KeyCommand;
-use reckon_log::types::{TypeConfig, Vote};
+use reckon_log::types::{LogId, TypeConfig, Vote};
 use reckon_member::incarnation::{self, Declared};
 use reckon_member::keys;
 use reckon_member::node::Node;
@@ -73,8 +72,9 @@ impl PeerService {
             let vote = wire::vote_from_wire(request.vote).ok().filter(|_| is_intact);
             index = member.raft_reads().next_for(sender, vote).await.map_err(read_index_status)?;
         }
+        let vouches = member.abstention().vouches();
         Ok(v1::ConfirmResponse {
-            vote: member.log().vote().as_ref().map(wire::vote_to_wire),
+            vote: member.log().vote().filter(|_| vouches).as_ref().map(wire::vote_to_wire),
             index,
         })
     }
@@ -96,7 +96,7 @@ fn secured_connection<T>(request: &Request<T>) -> Option<&Connection> {
 }
 
 /// Refuses a call for another member or store. Fences this member if the caller has seen that its log was longer,
-/// because then its volume is stale.
+/// because then its volume is stale, unless it abstains.
 fn check_envelope(
     node: &Node,
     member: &Member,
@@ -131,7 +131,10 @@ fn check_envelope(
     if let Some(connection) = secured {
         check_sender(node, member, connection, envelope.from_node_id)?;
     }
-    if let Some(found) = stale_volume::detect_stale_receiver(envelope, member.store(), member.log())
+    member.abstention().record_call();
+    if !member.abstention().is_active()
+        && let Some(found) =
+            stale_volume::detect_stale_receiver(envelope, member.store(), member.log())
     {
         node.fence_for_stale_volume(found);
         return Err(Reason::Fenced.plain(found.to_string()));
@@ -161,39 +164,53 @@ fn check_sender(
     Err(Reason::UnknownMember.status(message, values))
 }
 
-/// Refuses a leader that could not have been elected with the membership of this member. Fences this member, because
-/// its volume is stale.
-fn check_leader(node: &Node, own: &RaftMetrics<TypeConfig>, leader: &Vote) -> Result<(), Status> {
-    let Some(found) = stale_volume::detect_leader_without_sole_voter(leader, own) else {
-        return Ok(());
-    };
-    node.fence_for_stale_volume(found);
-    Err(Reason::Fenced.plain(found.to_string()))
-}
-
-/// Refuses log entries that contradict entries which this member has already applied, and fences this member. There are
-/// two histories, one of them must be given up, and Raft cannot make this decision. Also records the contact.
-fn check_history(
+/// Refuses a leader that this member must not follow, and otherwise records the contact. `sent` are entries of its log.
+///
+/// Fences this member if the leader could not have been elected with its membership, or contradicts entries that it has
+/// applied. Then there are two histories, one of them must be given up, and Raft cannot make this decision.
+fn check_leader(
     node: &Node,
     member: &Member,
-    append: AppendEntriesRequest<TypeConfig>,
-) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
+    leader: &Vote,
+    sent: impl Iterator<Item = LogId>,
+) -> Result<(), Status> {
+    let abstains = member.abstention().is_active();
+    member.abstention().check_leader(leader).map_err(abstention_status)?;
+    let term = leader.leader_id.term;
     let metrics = member.raft().metrics();
     let applied = {
         let own = metrics.borrow_watched();
-        check_leader(node, &own, &append.vote)?;
-        if append.vote.leader_id.term >= own.current_term {
+        if !abstains
+            && let Some(found) = stale_volume::detect_leader_without_sole_voter(leader, &own)
+        {
+            node.fence_for_stale_volume(found);
+            return Err(Reason::Fenced.plain(found.to_string()));
+        }
+        if term >= own.current_term {
             member.advance().record_leader_message();
         }
         own.last_applied
     };
     let log = member.log();
-    let found = contradiction::find_contradiction(&append, applied, log.vote_term(), |index| {
+    let found = contradiction::find_contradiction(term, sent, applied, log.vote_term(), |index| {
         log.log_id_at(index)
     });
-    let Some(contradiction) = found else { return Ok(append) };
+    let Some(contradiction) = found else { return Ok(()) };
     node.fence_for_contradiction(contradiction);
     Err(Reason::Fenced.plain(contradiction.to_string()))
+}
+
+fn check_history(
+    node: &Node,
+    member: &Member,
+    append: AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
+    check_leader(node, member, &append.vote, contradiction::log_ids_of(&append))?;
+    Ok(append)
+}
+
+fn abstention_status(abstaining: impl std::fmt::Display) -> Status {
+    Reason::NotReady.plain(format!("this member refuses: {abstaining}"))
 }
 
 /// Refuses log entries while there is too little free memory or disk space. A request without entries is always
@@ -270,7 +287,8 @@ impl v1::peer_server::Peer for PeerService {
         if let Some(found) = found {
             return Err(Reason::Fenced.plain(found.to_string()));
         }
-        if member.is_sole_voter() {
+        member.abstention().check_candidate(&vote, request.pre_vote).map_err(abstention_status)?;
+        if member.is_sole_voter() && !member.abstention().is_active() {
             let why =
                 "this member is the sole voter of its store, and does not vote for other members";
             return Err(Reason::MembershipChanged.plain(why));
@@ -322,6 +340,9 @@ impl v1::peer_server::Peer for PeerService {
         let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
         let transfer = wire::transfer_from_wire(&request).or_status()?;
+        if let Some(abstaining) = member.abstention().current() {
+            return Err(abstention_status(abstaining));
+        }
         let answer = member
             .raft()
             .handle_transfer_leader(transfer)
@@ -422,7 +443,12 @@ impl v1::peer_server::Peer for PeerService {
         let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
         let leader = wire::vote_from_wire(request.vote).or_status()?;
-        check_leader(&self.node, &member.raft().metrics().borrow_watched(), &leader)?;
+        check_leader(
+            &self.node,
+            &member,
+            &leader,
+            request.history.iter().copied().map(wire::log_id_from_wire),
+        )?;
         // The transfer of files must not delay heartbeats.
         let _aside = self.node.upkeep_runtime().enter();
         checkpoints::install(member, request).map(Response::new)

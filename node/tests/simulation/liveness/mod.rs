@@ -22,6 +22,8 @@ use probes::{Probe, Probes, Role};
 
 /// The time within which appends and reads must resume.
 const CALLS_RESUME_MAX: Duration = Duration::from_secs(5);
+/// The further time if a second faulty voter can win the election, and must hand over because no quorum can call it.
+const HAND_OVER_MAX: Duration = Duration::from_millis(2_500);
 /// The time within which followers, consumers and links must resume, and elections must end.
 const STREAMS_RESUME_MAX: Duration = Duration::from_secs(10);
 /// Replaces both bounds if a disk hangs.
@@ -60,8 +62,11 @@ impl LivenessPlan {
     }
 
     fn bound_of(&self, role: Role) -> Duration {
+        let may_hand_over = self.on_leader
+            && self.faults[1..].iter().any(|it| matches!(it, PermanentFault::Incoming(_)));
         match role {
             _ if self.faults.iter().any(|fault| fault.is_of_disk()) => DISK_RESUME_MAX,
+            Role::Writer | Role::Reader if may_hand_over => CALLS_RESUME_MAX + HAND_OVER_MAX,
             Role::Writer | Role::Reader => CALLS_RESUME_MAX,
             Role::Follower | Role::Consumer | Role::Link => STREAMS_RESUME_MAX,
         }

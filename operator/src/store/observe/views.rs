@@ -69,6 +69,10 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         activated: status.activated,
         ready: status.ready || lacks_only_room(status),
         stall: status.stall.as_ref().map(|stall| stall.message.clone()),
+        abstains: matches!(
+            status.folder_state(),
+            v1::FolderState::Copied | v1::FolderState::Damaged
+        ),
         version: status.version.clone(),
         // Versions without feature levels do not report one. They count as level 1.
         feature_level: status.feature_level.max(1),

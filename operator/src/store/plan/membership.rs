@@ -127,9 +127,14 @@ fn plan_without_leader(observed: &Observed) -> Plan {
     let verdict = if emptied {
         super::formation::lost_volumes_verdict()
     } else {
+        let abstaining =
+            observed.pods.iter().filter(|pod| pod.node.as_ref().is_some_and(|node| node.abstains));
+        let causes = restart::stalls(abstaining);
         Verdict::working(
             reason::NO_QUORUM,
-            "The store has no leader: too few voters are up, or an election is in progress.",
+            format!(
+                "The store has no leader: too few voters are up, or an election is in progress.{causes}"
+            ),
         )
     };
     let mut plan = keep_members(observed, verdict.with_quorum(false));

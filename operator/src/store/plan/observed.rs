@@ -315,6 +315,8 @@ pub struct NodeView {
     pub ready: bool,
     /// Why the member cannot advance.
     pub stall: Option<String>,
+    /// Its log was damaged or its volume is a copy, and it counts for no quorum until other members have repaired it.
+    pub abstains: bool,
     pub version: String,
     /// The store's feature level as of the node's last applied log entry; meaningless for a node without identity.
     pub feature_level: u32,

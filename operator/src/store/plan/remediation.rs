@@ -325,7 +325,11 @@ fn plan_for_lost_quorum(observed: &Observed, cluster_id: &str) -> Option<Remedia
     let is_fenced =
         |id: &u64| survivors.iter().any(|(_, node)| node.node_id == *id && node.fence.is_some());
     let fenced: Vec<u64> = voters.iter().copied().filter(is_fenced).collect();
-    let available = voters.len() - missing.len() - fenced.len();
+    let abstains =
+        |id: &u64| survivors.iter().any(|(_, node)| node.node_id == *id && node.abstains);
+    let abstaining: Vec<u64> =
+        voters.iter().copied().filter(|id| abstains(id) && !is_fenced(id)).collect();
+    let available = voters.len() - missing.len() - fenced.len() - abstaining.len();
     let needed = quorum(voters.len());
     if voters.is_empty() || available >= needed {
         // A quorum answers: it can elect a leader, or a network fault separates its members.
@@ -347,7 +351,7 @@ fn plan_for_lost_quorum(observed: &Observed, cluster_id: &str) -> Option<Remedia
          last event is from {}. {loss}. The data of the other members that answer is set aside, \
          and their pods join as new members.",
         voters.len(),
-        describe_unavailable(&missing, &fenced),
+        describe_unavailable(&missing, &fenced, &abstaining),
         node.node_id,
         pod.name,
         node.last_log.log_index,
@@ -431,8 +435,13 @@ fn describe_replica_ahead(observed: &Observed, survivor: &NodeView) -> String {
 }
 
 /// The voters that cannot take part in an election, with the cause.
-fn describe_unavailable(missing: &[u64], fenced: &[u64]) -> String {
-    let causes = [("missing members", missing), ("fenced members", fenced)].into_iter();
+fn describe_unavailable(missing: &[u64], fenced: &[u64], abstaining: &[u64]) -> String {
+    let causes = [
+        ("missing members", missing),
+        ("fenced members", fenced),
+        ("members with a damaged or copied volume", abstaining),
+    ]
+    .into_iter();
     let causes = causes.filter(|(_, ids)| !ids.is_empty());
     let causes: Vec<String> =
         causes.map(|(cause, ids)| format!("{cause}: {}", join_ids(ids))).collect();

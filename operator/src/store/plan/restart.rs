@@ -136,7 +136,7 @@ fn settled_verdict(store: &Store<'_>) -> Verdict {
         let start_problems = start_problems(observed, &unready);
         // Learners are awaited too, so they count as members here.
         let members = store.membership.members.len();
-        let (names, stalls) = (unready.join(", "), stalls(observed));
+        let (names, stalls) = (unready.join(", "), stalls(&observed.pods));
         let waiting =
             format!("Waiting for {} of {members} members: {names}.{stalls}", unready.len());
         return match (rolling, start_problems.is_empty()) {
@@ -165,7 +165,11 @@ fn settled_verdict(store: &Store<'_>) -> Verdict {
     if !unready.is_empty() {
         return Verdict::working(
             reason::MEMBERS_UNREADY,
-            format!("Waiting for pods to be ready: {}.{}", unready.join(", "), stalls(observed)),
+            format!(
+                "Waiting for pods to be ready: {}.{}",
+                unready.join(", "),
+                stalls(&observed.pods)
+            ),
         );
     }
     if observed.set.as_ref().is_none_or(|set| set.update_revision.is_none()) {
@@ -182,11 +186,11 @@ fn settled_verdict(store: &Store<'_>) -> Verdict {
 }
 
 /// A sentence for each member that cannot advance, each with a space in front.
-fn stalls(observed: &Observed) -> String {
+pub(super) fn stalls<'a>(pods: impl IntoIterator<Item = &'a PodView>) -> String {
     let describe = |pod: &PodView| {
         Some(format!(" {} cannot advance: {}.", pod.name, pod.node.as_ref()?.stall.as_ref()?))
     };
-    observed.pods.iter().filter_map(describe).collect()
+    pods.into_iter().filter_map(describe).collect()
 }
 
 /// Why these pods do not start, as reported by Kubernetes.

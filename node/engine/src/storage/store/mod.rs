@@ -35,6 +35,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 use uuid::Uuid;
 
+use super::LogPosition;
 use super::activity::RunningWrites;
 use super::aside::{self, SetAside};
 use super::catalogue::{Catalogue, CatalogueError, FILE_NAME};
@@ -291,6 +292,26 @@ impl Store {
     /// Fences the member of this volume. The fence is on stable storage when this returns.
     pub fn fence_member(&self, fence: Fence) -> Result<(), CatalogueError> {
         self.shared.catalogue.set_fence(fence)
+    }
+
+    /// The damage by which the log has lost data, until other members have replaced that data.
+    pub fn log_damage(&self) -> Option<String> {
+        self.shared.catalogue.log_damage()
+    }
+
+    /// Changes [`Self::log_damage`] durably.
+    pub fn set_log_damage(&self, damage: Option<String>) -> Result<(), CatalogueError> {
+        self.shared.catalogue.set_log_damage(damage)
+    }
+
+    /// Records that a log entry is committed. This is stored with the checkpoint that covers it.
+    pub fn record_committed(&self, position: LogPosition) {
+        self.shared.catalogue.record_committed(position);
+    }
+
+    /// The first and the last recorded entry of each term, up to a log index.
+    pub fn history_up_to(&self, index: u64) -> Vec<LogPosition> {
+        self.shared.catalogue.terms_up_to(index).positions().collect()
     }
 
     /// Records that another member has the log up to a committed entry on stable storage. This is stored with

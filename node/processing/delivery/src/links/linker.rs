@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use openraft::async_runtime::watch::WatchReceiver as _;
 use parking_lot::Mutex;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
@@ -76,7 +75,7 @@ impl Linker {
         let mut watched = node.watch_member();
         let member = watched.wait_for(Option::is_some).await.ok().and_then(|member| member.clone());
         let Some(member) = member else { return };
-        let mut leadership = member.raft().server_metrics();
+        let mut leadership = member.role_changes();
         loop {
             self.update_tasks(&member);
             tokio::select! {

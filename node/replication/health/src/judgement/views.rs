@@ -125,7 +125,7 @@ impl<'a> Views<'a> {
                 && status.leader_id == observer.node_id
                 && status.term == term;
             let counts = self.answered.iter().any(|answered| answered.node_id == status.node_id);
-            if follows && counts && status.last_log_index < acknowledged {
+            if follows && counts && !abstains(status) && status.last_log_index < acknowledged {
                 let (node_id, last) = (status.node_id, status.last_log_index);
                 self.regressed.push(Regressed { node_id, acknowledged, last });
             }
@@ -161,7 +161,7 @@ impl<'a> Views<'a> {
     pub fn is_available(&self, node_id: u64) -> bool {
         let mut leaders = self.answered.iter().filter(|view| view.role() == v1::Role::Leader);
         let has_leader = leaders.any(|view| view.stall.is_none());
-        let view = self.answered.iter().find(|view| view.node_id == node_id);
+        let view = self.answered.iter().find(|view| view.node_id == node_id && !abstains(view));
         view.is_some_and(|view| match view.stall.as_ref().map(v1::Stall::cause) {
             None | Some(v1::StallCause::NoEntries) => true,
             Some(v1::StallCause::Disk) => false,
@@ -223,4 +223,8 @@ pub(super) fn name_members(ids: &[u64]) -> String {
 pub(super) fn join_ids(ids: &[u64]) -> String {
     let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
     ids.join(", ")
+}
+
+fn abstains(status: &v1::StatusResponse) -> bool {
+    matches!(status.folder_state(), v1::FolderState::Copied | v1::FolderState::Damaged)
 }

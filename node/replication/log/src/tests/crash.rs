@@ -266,5 +266,6 @@ fn crash_loses_no_reported_change() {
 #[test]
 fn sync_without_effect_is_detected() {
     let error = crash_everywhere(ForgetfulDisk::ignore_syncs).unwrap_err();
-    assert!(error.contains("is not one of"), "{error}");
+    // The sectors that survive decide whether the log or the test notices the loss.
+    assert!(error.contains("is not one of") || error.contains("the log is damaged"), "{error}");
 }

@@ -15,6 +15,9 @@ use crate::files::{Disk, FileNumber, LogFile, Space};
 /// The timeout after which a broken test fails.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The number under which this disk keeps the receipt.
+pub const RECEIPT: FileNumber = 0;
+
 /// The unsynced data that survives a crash.
 #[derive(Debug, Clone, Copy)]
 pub enum Survival {
@@ -143,7 +146,7 @@ impl ForgetfulDisk {
     /// The numbers of the files and their sizes.
     pub fn files(&self) -> Vec<(FileNumber, usize)> {
         let state = self.shared.state.lock();
-        state.live.iter().map(|(number, file)| (*number, file.lock().live().len())).collect()
+        state.live.range(1..).map(|(number, file)| (*number, file.lock().live().len())).collect()
     }
 
     /// Changes one byte of a file on the disk.
@@ -223,8 +226,19 @@ impl Disk for ForgetfulDisk {
         Ok(Arc::new(ForgetfulFile { shared: Arc::clone(&self.shared), contents }))
     }
 
+    fn open_receipt(&self) -> io::Result<Arc<dyn LogFile>> {
+        let exists = self.shared.state.lock().live.contains_key(&RECEIPT);
+        let file = if exists { self.open(RECEIPT)? } else { self.create(RECEIPT, 0)? };
+        self.cut(RECEIPT, crate::RECEIPT_FILE_BYTES as usize);
+        Ok(file)
+    }
+
+    fn set_aside(&self, _name: &str) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     fn list(&self) -> io::Result<Vec<FileNumber>> {
-        Ok(self.shared.state.lock().live.keys().copied().collect())
+        Ok(self.files().into_iter().map(|(number, _)| number).collect())
     }
 
     fn remove(&self, number: FileNumber) -> io::Result<()> {

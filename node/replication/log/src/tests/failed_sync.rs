@@ -90,5 +90,6 @@ fn restart_rewrites_only_last_group() {
     let disk = disk.crash(Survival::Process);
     let (store, _driver) = LogStore::open_driven(Arc::new(disk.clone()), wide()).unwrap();
     assert_eq!(store.last_log_id(), Some(log_id(1, 100)));
-    assert!((5_000..5_200).contains(&disk.written_bytes()), "{}", disk.written_bytes());
+    let most = 5_200 + crate::RECEIPT_FILE_BYTES;
+    assert!((5_000..most).contains(&disk.written_bytes()), "{}", disk.written_bytes());
 }

@@ -8,6 +8,7 @@ mod failed_sync;
 mod newer;
 mod operation;
 mod promises;
+mod receipt;
 mod suite;
 
 use std::io;

@@ -44,8 +44,8 @@ async fn log_of_many_files_can_be_reopened() {
     let before = read_all(&store).await;
     assert_eq!(before.len(), 301);
     let files = std::fs::read_dir(&folder).unwrap().map(Result::unwrap);
-    // The spare file is not part of the log yet.
-    let files = files.filter(|file| file.file_name() != "spare");
+    // The spare file is not part of the log yet, and the receipt is not counted.
+    let files = files.filter(|file| file.file_name() != "spare" && file.file_name() != "receipt");
     let bytes: u64 = files.map(|file| file.metadata().unwrap().len()).sum();
     assert_eq!(store.bytes_on_disk(), bytes);
     assert!(bytes > 10 * FILE_BYTES_MIN, "{bytes}");

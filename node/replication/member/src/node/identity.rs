@@ -54,7 +54,9 @@ impl Node {
             }
             Some(member) => {
                 let own = member.identity();
-                if own.cluster_id != cluster_id || own.node_id != FIRST_NODE_ID {
+                // A founder that has lost its log must not begin another one.
+                let is_founder = own.node_id == FIRST_NODE_ID && !member.abstention().is_active();
+                if own.cluster_id != cluster_id || !is_founder {
                     return Err(NodeError::already_initialised(own));
                 }
                 member
@@ -144,6 +146,6 @@ impl Node {
         let assigned = identity.clone();
         let assigning = self.environment().offload.run(move || assign(store, assigned));
         assigning.await.map_err(NodeError::failed(BECOME_MEMBER))?;
-        self.start_member(identity, log).await.map_err(NodeError::failed(BECOME_MEMBER))
+        self.start_member(identity, log, false).await.map_err(NodeError::failed(BECOME_MEMBER))
     }
 }

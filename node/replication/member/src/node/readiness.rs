@@ -25,6 +25,9 @@ impl Node {
     /// serves clients, including stale reads while it catches up with the store.
     pub fn recovered(&self) -> Result<(), String> {
         if !self.shared.recovered.load(Ordering::SeqCst) {
+            if let Some(abstaining) = self.member().and_then(|it| it.abstention().current()) {
+                return Err(format!("the node cannot serve: {abstaining}"));
+            }
             Err("the node has restarted, and is replaying its log or waiting for a leader to confirm it".to_owned())
         } else if self.was_paused() || self.shared.may_be_replaced.load(Ordering::SeqCst) {
             Err("the node is checking whether a standby has replaced its store".to_owned())

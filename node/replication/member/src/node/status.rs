@@ -48,12 +48,20 @@ impl Node {
             ..v1::StatusResponse::default()
         };
         if let Some(member) = self.member() {
+            // Read before the log, which may be incomplete until the abstention ends.
+            status.set_folder_state(member.abstention().folder_state());
             describe_member(&member, &mut status);
             // A member that starts, or installs a checkpoint, is expected to lack entries.
             let stall = member.advance().stall();
             let stall =
                 stall.filter(|it| it.cause != v1::StallCause::NoEntries || self.started().is_ok());
-            status.stall = stall.map(Into::into);
+            status.stall = match member.abstention().current() {
+                Some(it) => Some(v1::Stall {
+                    cause: v1::StallCause::NoLeader.into(),
+                    message: it.to_string(),
+                }),
+                None => stall.map(Into::into),
+            };
         }
         if let Some(fenced_member) = self.fenced_member() {
             describe_fenced(&fenced_member, &mut status);

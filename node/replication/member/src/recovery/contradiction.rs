@@ -18,25 +18,33 @@ pub struct Contradiction {
     pub index: u64,
 }
 
-/// Returns the first log id of a request, including the one before its first entry, that differs from an applied entry.
-/// `own` returns the log id at an index while the log has it. `vote_term` is the newest term that this member has voted
-/// or followed in, and must be read after `applied`: each applied entry was committed in that term or before, so every
-/// leader since then has it (Raft's Leader Completeness).
+/// The log ids that a request shows of the leader's log.
+pub fn log_ids_of(request: &AppendEntriesRequest<TypeConfig>) -> impl Iterator<Item = LogId> {
+    request.prev_log_id.into_iter().chain(request.entries.iter().map(Entry::log_id))
+}
+
+/// Finds a log id of the leader of `term` that cannot be in one log with the applied entries. `own` returns the log id at
+/// an index while the log has it. `vote_term` is the newest term that this member has voted or followed in, and must be
+/// read after `applied`: each applied entry was committed in that term or before, so every leader since then has it
+/// (Raft's Leader Completeness).
 pub fn find_contradiction(
-    request: &AppendEntriesRequest<TypeConfig>,
+    term: u64,
+    mut sent: impl Iterator<Item = LogId>,
     applied: Option<LogId>,
     vote_term: u64,
     own: impl Fn(u64) -> Option<LogId>,
 ) -> Option<Contradiction> {
+    let applied = applied?;
     // A deposed leader may have other entries: its requests are refused because of their term.
-    if request.vote.leader_id.term < vote_term {
+    if term < vote_term.max(applied.committed_leader_id().term) {
         return None;
     }
-    let applied = applied?.index();
-    let sent = request.prev_log_id.into_iter().chain(request.entries.iter().map(Entry::log_id));
-    let mut sent = sent.take_while(|sent| sent.index() <= applied);
-    let differs = sent.find(|sent| own(sent.index()).is_some_and(|own| own != *sent))?;
-    Some(Contradiction { term: request.vote.leader_id.term, index: differs.index() })
+    let differs = sent.find(|sent| {
+        // Within one log, the order of log ids is that of their indexes.
+        sent.cmp(&applied) != sent.index.cmp(&applied.index)
+            || (sent.index < applied.index && own(sent.index).is_some_and(|own| own != *sent))
+    })?;
+    Some(Contradiction { term, index: differs.index.min(applied.index) })
 }
 
 #[cfg(test)]
@@ -74,12 +82,37 @@ mod tests {
             (request(Some(log_id(2, 4)), &[]), None),
             (request(None, &[log_id(2, 1)]), at(1)),
         ] {
-            assert_eq!(find_contradiction(&sent, applied, 7, own), found, "{sent:?}");
+            assert_eq!(
+                find_contradiction(7, log_ids_of(&sent), applied, 7, own),
+                found,
+                "{sent:?}"
+            );
         }
-        // The leader of term 7 is deposed.
-        assert_eq!(find_contradiction(&request(None, &[log_id(2, 1)]), applied, 8, own), None);
-        // Nothing is applied, or the log is purged there.
-        assert_eq!(find_contradiction(&request(None, &[log_id(2, 1)]), None, 7, own), None);
-        assert_eq!(find_contradiction(&request(None, &[log_id(2, 1)]), applied, 7, |_| None), None);
+        let other = || [log_id(2, 1)].into_iter();
+        assert_eq!(find_contradiction(7, other(), applied, 8, own), None, "the leader is deposed");
+        assert_eq!(find_contradiction(7, other(), None, 7, own), None, "nothing is applied");
+    }
+
+    #[test]
+    fn terms_reveal_other_history_of_purged_log() {
+        for (term, index, differs) in [
+            (2, 9, false),
+            (3, 9, false),
+            (3, 11, false),
+            (4, 11, false),
+            (4, 9, true),
+            (4, 10, true),
+            (2, 10, true),
+            (2, 11, true),
+        ] {
+            let found = find_contradiction(
+                7,
+                [log_id(term, index)].into_iter(),
+                Some(log_id(3, 10)),
+                7,
+                |_| None,
+            );
+            assert_eq!(found.is_some(), differs, "{term}, {index}");
+        }
     }
 }

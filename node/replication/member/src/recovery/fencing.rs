@@ -117,7 +117,7 @@ impl Node {
         let writing = self.environment().offload.run(move || store.recover(becoming, recovery));
         writing.await.map_err(NodeError::failed("begin a new epoch"))?;
         tracing::warn!(epoch, nonce, "the store continues with this member in a new epoch");
-        let started = self.start_member(identity, fenced_member.log.clone()).await;
+        let started = self.start_member(identity, fenced_member.log.clone(), false).await;
         let member = started.map_err(NodeError::failed("begin a new epoch"))?;
         *self.shared.fenced_member.write() = None;
         self.shared.fenced.store(false, Ordering::SeqCst);

@@ -262,7 +262,9 @@ impl Observation {
 
     fn reaches_quorum_but_not_leader(&self, period: Duration) -> bool {
         let is_led = matches!(self.contact, Contact::Follower { heard_at: Some(at), polls_leader: true } if self.now - at < period);
-        is_led && self.answers().all(|answer| !answer.leads) && self.has_answers_of_quorum()
+        // A former leader whose disk hangs cannot record that it is replaced.
+        let reaches_leader = self.answers().any(|answer| answer.leads && answer.term >= self.term);
+        is_led && !reaches_leader && self.has_answers_of_quorum()
     }
 
     /// If no quorum can call this leader: of the voters that offer to lead, the first that most of them reach.

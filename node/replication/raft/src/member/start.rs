@@ -28,12 +28,14 @@ use crate::feature_level::{self, Levels};
 use crate::fetcher::{Fetcher, Rewriting};
 use crate::installer::Installer;
 use crate::intake::{self, Intake};
-use crate::network::{CheckpointSource, Connections, PeerNetwork};
+use crate::network::{CheckpointSource, Connections, PeerNetwork, Restraints};
 use crate::offers::Offers;
 use crate::prefetcher::Prefetcher;
 use crate::proposer::{self, Proposer};
+use crate::raft_log::RaftLog;
 use crate::reads::{IndexSource, ReadIndexes};
 use crate::repairer::{RepairError, Repairer};
+use crate::role_changes::RoleChanges;
 use crate::sealer::Sealer;
 use crate::seals::Seals;
 use crate::sends::SnapshotSends;
@@ -137,12 +139,14 @@ impl Member {
         let sends = SnapshotSends::default();
         let offers = Offers::new(offload.clone(), options.checkpoint_message_bytes_max);
         let (superseded, newer_epoch) = watch::channel(0);
-        let advance = Arc::default();
+        let period = options.election_timeout_max.max(limits::STALL_PERIOD_MIN);
+        let restraints = Restraints::new(period);
+        let Restraints { advance, abstention, election_pause } = restraints.clone();
         let raft_connections = Connections::new(Arc::clone(&environment.dial));
         let network = PeerNetwork::new(
             identity.clone(),
             raft_connections.clone(),
-            Arc::clone(&advance),
+            restraints,
             Arc::clone(&intake),
             Arc::new(CheckpointSource {
                 store: store.clone(),
@@ -150,13 +154,18 @@ impl Member {
                 offers: offers.clone(),
                 own_address: options.peer_address.clone(),
             }),
-            options.election_timeout_max,
+            period,
             superseded,
         );
         let commits = network.commits();
         let raft_runtime = environment.raft_runtime.clone().unwrap_or_else(Handle::current);
-        let starting =
-            RaftCore::new(identity.node_id, Arc::new(config), network, log.clone(), state_machine);
+        let starting = RaftCore::new(
+            identity.node_id,
+            Arc::new(config),
+            network,
+            RaftLog::new(log.clone(), election_pause),
+            state_machine,
+        );
         let raft = raft_runtime
             .spawn(starting)
             .await
@@ -166,6 +175,7 @@ impl Member {
         let reader =
             StateReader::new(Arc::clone(&engine)).with_keyring(environment.keyring.clone());
         let on_raft_runtime = raft_runtime.enter();
+        let role_changes = RoleChanges::start(&raft);
         task::spawn(release_applied(log.clone(), applied.clone()));
         let prefetcher = Prefetcher::start(store.clone(), reader.clone(), offload.clone());
         let proposer = Proposer::start(
@@ -184,6 +194,8 @@ impl Member {
             store: store.clone(),
             commits,
             advance: Arc::clone(&advance),
+            abstention: Arc::clone(&abstention),
+            role_changes: role_changes.clone(),
             quorum_timeout: options.election_timeout_max,
         });
         let read_indexes =
@@ -223,6 +235,8 @@ impl Member {
             recovery,
             origin,
             advance,
+            abstention,
+            role_changes,
             raft_connections,
             // Not Raft's connections: requests call peers from their own runtime.
             connections,
@@ -275,6 +289,10 @@ async fn begin_log(
     store: &Store,
     log: &LogStore,
 ) -> std::io::Result<()> {
+    if store.log_damage().is_some() {
+        // The log may end before these entries again, but the other members have them.
+        return Ok(());
+    }
     restored::begin_log(identity, store, log).await?;
     new_epoch::begin_log(identity, node, store, log).await
 }
@@ -308,6 +326,8 @@ fn raft_config(identity: &Identity, options: &Options) -> Config {
         state_machine_channel_size: Some(limits::APPLY_CHANNEL_SIZE),
         enable_pre_vote: Some(true),
         enable_leader_restore: Some(false),
+        // For members that abstain. Any other member that has lost a committed entry fences itself.
+        allow_log_reversion: Some(true),
         // `Member::allow_elections` enables it once this member may lead.
         enable_elect: false,
         ..Config::default()

@@ -9,6 +9,7 @@ use reckon_engine::engine::{Engine, StateReader};
 use reckon_log::LogStore;
 use reckon_log::files::Disk;
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 
 use super::{Member, Options};
 use crate::compactor::Compactor;
@@ -27,8 +28,13 @@ impl Member {
     ) {
         let disk = Arc::clone(&options.disk);
         task::spawn(watch_disk(disk, self.offload.clone(), Arc::clone(&self.intake)));
-        task::spawn(write_in_place_while_sole_voter(self.raft.clone(), self.log.clone()));
-        task::spawn(self.levels.clone().run());
+        task::spawn(write_in_place_while_sole_voter(
+            self.raft.clone(),
+            self.role_changes(),
+            self.log.clone(),
+        ));
+        task::spawn(renew_receipt(self.log.clone(), self.offload.clone(), self.applied.clone()));
+        task::spawn(self.levels.clone().run(self.role_changes()));
         task::spawn(checkpointer::run(
             self.raft.clone(),
             Arc::clone(&self.engine),
@@ -90,9 +96,42 @@ async fn survey_removals(
     }
 }
 
+/// Writes the commit mark to the receipt, so that a restarted member knows which entries no leader may replace. Also
+/// syncs the receipt. Ends when Raft stops.
+async fn renew_receipt(log: LogStore, offload: Offload, mut applied: watch::Receiver<Applied>) {
+    let mut synced = log.receipt_version();
+    let mut synced_at = Instant::now();
+    while timeout(limits::RECEIPT_SYNC_INTERVAL, applied.changed()).await.unwrap_or(Ok(())).is_ok()
+    {
+        let version = log.receipt_version();
+        if version == synced {
+            continue;
+        }
+        let is_sync_due = synced_at.elapsed() >= limits::RECEIPT_SYNC_INTERVAL;
+        let log = log.clone();
+        let renew = move || {
+            log.write_receipt()?;
+            if is_sync_due { log.sync_receipt() } else { Ok(()) }
+        };
+        match offload.run(renew).await {
+            Ok(()) if is_sync_due => {
+                synced = version;
+                synced_at = Instant::now();
+            }
+            Ok(()) => {}
+            Err(error) => tracing::warn!(%error, "the receipt of the log cannot be written"),
+        }
+        tokio::time::sleep(limits::RECEIPT_WRITE_INTERVAL).await;
+    }
+}
+
 /// Lets the log block Raft's core while no other voter waits for this member.
-async fn write_in_place_while_sole_voter(raft: RaftCore, log: LogStore) {
-    let mut metrics = raft.server_metrics();
+async fn write_in_place_while_sole_voter(
+    raft: RaftCore,
+    mut changes: watch::Receiver<()>,
+    log: LogStore,
+) {
+    let metrics = raft.server_metrics();
     drop(raft);
     loop {
         let is_sole = {
@@ -100,7 +139,7 @@ async fn write_in_place_while_sole_voter(raft: RaftCore, log: LogStore) {
             current.membership_config.voter_ids().eq([current.id])
         };
         log.set_in_place_bytes_max(if is_sole { limits::WRITE_IN_PLACE_BYTES_MAX } else { 0 });
-        if metrics.changed().await.is_err() {
+        if changes.changed().await.is_err() {
             return;
         }
     }

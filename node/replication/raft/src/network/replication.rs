@@ -33,7 +33,7 @@ impl PeerLink {
         // openraft waits for its backoff before it sends the first request, so an unreachable peer is not dialled more
         // often.
         let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
-        let (advance, term) = (&*self.advance, first.vote.leader_id.term);
+        let (advance, term) = (&*self.restraints.advance, first.vote.leader_id.term);
         if advance.is_muted(term) {
             return Err(muted());
         }
@@ -63,7 +63,7 @@ impl PeerLink {
         let channel = self.connections.open(&self.address).map_err(unreachable)?;
         let mut client = client(channel);
         let opening = client.replicate(ReceiverStream::new(outgoing));
-        let answers = tokio::time::timeout(self.answer_timeout, opening)
+        let answers = tokio::time::timeout(self.sync_timeout(), opening)
             .await
             .map_err(|_elapsed| unreachable("the peer did not accept the stream"))?
             .map_err(|status| rpc_error(&status))?
@@ -72,7 +72,7 @@ impl PeerLink {
         let state = Replication {
             answers,
             in_flight: in_flight_answers,
-            answer_timeout: self.answer_timeout,
+            answer_timeout: self.sync_timeout(),
             _pump: pump,
         };
         Ok(stream::unfold(Some(state), move |state| async move {
@@ -105,7 +105,7 @@ struct Replication {
 
 impl Replication {
     /// Returns the next answer in order. Waits for a request first if none is in flight, without limit. If a request is
-    /// in flight and no answer comes within an election timeout, returns an error: a stream that hangs would otherwise
+    /// in flight and no answer comes in time, returns an error: a stream that hangs would otherwise
     /// stop replication to this peer for ever.
     async fn next_answer(&mut self) -> Option<Result<StreamAppendResult, RPCError<TypeConfig>>> {
         let under_way = self.in_flight.recv().await?;

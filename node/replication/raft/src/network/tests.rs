@@ -51,7 +51,7 @@ async fn peer_is_dialled_only_for_a_request() {
     let mut network = PeerNetwork::new(
         identity,
         Connections::new(Arc::clone(&dial) as Arc<dyn Dial>),
-        Arc::default(),
+        Restraints::new(Duration::from_secs(1)),
         Intake::new(Arc::default(), limits),
         Arc::new(source),
         Duration::from_secs(1),

@@ -65,10 +65,11 @@ impl Rounds {
 
     /// Begins again whenever the leader or the membership changes.
     async fn run_round(&self, lines: &mut Lines) -> Result<ReadIndex, ReadIndexError> {
-        let mut roles = self.source.raft.server_metrics();
+        let mut changes = self.source.role_changes.subscribe();
+        let roles = self.source.raft.server_metrics();
         loop {
             let (leader, membership) = {
-                let now = roles.borrow_and_update();
+                let now = roles.borrow_watched();
                 (now.current_leader, Arc::clone(&now.membership_config))
             };
             let leader = leader.ok_or(ReadIndexError::NoLeader)?;
@@ -84,7 +85,7 @@ impl Rounds {
             tokio::select! {
                 biased;
                 index = obtaining => return Ok(ReadIndex { index: index?, is_own }),
-                changed = roles.changed() => changed.map_err(|_closed| ReadIndexError::Stopped)?,
+                changed = changes.changed() => changed.map_err(|_closed| ReadIndexError::Stopped)?,
             }
         }
     }
@@ -173,7 +174,8 @@ impl Rounds {
         lines: &mut Lines,
     ) -> Result<u64, ReadIndexError> {
         let envelope = || Some(wire::envelope(&self.source.identity, leader));
-        let vote = self.source.log.vote().as_ref().map(wire::vote_to_wire);
+        let vouches = self.source.abstention.vouches();
+        let vote = self.source.log.vote().filter(|_| vouches).as_ref().map(wire::vote_to_wire);
         let last_index = self.source.log.last_log_id().map_or(0, |last| last.index);
         let request =
             v1::ConfirmRequest { envelope: envelope(), wants_index: true, vote, last_index };
@@ -193,12 +195,14 @@ impl Rounds {
                 Err(status) => Err::<_, Status>(status),
             }
         };
-        match timeout(limits::PEER_CALL_TIMEOUT, asking).await {
+        match timeout(limits::READ_INDEX_TIMEOUT, asking).await {
             Ok(Ok(index)) => Ok(index),
             Ok(Err(status)) if Reason::of(&status).is_some() => {
                 Err(ReadIndexError::Refused(status))
             }
-            Ok(Err(_)) | Err(_) => {
+            // The connection may still be opening.
+            Err(_elapsed) => Err(ReadIndexError::Unreachable),
+            Ok(Err(_)) => {
                 self.connections.drop_control(address);
                 Err(ReadIndexError::Unreachable)
             }

@@ -11,8 +11,10 @@ use reckon_engine::storage::{Identity, Store};
 use reckon_log::LogStore;
 use reckon_log::types::{Membership, StoredMembership, TypeConfig, Vote};
 
+use crate::abstention::Abstention;
 use crate::advance::Advance;
 use crate::network::Commits;
+use crate::role_changes::RoleChanges;
 use crate::{RaftCore, wire};
 
 /// The parts of a member that read indexes need.
@@ -24,6 +26,8 @@ pub struct IndexSource {
     pub store: Store,
     pub commits: Arc<Commits>,
     pub advance: Arc<Advance>,
+    pub abstention: Arc<Abstention>,
+    pub role_changes: RoleChanges,
     /// How long a leader waits for a quorum.
     pub quorum_timeout: Duration,
 }

@@ -8,9 +8,8 @@ use super::APPEND_BYTES_MAX;
 
 // ---- Raft and the connections between members ----
 
-/// Timeout to connect to a peer, including the DNS lookup. It is well below an election timeout, so that one
-/// unreachable address does not cost a vote.
-pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_millis(400);
+/// Timeout to connect to a peer, including the DNS lookup.
+pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Detects a peer that hangs or was disconnected from the network.
 pub const PEER_KEEP_ALIVE: KeepAlive =
     KeepAlive { interval: Duration::from_millis(500), timeout: Duration::from_secs(1) };
@@ -18,6 +17,9 @@ pub const PEER_KEEP_ALIVE: KeepAlive =
 pub const PEER_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Timeout of calls between members for which openraft sets none.
 pub const PEER_CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time that a follower waits for a read index. With five voters it takes up to three round trips, because the
+/// leader first ends its running round. A new connection needs two more.
+pub const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout of the probes before a change of the voters. A learner makes them within one such call.
 pub const VOTER_PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 /// Largest message between peers: one entry with the largest append, and its frame.
@@ -67,6 +69,19 @@ pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time that Raft's core has to answer the liveness probe.
 pub const RAFT_CORE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
+// ---- Members that cannot vouch for their log ----
+
+/// Shortest time between two writes of the commit mark to the receipt of the log.
+pub const RECEIPT_WRITE_INTERVAL: Duration = Duration::from_millis(25);
+/// Shortest time between two syncs of the receipt.
+pub const RECEIPT_SYNC_INTERVAL: Duration = Duration::from_secs(1);
+/// A write that takes longer has not only filled the page cache. Then no append waits for a write of the receipt.
+pub const CACHED_WRITE_MAX: Duration = Duration::from_millis(200);
+/// Time between two polls of the other members by a member that abstains.
+pub const ABSTENTION_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Time that such a poll waits for discovery, and for each member.
+pub const ABSTENTION_POLL_TIMEOUT: Duration = Duration::from_secs(2);
+
 // ---- Members that cannot advance ----
 
 /// The times below count periods. A period is `raft.election_timeout_ms_max`, but at least this long.
@@ -80,6 +95,10 @@ pub const CONTACT_SILENCE_PERIODS: u32 = 5;
 pub const ASSUMED_MAJORITY_PERIODS: u32 = 7;
 /// Periods after which an operation on the disk hangs. Network disks pause for some seconds without a failure.
 pub const DISK_HANG_PERIODS: u32 = 10;
+/// Periods for which a leader waits for the answer to a heartbeat. It sends no other one to that member meanwhile.
+pub const HEARTBEAT_ANSWER_PERIODS: u32 = 2;
+/// Most periods for which a voter waits after its vote, before it begins another election.
+pub const ELECTION_PAUSE_PERIODS_MAX: u32 = 8;
 /// Periods after which a leader with a full disk hands over. A seal may free space before.
 pub const FULL_LEADER_PERIODS: u32 = 2;
 /// The lowest rate of a disk that does not hang. A sync of sealed files also has the time for their bytes at this rate.

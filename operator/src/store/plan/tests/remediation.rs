@@ -294,6 +294,16 @@ fn fenced_voters_do_not_count_for_the_quorum() {
 }
 
 #[test]
+fn abstaining_member_counts_for_no_quorum() {
+    let mut observed = in_epoch(1, formed(3, 3));
+    leaderless(&mut observed, 300);
+    observed.pods[2].node = None;
+    node(&mut observed, 1).abstains = true;
+    let plan = check_decision(&observed, &[], reason::APPROVAL_NEEDED);
+    assert!(plan.remediation.unwrap().summary.contains("damaged or copied volume"));
+}
+
+#[test]
 fn recovery_plan_waits_for_the_grace_period() {
     let gone = |seconds| {
         let mut observed = in_epoch(1, formed(3, 3));

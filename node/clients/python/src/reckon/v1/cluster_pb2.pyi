@@ -17,6 +17,13 @@ class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ROLE_CANDIDATE: _ClassVar[Role]
     ROLE_LEADER: _ClassVar[Role]
 
+class FolderState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    FOLDER_STATE_UNSPECIFIED: _ClassVar[FolderState]
+    FOLDER_STATE_INTACT: _ClassVar[FolderState]
+    FOLDER_STATE_COPIED: _ClassVar[FolderState]
+    FOLDER_STATE_DAMAGED: _ClassVar[FolderState]
+
 class StallCause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     STALL_CAUSE_UNSPECIFIED: _ClassVar[StallCause]
@@ -30,6 +37,10 @@ ROLE_LEARNER: Role
 ROLE_FOLLOWER: Role
 ROLE_CANDIDATE: Role
 ROLE_LEADER: Role
+FOLDER_STATE_UNSPECIFIED: FolderState
+FOLDER_STATE_INTACT: FolderState
+FOLDER_STATE_COPIED: FolderState
+FOLDER_STATE_DAMAGED: FolderState
 STALL_CAUSE_UNSPECIFIED: StallCause
 STALL_CAUSE_NO_QUORUM: StallCause
 STALL_CAUSE_NO_LEADER: StallCause
@@ -106,7 +117,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("volume_id", "node_id", "cluster_id", "epoch", "pod_uid", "pod_name", "version", "role", "term", "leader_id", "last_log_index", "committed_index", "applied_index", "events", "streams", "activated", "ready", "membership", "client_address", "peer_address", "bytes", "start_time_us", "seal", "sealed_position", "digest", "fenced_files", "seals", "format_version", "last_log_term", "next_position", "last_us", "fence", "recovery", "held_index", "feature_level", "feature_level_max", "append_room", "security", "stall", "continuous_backup", "standby", "replaced", "origin", "backups")
+    __slots__ = ("volume_id", "node_id", "cluster_id", "epoch", "pod_uid", "pod_name", "version", "role", "term", "leader_id", "last_log_index", "committed_index", "applied_index", "events", "streams", "activated", "ready", "membership", "client_address", "peer_address", "bytes", "start_time_us", "seal", "sealed_position", "digest", "fenced_files", "seals", "format_version", "last_log_term", "next_position", "last_us", "fence", "recovery", "held_index", "feature_level", "feature_level_max", "append_room", "security", "stall", "continuous_backup", "standby", "replaced", "origin", "backups", "folder_state")
     class BytesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -158,6 +169,7 @@ class StatusResponse(_message.Message):
     REPLACED_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    FOLDER_STATE_FIELD_NUMBER: _ClassVar[int]
     volume_id: str
     node_id: int
     cluster_id: str
@@ -202,7 +214,8 @@ class StatusResponse(_message.Message):
     replaced: bool
     origin: OriginStatus
     backups: BackupAttempts
-    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: bool = ..., ready: bool = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ..., continuous_backup: _Optional[_Union[ContinuousBackupStatus, _Mapping]] = ..., standby: _Optional[_Union[StandbyStatus, _Mapping]] = ..., replaced: bool = ..., origin: _Optional[_Union[OriginStatus, _Mapping]] = ..., backups: _Optional[_Union[BackupAttempts, _Mapping]] = ...) -> None: ...
+    folder_state: FolderState
+    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: bool = ..., ready: bool = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ..., continuous_backup: _Optional[_Union[ContinuousBackupStatus, _Mapping]] = ..., standby: _Optional[_Union[StandbyStatus, _Mapping]] = ..., replaced: bool = ..., origin: _Optional[_Union[OriginStatus, _Mapping]] = ..., backups: _Optional[_Union[BackupAttempts, _Mapping]] = ..., folder_state: _Optional[_Union[FolderState, str]] = ...) -> None: ...
 
 class BackupAttempts(_message.Message):
     __slots__ = ("succeeded_us", "failed_us", "error")

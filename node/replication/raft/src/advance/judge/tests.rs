@@ -214,6 +214,10 @@ fn follower_offers_only_if_it_reaches_quorum() {
         ([Voter::Silent, other], Some(Offer { reached_voters: 0b100 })),
         ([Voter::Silent, Voter::Silent], None),
         ([Voter::Answers(leader(start)), other], None),
+        (
+            [Voter::Answers(Answer { term: 2, ..leader(start) }), other],
+            Some(Offer { reached_voters: 0b100 }),
+        ),
     ] {
         let mut judge = Judge::new(PERIOD, start);
         let offers = [0, 1, 2].map(|half| {

@@ -1,0 +1,191 @@
+//! One voter of three has a wrong data folder, and another one has missed the last event.
+
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use reckon_api::v1::{self, FolderState};
+use reckon_testkit::{NodeProcess, Store, append, copy_folder, envelope, eventually, read_all};
+use tempfile::TempDir;
+use uuid::Uuid;
+
+use crate::damaged_folder::assert_start_is_refused;
+use crate::older_copies::{append_event, roll_back};
+
+const LAST_STREAM: &str = "acknowledged-last";
+const LOG_FILE: &str = "log/0000000001";
+/// The leader. Usually it is the founder, whose log begins with a membership of itself alone.
+const WRONG: usize = 0;
+const INTACT: usize = 1;
+const LAGGING: usize = 2;
+
+/// A store whose second event only two voters have, and a folder of the wrong one without that event. Only the intact
+/// voter still runs.
+async fn store_without_quorum(settings: &[&str]) -> (Store, TempDir) {
+    let mut store = Store::start_with(3, settings);
+    let leader = store.at_newest_level().await;
+    store.nodes.swap(WRONG, leader);
+    append_event(&store.nodes[WRONG]).await;
+    let older = TempDir::new().unwrap();
+    store.nodes[WRONG].pause();
+    copy_folder(&store.nodes[WRONG].data, older.path());
+    store.nodes[WRONG].resume();
+    wait_for_events(&store, 1).await;
+    store.nodes[LAGGING].kill();
+    let intact = &store.nodes[INTACT];
+    let request = append(LAST_STREAM, &Uuid::now_v7().to_string(), "{}");
+    eventually("two voters acknowledge", || async {
+        intact.streams().append(request.clone()).await.ok()
+    })
+    .await;
+    eventually("the event is applied", || async { read_all(intact).await.ok() }).await;
+    store.nodes[WRONG].kill();
+    (store, older)
+}
+
+async fn wait_for_events(store: &Store, count: usize) {
+    for node in &store.nodes {
+        let events = eventually("the member serves", || async { read_all(node).await.ok() }).await;
+        assert_eq!(events.len(), count, "{}", node.name);
+    }
+}
+
+async fn wait_for_abstention(node: &NodeProcess, words: &str) -> v1::StatusResponse {
+    let has_words = |status: &v1::StatusResponse| {
+        status.stall.as_ref().is_some_and(|it| it.message.contains(words))
+    };
+    eventually(words, || async { node.status().await.ok().filter(has_words) }).await
+}
+
+/// The folders that a harm can use.
+struct Folders {
+    own: PathBuf,
+    older: TempDir,
+}
+
+async fn assert_repaired(expected: FolderState, harm: fn(&Folders)) {
+    let (mut store, older) = store_without_quorum(&[]).await;
+    store.nodes[INTACT].kill();
+    harm(&Folders { own: store.nodes[WRONG].data.clone(), older });
+    store.nodes[LAGGING].start();
+    // The second start finds a valid log.
+    for _ in 0..2 {
+        store.nodes[WRONG].start();
+        let status = wait_for_abstention(&store.nodes[WRONG], "until all members answer").await;
+        assert_eq!(status.folder_state(), expected);
+        assert!(!status.ready);
+        let request = v1::VoteRequest {
+            envelope: Some(envelope(9, &status)),
+            vote: Some(v1::Vote { term: 99, node_id: 9, committed: false }),
+            last_log_id: Some(v1::LogId { term: 98, index: 999 }),
+            ..Default::default()
+        };
+        let refusal = store.nodes[WRONG].peers().vote(request).await.unwrap_err();
+        assert!(refusal.message().contains("abstains"), "{refusal}");
+        store.nodes[WRONG].kill();
+    }
+    store.nodes[WRONG].start();
+    store.nodes[INTACT].start();
+    wait_for_events(&store, 2).await;
+
+    store.nodes[INTACT].kill();
+    let events = eventually("the repaired member completes a quorum", || async {
+        read_all(&store.nodes[LAGGING]).await.ok()
+    });
+    assert_eq!(events.await.len(), 2);
+}
+
+fn overwrite_last_event(folder: &Path, bytes: &[u8]) {
+    let path = folder.join(LOG_FILE);
+    let offset = memchr::memmem::find(&fs::read(&path).unwrap(), LAST_STREAM.as_bytes()).unwrap();
+    fs::File::options().write(true).open(path).unwrap().write_all_at(bytes, offset as u64).unwrap();
+}
+
+fn replace_folder(folder: &Path, by: &Path) {
+    fs::remove_dir_all(folder).unwrap();
+    copy_folder(by, folder);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn changed_byte_in_last_entry_is_repaired() {
+    assert_repaired(FolderState::Damaged, |it| overwrite_last_event(&it.own, b"A")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_log_file_is_repaired() {
+    assert_repaired(FolderState::Damaged, |it| {
+        fs::copy(it.older.path().join(LOG_FILE), it.own.join(LOG_FILE)).unwrap();
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleted_log_is_replaced() {
+    assert_repaired(FolderState::Damaged, |it| fs::remove_dir_all(it.own.join("log")).unwrap())
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn catalogue_of_another_member_is_refused() {
+    let (mut store, _older) = store_without_quorum(&[]).await;
+    let catalogue = |node: usize| store.nodes[node].data.join("store.redb");
+    fs::copy(catalogue(LAGGING), catalogue(WRONG)).unwrap();
+    assert_start_is_refused(&mut store.nodes[WRONG], &["another volume"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_copy_catches_up_before_it_votes() {
+    assert_repaired(FolderState::Copied, |it| replace_folder(&it.own, it.older.path())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_of_all_folders_continue_with_newest() {
+    let (mut store, older) = store_without_quorum(&[]).await;
+    store.nodes[INTACT].kill();
+    replace_folder(&store.nodes[WRONG].data, older.path());
+    for node in &mut store.nodes {
+        let copy = TempDir::new().unwrap();
+        copy_folder(&node.data, copy.path());
+        replace_folder(&node.data, copy.path());
+        node.start();
+    }
+    wait_for_events(&store, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_majority_waits_for_a_person() {
+    let (mut store, _older) = store_without_quorum(&[]).await;
+    store.nodes[INTACT].kill();
+    for node in [WRONG, INTACT] {
+        overwrite_last_event(&store.nodes[node].data, b"A");
+    }
+    store.nodes.iter_mut().for_each(NodeProcess::start);
+    wait_for_abstention(&store.nodes[WRONG], "a majority of the voters has damaged logs").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn checkpoint_does_not_replace_another_history() {
+    let (mut store, older) = store_without_quorum(&["log.retain_bytes=0"]).await;
+    let events = store.nodes[INTACT].status().await.unwrap().events;
+    store.nodes[INTACT].terminate();
+    roll_back(&store.nodes[WRONG], &older);
+    store.nodes[WRONG].start();
+    store.nodes[LAGGING].start();
+    let client = store.nodes[LAGGING].connect();
+    for _ in 0..4 {
+        let request = append("s", &Uuid::now_v7().to_string(), "{}");
+        eventually("the other history grows", || async {
+            client.append(request.clone()).await.ok()
+        })
+        .await;
+        store.nodes[LAGGING].write_checkpoint().await;
+    }
+
+    let intact = &mut store.nodes[INTACT];
+    intact.start();
+    assert!(!intact.wait_for_exit().await);
+    intact.start();
+    let status = eventually("the member answers", || async { intact.status().await.ok() }).await;
+    assert!(status.fence.unwrap().nonce.starts_with("contradiction"));
+    assert_eq!(status.events, events);
+}
