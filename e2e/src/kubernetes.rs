@@ -459,6 +459,15 @@ pub fn condition<'a>(object: &'a Value, type_: &str) -> Option<&'a str> {
     condition["status"].as_str().filter(|_| current)
 }
 
+/// The reason of a condition, if it describes the latest specification.
+pub fn condition_reason<'a>(store: &'a Value, type_: &str) -> Option<&'a str> {
+    let conditions = store["status"]["conditions"].as_array()?;
+    let found = conditions.iter().find(|one| one["type"] == type_)?;
+    (found["observedGeneration"] == store["metadata"]["generation"])
+        .then(|| found["reason"].as_str())
+        .flatten()
+}
+
 /// Whether a pod is ready and is not being deleted.
 #[must_use]
 pub fn pod_is_ready(pod: &Pod) -> bool {

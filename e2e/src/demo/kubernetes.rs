@@ -14,7 +14,7 @@ use crate::{
     cache::Cache,
     cluster::Machine,
     images::{Programs, workspace},
-    kubernetes::{Endpoint, Found, Kubernetes, OPERATOR_NAMESPACE, pod_is_ready},
+    kubernetes::{Endpoint, Found, Kubernetes, OPERATOR_NAMESPACE, condition_reason, pod_is_ready},
     login::{Login, login_commands},
     loopback::Loopback,
     master_key,
@@ -165,6 +165,12 @@ async fn start_application(
             &patch,
         ])
         .await?;
+    // Otherwise the application is refused, and ends.
+    wait_until("all nodes have loaded the grant", READY_LIMIT, || async {
+        let store = kubernetes.store(namespace, store).await?;
+        Ok((condition_reason(&store, "Secured") == Some("Enforced")).then_some(()))
+    })
+    .await?;
     kubernetes.apply(
         namespace,
         &application::pod(APPLICATION, store, &["watch", "--timeout=3m"]).to_string(),

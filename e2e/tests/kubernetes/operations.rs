@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+pub use reckon_e2e::kubernetes::condition_reason;
 use reckon_e2e::{
     kubernetes::condition,
     wait::wait_until,
@@ -213,15 +214,6 @@ pub async fn patch_store(fixture: &Fixture, change: &str) -> Result<()> {
 /// The reason of the condition `Ready`, if it describes the latest specification.
 pub fn ready_reason(store: &serde_json::Value) -> Option<&str> {
     condition_reason(store, "Ready")
-}
-
-/// The reason of a condition, if it describes the latest specification.
-pub fn condition_reason<'a>(store: &'a serde_json::Value, type_: &str) -> Option<&'a str> {
-    let conditions = store["status"]["conditions"].as_array()?;
-    let found = conditions.iter().find(|one| one["type"] == type_)?;
-    (found["observedGeneration"] == store["metadata"]["generation"])
-        .then(|| found["reason"].as_str())
-        .flatten()
 }
 
 /// The cluster id in the status of the store.
