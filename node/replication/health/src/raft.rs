@@ -83,7 +83,7 @@ fn update_metrics(member: &Member, metrics: &Metrics) {
         voters: raft.membership_config.voter_ids().count(),
         learners: raft.membership_config.membership().non_write_voter_ids().count(),
     });
-    metrics.set_stalled(member.advance().stall().is_some());
+    metrics.set_stalled(member.advance().stall().is_some() || member.abstention().is_active());
     metrics.set_log_bytes(member.log().bytes_on_disk());
     let sealed_bytes = member.store().checkpoint().map_or(0, |it| it.file_bytes());
     metrics.storage().set_bytes(sealed_bytes, member.store().cache_bytes());

@@ -92,7 +92,7 @@ impl Node {
             );
             let state = member.abstention().current().map(|it| it.to_string());
             if state != logged && is_addressed == member.abstention().has_proven_identity() {
-                tracing::warn!(why = state.as_deref(), "this member neither votes nor leads");
+                tracing::warn!(why = state.as_deref(), "this member abstains");
                 logged = state;
             }
             sleep(limits::ABSTENTION_POLL_INTERVAL).await;

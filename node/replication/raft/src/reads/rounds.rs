@@ -65,7 +65,7 @@ impl Rounds {
 
     /// Begins again whenever the leader or the membership changes.
     async fn run_round(&self, lines: &mut Lines) -> Result<ReadIndex, ReadIndexError> {
-        let mut changes = self.source.role_changes.subscribe();
+        let mut role_changes = self.source.role_changes.subscribe();
         let roles = self.source.raft.server_metrics();
         loop {
             let (leader, membership) = {
@@ -85,7 +85,7 @@ impl Rounds {
             tokio::select! {
                 biased;
                 index = obtaining => return Ok(ReadIndex { index: index?, is_own }),
-                changed = changes.changed() => changed.map_err(|_closed| ReadIndexError::Stopped)?,
+                changed = role_changes.changed() => changed.map_err(|_closed| ReadIndexError::Stopped)?,
             }
         }
     }
