@@ -130,7 +130,9 @@ fn refusal(observed: &Observed) -> Option<String> {
         // The image was checked before it was applied, but the feature level may have been raised manually since.
         level_refusal(&running, level, &wanted)
     } else {
-        reason_to_refuse(&running, level, &wanted).or_else(|| tls_refusal(observed, &wanted))
+        // Pods that have not answered yet may never have run their version, so the last reported one counts too.
+        let versions: Vec<Running> = running.into_iter().chain(last_reported(observed)).collect();
+        reason_to_refuse(&versions, level, &wanted).or_else(|| tls_refusal(observed, &wanted))
     }?;
     let applied = observed.set.as_ref().and_then(|set| set.image.as_deref());
     let current =
@@ -167,10 +169,15 @@ fn running_versions(observed: &Observed) -> Vec<Running> {
         })
         .collect();
     if running.is_empty() {
-        let known = observed.status.version.as_deref().and_then(parse);
-        running.extend(known.map(|version| Running { version, format_version: 0 }));
+        running.extend(last_reported(observed));
     }
     running
+}
+
+/// The oldest version among the nodes that answered last.
+fn last_reported(observed: &Observed) -> Option<Running> {
+    let version = parse(observed.status.version.as_deref()?)?;
+    Some(Running { version, format_version: 0 })
 }
 
 /// Why a version must not follow the running versions of a store with this feature level.

@@ -211,6 +211,22 @@ fn version_two_minors_ahead_reaches_no_pod() {
 }
 
 #[test]
+fn version_that_never_ran_is_not_a_step_of_an_upgrade() {
+    let mut world = settled(3);
+    world.handle(&Input::Image(1));
+    world.reconcile(1);
+    for ordinal in 0..3 {
+        world.handle(&Input::PodDown(ordinal));
+    }
+    assert!(world.pods.values().all(|pod| pod.minor == 1 && !pod.up));
+    world.handle(&Input::Image(2));
+    world.reconcile(usize::MAX);
+    assert_eq!(world.set_minor, 1);
+    world.run_until_settled();
+    assert!(world.pods.values().all(|pod| pod.minor == 2));
+}
+
+#[test]
 fn level_is_raised_after_the_last_upgrade() {
     let mut world = settled(3);
     world.handle(&Input::Image(1));
