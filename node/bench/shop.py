@@ -75,18 +75,26 @@ def handle_commands_in_go(
     }
     command = [stores.build_go_load(options, "shop"), *(f"-{name}={it}" for name, it in (defaults | flags).items())]
     before = reckon.metrics(port)
+    term = read_term(reckon, port)
     report: Report = reckon.servers.measure(lambda: json.loads(reckon.servers.run_client(*command)))
     growth = {name: value - before[name] for name, value in reckon.metrics(port).items()}
     if flags.get("reads", True) and growth["reckon_read_events_total"] < EVENTS_PER_ORDER * report["operations"]:
         sys.exit(f"the node at port {port} has not served the reads of all {report['operations']} commands")
-    if growth["reckon_raft_term"]:
+    if read_term(reckon, port) != term:
         print("# an election took place during the load: the node may have changed its role", flush=True)
     return report
+
+
+def read_term(reckon: Reckon, port: int) -> int:
+    """The metric is up to a second old."""
+    return int(reckon.cli(port, "status")["endpoints"][0]["term"])
 
 
 def fill(reckon: Reckon, orders: int) -> None:
     add_orders(reckon, 0, orders)
     reckon.run(reckon.leader, "checkpoint", "--wait", "--timeout", "5m")
+    # An unfinished merge would run again after each reset, during the load.
+    reckon.wait_until_idle()
 
 
 def copy_nodes(reckon: Reckon, source: Path, target: Path) -> None:

@@ -23,7 +23,7 @@ impl Runtimes {
     pub fn start() -> anyhow::Result<Self> {
         // More threads would notify each other without finding work, which costs a fifth of the appends on two
         // processors.
-        let half = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2;
+        let half = processors() / 2;
         Ok(Self {
             clients: start("clients", half.clamp(1, limits::CLIENT_THREADS_MAX), || ())?,
             raft: start("raft", half.clamp(1, limits::RAFT_THREADS_MAX), hand_over_tasks)?,
@@ -37,6 +37,15 @@ impl Runtimes {
             runtime.shutdown_timeout(STOP_TIMEOUT);
         }
     }
+}
+
+/// A debug build can have the threads of a larger machine, so that tests meet the races between them.
+fn processors() -> usize {
+    let of_test = std::env::var("TEST_PROCESSORS").ok().filter(|_| cfg!(debug_assertions));
+    of_test
+        .and_then(|it| it.parse().ok())
+        .or_else(|| std::thread::available_parallelism().ok())
+        .map_or(1, NonZeroUsize::get)
 }
 
 fn start(name: &'static str, threads: usize, prepare_thread: fn()) -> anyhow::Result<Runtime> {

@@ -5,11 +5,14 @@
 
 use std::ffi::OsString;
 use std::fmt::Display;
+use std::fs::File;
+use std::io::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use futures::TryFutureExt as _;
 use reckon_api::proxy::LEADER_SERVICE;
 use reckon_api::v1;
 use reckon_backup::{BackupError, NewPlace, Repository};
@@ -27,6 +30,7 @@ use reckon_health::raft::NodeProbes;
 use reckon_log as log;
 use reckon_log::files::{Directory, Disk, Space};
 use reckon_member::node::Node;
+use reckon_member::recovery::lost_catalogue::LostCatalogue;
 use reckon_member::{formation, node, read_replica, shutdown};
 use reckon_net::discovery::{self, Discovery};
 use reckon_net::port::Port;
@@ -34,6 +38,7 @@ use reckon_net::security::acceptor::Side;
 use reckon_net::security::{Security, acceptor};
 use reckon_raft::{checkpointer, feature_level, intake, member, proposer};
 use reckon_requests::{pipeline, routes};
+use reckon_setup::repair;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -106,22 +111,21 @@ async fn serve(
     };
     let secret = std::env::var_os(discovery::SECRET_VARIABLE).map(OsString::into_encoded_bytes);
     let found = config::discovery::create(&config, secret.as_deref(), &environment, &metrics)?;
-    let (store, disk) =
-        open_volume(&config, memory_limit).await.context("the volume cannot be opened")?;
-    let new_place = detect_copy(&config, &store);
-    let mut options =
-        node_options(&config, &metrics, environment, security, found.discovery, disk, memory_limit);
-    options.member.log.is_copy = new_place.is_some();
-    let opening = Node::open(options, store, upkeep.clone());
+    let lost = run_by_operator(&config).then(|| LostCatalogue {
+        folder: config.node.data_dir.clone(),
+        peer_address: config.advertised_peer(),
+        discovery: Arc::clone(&found.discovery),
+        environment: environment.clone(),
+    });
+    let options = |disk| {
+        node_options(&config, &metrics, environment, security, found.discovery, disk, memory_limit)
+    };
+    let opening = open_node(&config, memory_limit, options, upkeep.clone());
     let node = tokio::select! {
-        opened = opening => opened.context("the node cannot start")?,
+        opened = opening.or_else(|error| give_up_volume(lost, error)) => opened?,
         // No request was served yet; the next start replays the log again.
         () = signals.received() => return Ok(()),
     };
-
-    check_role(&node)?;
-    reckon_member::fitness::warn_if_moved(&node);
-    *node.keys().new_place.lock() = new_place;
 
     // `stop` ends the service of clients; `closed` ends that of peers and probes, once Raft has stopped.
     let stop = CancellationToken::new();
@@ -179,6 +183,39 @@ async fn serve(
     let _ = tokio::time::timeout(limits::CONNECTIONS_CLOSE_TIMEOUT, rest).await;
     ended
 }
+
+async fn open_node(
+    config: &Config,
+    memory: u64,
+    options: impl FnOnce(Arc<dyn Disk>) -> node::Options,
+    upkeep: Handle,
+) -> anyhow::Result<Node> {
+    let (store, disk) = open_volume(config, memory).await.context("the volume cannot be opened")?;
+    let new_place = detect_copy(config, &store);
+    let mut options = options(disk);
+    options.member.log.is_copy = new_place.is_some();
+    let node = Node::open(options, store, upkeep).await.context("the node cannot start")?;
+    check_role(&node)?;
+    reckon_member::fitness::warn_if_moved(&node);
+    *node.keys().new_place.lock() = new_place;
+    Ok(node)
+}
+
+/// Always fails, so that the status of the pod shows the damage. `lost` is `None` without an operator.
+async fn give_up_volume(lost: Option<LostCatalogue>, error: anyhow::Error) -> anyhow::Result<Node> {
+    let Some(lost) = lost.filter(|_| repair::has_lost_catalogue(&error)) else { return Err(error) };
+    // Only the kubelet creates this file.
+    let _ = File::options()
+        .write(true)
+        .open(TERMINATION_MESSAGE_PATH)
+        .and_then(|mut file| write!(file, "{error:#}"));
+    let Some(name) = lost.set_aside().await else { return Err(error) };
+    anyhow::bail!(
+        "{error:#}. The other voters serve, so the data is set aside as {name}, and the pod joins as a new member"
+    );
+}
+
+const TERMINATION_MESSAGE_PATH: &str = "/dev/termination-log";
 
 /// Refuses to run a read replica without its limit of the lag.
 fn check_role(node: &Node) -> anyhow::Result<()> {

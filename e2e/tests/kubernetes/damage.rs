@@ -1,4 +1,4 @@
-//! Tests that a member with a damaged log is repaired without a person.
+//! Tests that a member with a damaged log or catalogue is repaired without a person.
 
 use std::{fs, sync::Arc};
 
@@ -36,13 +36,24 @@ pub async fn lost_log_is_named_and_repaired(fixture: Arc<Fixture>) -> Result<()>
     let store = || fixture.kubernetes.store(&fixture.namespace, "orders");
     wait_until("a condition names the damage", READY_LIMIT, || async {
         let conditions = store().await?["status"]["conditions"].to_string();
-        Ok(conditions.contains("orders-0 cannot advance: its log has lost data").then_some(()))
+        let causes = ["orders-0 cannot advance: its log has lost data", "store.redb is damaged"];
+        Ok(causes.iter().all(|cause| conditions.contains(cause)).then_some(()))
     })
     .await?;
 
     fs::rename(absent.join("hidden"), absent.join("store.redb"))?;
     wait_until("all members are ready", READY_LIMIT, || async {
         Ok((ready_reason(&store().await?) == Some("AllMembersReady")).then_some(()))
+    })
+    .await?;
+
+    fs::remove_file(damaged.join("store.redb"))?;
+    fixture.kubernetes.kill_pod(&fixture.namespace, "orders-0").await?;
+    wait_until("the member is replaced", READY_LIMIT, || async {
+        let store = store().await?;
+        let mut members = store["status"]["members"].as_array().into_iter().flatten();
+        let has_joined = members.any(|member| member["nodeID"] == 4);
+        Ok((has_joined && ready_reason(&store) == Some("AllMembersReady")).then_some(()))
     })
     .await?;
     ensure!(store().await?["status"]["epoch"] == 1, "the repair needs no new epoch");

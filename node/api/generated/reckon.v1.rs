@@ -542,6 +542,7 @@ pub mod keys_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -800,6 +801,7 @@ pub mod keys_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with KeysServer.
@@ -1256,6 +1258,7 @@ pub mod links_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -1482,6 +1485,7 @@ pub mod links_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LinksServer.
@@ -1929,6 +1933,7 @@ pub mod schemas_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -2171,6 +2176,7 @@ pub mod schemas_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SchemasServer.
@@ -3672,6 +3678,7 @@ pub mod streams_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -4069,6 +4076,7 @@ pub mod streams_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with StreamsServer.
@@ -4665,6 +4673,7 @@ pub mod aggregates_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -4834,6 +4843,7 @@ pub mod aggregates_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AggregatesServer.
@@ -5165,6 +5175,7 @@ pub mod archives_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -5388,6 +5399,7 @@ pub mod archives_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ArchivesServer.
@@ -6339,6 +6351,24 @@ pub struct SetAsideResponse {
     #[prost(string, tag = "1")]
     pub folder: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadFencedRequest {
+    /// The volume id in the member's status.
+    #[prost(string, tag = "1")]
+    pub volume_id: ::prost::alloc::string::String,
+    /// The position at which the page starts.
+    #[prost(uint64, tag = "2")]
+    pub from_position: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadFencedResponse {
+    /// In the order of their positions. Can be empty although more events follow.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    /// The position at which the next page starts. Absent: no event follows.
+    #[prost(uint64, optional, tag = "2")]
+    pub next_position: ::core::option::Option<u64>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListSetAsideRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6528,6 +6558,7 @@ pub mod cluster_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -6966,6 +6997,26 @@ pub mod cluster_client {
                     .await?,
             )
         }
+        /// Returns a page of the events of this fenced member, without system streams. It includes events that the member does
+        /// not know to be committed, and ignores later deletions and erasures of the store. So it needs `cluster/admin`
+        /// besides the right to read all streams. Never forwarded.
+        pub async fn read_fenced(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadFencedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadFencedResponse>,
+            tonic::Status,
+        > {
+            let request = request.into_request().map(crate::calls::codec::outgoing);
+            crate::calls::client::decode(
+                crate::calls::client::unary(
+                        &mut self.inner,
+                        request,
+                        "/reckon.v1.Cluster/ReadFenced",
+                    )
+                    .await?,
+            )
+        }
         /// Moves all data of this fenced member to a separate folder on the same volume. The move is durable when the call
         /// returns. The process then exits. After its restart it is an empty node that can join a store. Never forwarded.
         pub async fn set_aside(
@@ -7067,6 +7118,7 @@ pub mod cluster_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ClusterServer.
@@ -7229,6 +7281,16 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::RecoverRequest>,
         ) -> std::result::Result<tonic::Response<super::RecoverResponse>, tonic::Status>;
+        /// Returns a page of the events of this fenced member, without system streams. It includes events that the member does
+        /// not know to be committed, and ignores later deletions and erasures of the store. So it needs `cluster/admin`
+        /// besides the right to read all streams. Never forwarded.
+        async fn read_fenced(
+            &self,
+            request: tonic::Request<super::ReadFencedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadFencedResponse>,
+            tonic::Status,
+        >;
         /// Moves all data of this fenced member to a separate folder on the same volume. The move is durable when the call
         /// returns. The process then exits. After its restart it is an empty node that can join a store. Never forwarded.
         async fn set_aside(
@@ -7420,6 +7482,9 @@ pub mod cluster_server {
                 }
                 "/reckon.v1.Cluster/Recover" => {
                     settings.unary(req, &self.inner, |it, req| T::recover(it, req))
+                }
+                "/reckon.v1.Cluster/ReadFenced" => {
+                    settings.unary(req, &self.inner, |it, req| T::read_fenced(it, req))
                 }
                 "/reckon.v1.Cluster/SetAside" => {
                     settings.unary(req, &self.inner, |it, req| T::set_aside(it, req))
@@ -7884,6 +7949,7 @@ pub mod backups_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -8145,6 +8211,7 @@ pub mod backups_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with BackupsServer.
@@ -8667,6 +8734,7 @@ pub mod causation_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -8852,6 +8920,7 @@ pub mod causation_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with CausationServer.
@@ -9761,6 +9830,7 @@ pub mod subscriptions_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -10119,6 +10189,7 @@ pub mod subscriptions_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SubscriptionsServer.
@@ -10649,6 +10720,7 @@ pub mod changes_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -10799,6 +10871,7 @@ pub mod changes_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ChangesServer.
@@ -11586,6 +11659,7 @@ pub mod health_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -11829,6 +11903,7 @@ pub mod health_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with HealthServer.
@@ -12112,7 +12187,19 @@ pub struct LogId {
     #[prost(uint64, tag = "2")]
     pub index: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+/// A committed entry. A history has three for each term that its sender remembers. A member that has applied another
+/// history refuses the sender.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EntryMark {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    /// The checksum of the entry's commands. After the rollback of a volume, a term can have a second leader.
+    #[prost(fixed32, optional, tag = "3")]
+    pub checksum: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicateRequest {
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
@@ -12125,6 +12212,9 @@ pub struct ReplicateRequest {
     /// Log entries in order, each encoded as in the log file.
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub entries: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Only in the first request of a stream.
+    #[prost(message, repeated, tag = "6")]
+    pub history: ::prost::alloc::vec::Vec<EntryMark>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicateResponse {
@@ -12142,6 +12232,9 @@ pub struct ReplicateResponse {
     /// for each voter that they reach, at its node id modulo 64. Otherwise 0.
     #[prost(uint64, tag = "8")]
     pub offer_to_lead: u64,
+    /// With `offer_to_lead`: no quorum is known to reach the follower, so it would be no better leader.
+    #[prost(bool, tag = "11")]
+    pub lacks_callers: bool,
     /// Only in answers to heartbeats. The disk of the follower is far from full.
     #[prost(bool, tag = "9")]
     pub has_ample_space: bool,
@@ -12264,10 +12357,9 @@ pub struct InstallSnapshotRequest {
     /// Set if `checkpoint` is empty. Members up to release 0.1.0 do not support this field and refuse the offer.
     #[prost(message, optional, tag = "5")]
     pub checkpoint_file: ::core::option::Option<CheckpointFile>,
-    /// Entries that the checkpoint covers: the first and the last one of each term that the sender remembers. A member
-    /// that has applied another history fences itself.
+    /// The history up to the checkpoint.
     #[prost(message, repeated, tag = "6")]
-    pub history: ::prost::alloc::vec::Vec<LogId>,
+    pub history: ::prost::alloc::vec::Vec<EntryMark>,
 }
 /// An encoded checkpoint that the receiver fetches from the sender: with `FetchFile` and the name `checkpoint`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12327,7 +12419,7 @@ pub struct GetCheckpointRequest {
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetCheckpointResponse {
     /// Empty: the member has no checkpoint yet, or it is too large for a message.
     #[prost(bytes = "bytes", tag = "1")]
@@ -12335,6 +12427,9 @@ pub struct GetCheckpointResponse {
     /// Set if the checkpoint is too large for a message.
     #[prost(message, optional, tag = "2")]
     pub checkpoint_file: ::core::option::Option<CheckpointFile>,
+    /// The history up to the checkpoint.
+    #[prost(message, repeated, tag = "3")]
+    pub history: ::prost::alloc::vec::Vec<EntryMark>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportKeysRequest {
@@ -12499,6 +12594,7 @@ pub mod peer_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -12845,6 +12941,7 @@ pub mod peer_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PeerServer.
@@ -13324,6 +13421,7 @@ pub mod registry_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -13471,6 +13569,7 @@ pub mod registry_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with RegistryServer.
@@ -13931,6 +14030,7 @@ pub mod scavenge_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -14138,6 +14238,7 @@ pub mod scavenge_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ScavengeServer.
@@ -14499,6 +14600,7 @@ pub mod security_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -14700,6 +14802,7 @@ pub mod security_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SecurityServer.
@@ -15084,6 +15187,7 @@ pub mod snapshots_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -15272,6 +15376,7 @@ pub mod snapshots_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SnapshotsServer.
@@ -15493,6 +15598,7 @@ pub mod transfer_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -15604,6 +15710,7 @@ pub mod transfer_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with TransferServer.

@@ -199,6 +199,8 @@ crate::wire_messages! {
     ReadAllResponse,
     ReadArchiveRequest,
     ReadArchiveResponse,
+    ReadFencedRequest,
+    ReadFencedResponse,
     ReadIndexRequest,
     ReadIndexResponse,
     ReadRequest,

@@ -208,6 +208,15 @@ impl Decision {
         ] {
             output.line(&format!("  {name:<14} {}", output::escape_control(&value)))?;
         }
+        if let Some(stall) = &status.stall {
+            output
+                .line(&format!("It cannot advance: {}", output::escape_control(&stall.message)))?;
+        }
+        if self == Self::SetAside {
+            output.line(
+                "`reckon aside export` saves the events that only this member has. Run it first.",
+            )?;
+        }
         output.line(&format!("{}:", self.consequence()))?;
         output.line(&format!("  reckon {} -e {endpoint} --approve {nonce}", self.command()))
     }

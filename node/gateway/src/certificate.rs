@@ -16,12 +16,11 @@ use crate::limits::RELOAD_INTERVAL;
 /// Reads the files now, and again for later connections.
 pub fn acceptor(chain: PathBuf, key: PathBuf) -> Result<TlsAcceptor, TlsError> {
     let loaded = Mutex::new((read_certificate(&chain, &key)?, Instant::now()));
-    let mut config =
-        ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions of TLS")
-            .with_no_client_auth()
-            .with_cert_resolver(Arc::new(Certificate { chain, key, loaded }));
+    let mut config = ServerConfig::builder_with_provider(reckon_api::connect::tls::provider())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions of TLS")
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(Certificate { chain, key, loaded }));
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))
 }

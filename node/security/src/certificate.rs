@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
@@ -79,7 +78,12 @@ pub fn read_certified_key(pem: impl AsRef<[u8]>) -> Result<CertifiedKey, Certifi
     let pem = unmarked(pem.as_ref());
     let chain = read_all(&pem)?;
     let key = PrivateKeyDer::from_pem_slice(&pem).map_err(|_| CertificateError::NoKey)?;
-    CertifiedKey::from_der(chain, key, &default_provider()).map_err(|error| match error {
+    #[expect(
+        deprecated,
+        reason = "ring has no post-quantum algorithms: see node/docs/decisions.md"
+    )]
+    let provider = rustls::crypto::ring::default_provider();
+    CertifiedKey::from_der(chain, key, &provider).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => CertificateError::KeyMismatch,
         rustls::Error::InvalidCertificate(_) => CertificateError::Invalid,
         _ => CertificateError::UnsupportedKey,

@@ -12,7 +12,7 @@ use reckon_base::limits;
 use reckon_engine::storage::{self, ASIDE_FOLDER, Fence, LOG_FOLDER, Store};
 use reckon_log::files::Directory;
 use reckon_log::salvage::Salvage;
-use reckon_log::{LogStore, Options};
+use reckon_log::{LogStore, OpenError, Options};
 use reckon_member::node;
 use reckon_raft::member::StartError;
 use reckon_raft::snapshot;
@@ -23,6 +23,10 @@ const RESTORE: &str = "run `reckon restore` on an empty node";
 /// Adds the remedy to an error that reports a damaged data folder of the member `name`.
 pub fn with_remedy(error: anyhow::Error, folder: &Path, name: &str) -> anyhow::Error {
     let (damage, without_others) = match (error.downcast_ref(), error.downcast_ref()) {
+        (Some(node::OpenError::Member(StartError::Log(log @ OpenError::Foreign))), _) => (
+            log.to_string(),
+            format!("put back the store.redb and the log that belong together, or {RESTORE}"),
+        ),
         (Some(node::OpenError::Member(StartError::Log(log))), _) if log.is_damage() => (
             log.to_string(),
             format!(
@@ -41,6 +45,13 @@ pub fn with_remedy(error: anyhow::Error, folder: &Path, name: &str) -> anyhow::E
          this node with an empty data folder and run `reckon members replace {name}`; on Kubernetes, delete its claim \
          and its pod instead. Otherwise {without_others}"
     )
+}
+
+/// Whether an error reports that store.redb is damaged or does not fit the log. Without it, a member has no identity.
+pub fn has_lost_catalogue(error: &anyhow::Error) -> bool {
+    use node::OpenError::{Gap, Member};
+    matches!(error.downcast_ref(), Some(Gap(_) | Member(StartError::Log(OpenError::Foreign))))
+        || matches!(error.downcast_ref(), Some(storage::OpenError::Catalogue(it)) if it.is_damage())
 }
 
 /// Replaces a damaged log by its usable entries, and fences the member. Returns the report for the user.
@@ -69,6 +80,12 @@ pub fn repair_log(folder: &Path) -> anyhow::Result<String> {
                 .map_err(|error| with_remedy(error.into(), folder, "NAME"))?;
             return Ok("The log is intact, and needs no repair.".to_owned());
         }
+        // With the catalogue of another volume, the next start would remove the sealed files of this one.
+        Err(error @ OpenError::Foreign) => bail!(
+            "{error}. Nothing was changed. If you are sure that store.redb belongs to this volume, move {} away and \
+             repeat this command",
+            log_folder.display()
+        ),
         Err(error) if error.is_damage() => error,
         Err(error) => return Err(error.into()),
     };

@@ -201,7 +201,12 @@ async fn forwarded_batch_keeps_order_during_leader_change() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn appender_survives_leader_failure_without_duplicates() {
-    let mut store = Store::start(3);
+    let mut store = Store::prepare(3, 3, &[]);
+    for node in &mut store.nodes {
+        // For two threads of Raft.
+        node.set_variable("TEST_PROCESSORS", "4");
+        node.start();
+    }
     let leader = store.ready().await;
     let endpoints = store.nodes.iter().map(NodeProcess::endpoint);
     let options = Options { deadline: Duration::from_mins(1), ..Options::new(endpoints) };

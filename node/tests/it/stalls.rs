@@ -141,6 +141,7 @@ async fn entries_behind_an_offered_checkpoint_are_applied() {
         entry::encode(&Entry { log_id: entry::log_id(term, index), payload: Payload::Blank })
     };
     let mut entries = v1::ReplicateRequest {
+        history: Vec::new(),
         envelope: envelope.clone(),
         vote,
         prev_log_id: Some(v1::LogId { term: own.last_log_term, index: last }),

@@ -3,9 +3,13 @@
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use reckon_api::v1::{self, FolderState};
-use reckon_testkit::{NodeProcess, Store, append, copy_folder, envelope, eventually, read_all};
+use reckon_testkit::{
+    NodeProcess, Store, append, command_line, copy_folder, envelope, eventually, read_all,
+};
+use serde_json::Value;
 use tempfile::TempDir;
 use uuid::Uuid;
 
@@ -131,6 +135,29 @@ async fn catalogue_of_another_member_is_refused() {
     let catalogue = |node: usize| store.nodes[node].data.join("store.redb");
     fs::copy(catalogue(LAGGING), catalogue(WRONG)).unwrap();
     assert_start_is_refused(&mut store.nodes[WRONG], &["another volume"]).await;
+    let refusal = reckon_setup::repair::repair_log(&store.nodes[WRONG].data).unwrap_err();
+    assert!(refusal.to_string().contains("Nothing was changed"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pod_gives_up_volume_only_while_others_serve() {
+    let (mut store, _older) = store_without_quorum(&[]).await;
+    let catalogue = |node: usize| store.nodes[node].data.join("store.redb");
+    fs::copy(catalogue(LAGGING), catalogue(WRONG)).unwrap();
+    for setting in ["formation.mode=operator", "node.pod_uid=pod"] {
+        store.nodes[WRONG].set(setting);
+    }
+    assert_start_is_refused(&mut store.nodes[WRONG], &["another volume", "put back"]).await;
+
+    store.nodes[LAGGING].start();
+    eventually("the others serve", || async { read_all(&store.nodes[LAGGING]).await.ok() }).await;
+    let wrong = &mut store.nodes[WRONG];
+    assert_start_is_refused(wrong, &["set aside as damaged-volume-"]).await;
+    wrong.start();
+    let status = eventually("the node answers", || async { wrong.status().await.ok() }).await;
+    assert_eq!(status.node_id, 0);
+    let aside = fs::read_dir(wrong.data.join("aside")).unwrap().next().unwrap().unwrap();
+    assert!(aside.path().join(LOG_FILE).exists());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -164,7 +191,7 @@ async fn damaged_majority_waits_for_a_person() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn checkpoint_does_not_replace_another_history() {
+async fn other_history_is_kept_reported_and_exported() {
     let (mut store, older) = store_without_quorum(&["log.retain_bytes=0"]).await;
     let events = store.nodes[INTACT].status().await.unwrap().events;
     store.nodes[INTACT].terminate();
@@ -188,4 +215,30 @@ async fn checkpoint_does_not_replace_another_history() {
     let status = eventually("the member answers", || async { intact.status().await.ok() }).await;
     assert!(status.fence.unwrap().nonce.starts_with("contradiction"));
     assert_eq!(status.events, events);
+
+    let common = read_all(&store.nodes[LAGGING]).await.unwrap().remove(0).stream_id;
+    client.delete(v1::DeleteRequest { stream_id: common, expectation: None }).await.unwrap();
+    let endpoints = [INTACT, LAGGING].map(|node| store.nodes[node].endpoint()).join(",");
+    let run = |words: &[&str]| {
+        let mut command = Command::new(command_line());
+        let ended = command
+            .current_dir(older.path())
+            .args(words)
+            .args(["-e", &endpoints, "-o", "json"])
+            .output()
+            .unwrap();
+        serde_json::from_slice::<Value>(&ended.stdout).unwrap_or_else(|_| panic!("{ended:?}"))
+    };
+    assert!(run(&["check"]).to_string().contains("reckon aside export"));
+    let counts = |file| {
+        let report = run(&["aside", "export", file]);
+        ["exported", "stored_again", "removed"].map(|name| report[name].clone())
+    };
+    assert_eq!(counts("lost"), [1, 0, 1]);
+    run(&["import", "lost"]);
+    assert_eq!(
+        read_all(&store.nodes[LAGGING]).await.unwrap().pop().unwrap().stream_id,
+        LAST_STREAM
+    );
+    assert_eq!(counts("rest"), [0, 1, 1]);
 }

@@ -19,7 +19,8 @@ pub enum Only {
     Data,
     Liveness,
     Histories,
-    Slowness,
+    LastPhase,
+    FurtherClients,
 }
 
 /// How to run seeds.
@@ -82,7 +83,8 @@ impl Arguments {
                 "--only-data" => own.only = Some(Only::Data),
                 "--only-liveness" => own.only = Some(Only::Liveness),
                 "--only-histories" => own.only = Some(Only::Histories),
-                "--only-slowness" => own.only = Some(Only::Slowness),
+                "--only-last-phase" => own.only = Some(Only::LastPhase),
+                "--only-further-clients" => own.only = Some(Only::FurtherClients),
                 "--trace" => own.trace = true,
                 "--here" => own.here = true,
                 _ => others.push(word),
@@ -146,7 +148,8 @@ impl Arguments {
             Some(Only::Data) => self.scenario(*seed).data.is_some(),
             Some(Only::Liveness) => self.scenario(*seed).liveness.is_some(),
             Some(Only::Histories) => self.scenario(*seed).has_backups,
-            Some(Only::Slowness) => self.scenario(*seed).slowness.is_some(),
+            Some(Only::LastPhase) => self.scenario(*seed).last_phase.is_some(),
+            Some(Only::FurtherClients) => self.scenario(*seed).has_further_clients,
         };
         (first..).filter(is_wanted).take(self.seeds as usize).collect()
     }

@@ -177,6 +177,7 @@ struct Totals {
     operations: usize,
     unknown: usize,
     reads: usize,
+    checked_appends: usize,
     events: usize,
     undecided: usize,
     seals: u64,
@@ -201,6 +202,7 @@ impl Totals {
         self.operations += report.operations;
         self.unknown += report.unknown;
         self.reads += report.reads;
+        self.checked_appends += report.checked_appends;
         self.events += report.events;
         self.undecided += report.undecided;
         self.seals += report.seals;
@@ -232,6 +234,7 @@ impl Totals {
             "slowest recovery {} ms; {} undecided searches for an order",
             self.recovery_ms_max, self.undecided,
         ));
+        print_line(format!("{} checked appends were acknowledged", self.checked_appends));
         print_line(format!("retention rules removed {} events", self.expired));
         for (effect, name) in Effect::ALL {
             print_line(format!("{} {name}", self.count_of(effect)));

@@ -23,6 +23,11 @@
 //! | `released-early` | deleted events are released before their delivery | `needed-events-remain` |
 //! | `loss-unreported` | a follower is not told about the removed events that it passes | `losses-are-reported` |
 //! | `false-alarm` | a follower is told about removed events that it does not select | `reports-are-true` |
+//! | `history-overwritten` | a member accepts the entries and checkpoints of another history | `histories-are-reported`, `ready-is-caught-up` |
+//! | `copy-leads` | a copy of a voter at another address stands for election | `no-split-brain` |
+//! | `late-answer-ignored` | answers to heartbeats and votes count only within 150 ms | `serves-again`, `elections-end` |
+//! | `election-interrupted` | an election begins while the last one waits for a disk | `serves-again` |
+//! | `hand-over-circles` | a follower offers to lead although no quorum can call it | `elections-end` |
 //! | `node-id-reused` | a node with an emptied volume keeps its old node id | `serves-again`, `linearizable`, `real-time-order`; in a debug build also `no-panic`, `nodes-live` |
 //! | `damage-is-cut` | without its receipt, a log takes a zeroed end for an interrupted write | `nodes-live`, `serves-again` |
 //! | `copy-votes` | a node does not notice that its folder is a copy | `nodes-live`, `serves-again` |
@@ -32,6 +37,7 @@ use std::str::FromStr;
 use anyhow::bail;
 
 use crate::faults::Fault;
+use crate::last_phase::{LastPhase, Slowness};
 use crate::liveness::outage::PermanentFault;
 use crate::losses::Loss;
 
@@ -59,10 +65,15 @@ pub enum Bug {
     FalseAlarm,
     DamageIsCut,
     CopyVotes,
+    HistoryOverwritten,
+    CopyLeads,
+    LateAnswerIgnored,
+    ElectionInterrupted,
+    HandOverCircles,
 }
 
 impl Bug {
-    const ALL: [Self; 21] = [
+    const ALL: [Self; 26] = [
         Self::AckBeforeFsync,
         Self::VoteBehindLog,
         Self::PurgeMarkLost,
@@ -84,6 +95,11 @@ impl Bug {
         Self::FalseAlarm,
         Self::DamageIsCut,
         Self::CopyVotes,
+        Self::HistoryOverwritten,
+        Self::CopyLeads,
+        Self::LateAnswerIgnored,
+        Self::ElectionInterrupted,
+        Self::HandOverCircles,
     ];
 
     /// The name on the command line.
@@ -110,6 +126,11 @@ impl Bug {
             Self::FalseAlarm => "false-alarm",
             Self::DamageIsCut => "damage-is-cut",
             Self::CopyVotes => "copy-votes",
+            Self::HistoryOverwritten => "history-overwritten",
+            Self::CopyLeads => "copy-leads",
+            Self::LateAnswerIgnored => "late-answer-ignored",
+            Self::ElectionInterrupted => "election-interrupted",
+            Self::HandOverCircles => "hand-over-circles",
         }
     }
 
@@ -122,20 +143,19 @@ impl Bug {
             Self::DamageIsCut | Self::CopyVotes => Some(Fault::WrongFolder),
             // These bugs need frequent changes of the leader.
             Self::InFlightIsDone | Self::PendingForgotten => Some(Fault::Crash),
-            Self::AckBeforeFsync
-            | Self::PurgeMarkLost
-            | Self::ReadWithoutReadIndex
-            | Self::SourceSkips
-            | Self::WakeForgotten
-            | Self::RetryOvertaken
-            | Self::RefreshLost
-            | Self::SealRefused
-            | Self::LeaderWithoutQuorumSends
-            | Self::HangingDiskIgnored
-            | Self::StreamsStayOpen
-            | Self::ReleasedEarly
-            | Self::LossUnreported
-            | Self::FalseAlarm => None,
+            _ => None,
+        }
+    }
+
+    /// The fault with a fixed schedule that reveals the bug.
+    pub const fn revealing_phase(self) -> Option<LastPhase> {
+        match self {
+            Self::HistoryOverwritten => Some(LastPhase::Rollback),
+            Self::CopyLeads => Some(LastPhase::SecondCopy),
+            Self::LateAnswerIgnored => Some(LastPhase::Slowness(Slowness::NETWORK)),
+            Self::ElectionInterrupted => Some(LastPhase::Slowness(Slowness::DISKS)),
+            Self::HandOverCircles => Some(LastPhase::CyclicCuts),
+            _ => None,
         }
     }
 
@@ -176,6 +196,11 @@ impl Bug {
                 Self::ReleasedEarly => Planted::ReleasedEarly,
                 Self::LossUnreported => Planted::LossUnreported,
                 Self::FalseAlarm => Planted::FalseAlarm,
+                Self::HistoryOverwritten => Planted::HistoryOverwritten,
+                Self::CopyLeads => Planted::CopyLeads,
+                Self::LateAnswerIgnored => Planted::LateAnswerIgnored,
+                Self::ElectionInterrupted => Planted::ElectionInterrupted,
+                Self::HandOverCircles => Planted::HandOverCircles,
             };
             planted::plant(planted);
             true

@@ -23,7 +23,7 @@ use crate::history::{
 use crate::network::SimulatedDial;
 
 /// The timeout of one attempt.
-const ATTEMPT: Duration = Duration::from_millis(1_200);
+pub const ATTEMPT: Duration = Duration::from_millis(1_200);
 /// The number of attempts before the outcome of a request is unknown.
 pub const ATTEMPTS: usize = 6;
 /// The longest pause before a retry, milliseconds.
@@ -191,7 +191,7 @@ async fn scavenge(channel: Channel, stream: &str, before: u64) -> Result<Outcome
     Ok(Outcome::Scavenged { first_version: removed.map(|stream| stream.last_version + 1) })
 }
 
-fn with_timeout<T>(message: T) -> Request<T> {
+pub fn with_timeout<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(ATTEMPT);
     request
@@ -297,7 +297,7 @@ pub fn type_of(id: Uuid) -> &'static str {
 }
 
 /// The event data, which depend on the id only, also in length.
-fn data(id: Uuid) -> Vec<u8> {
+pub fn data(id: Uuid) -> Vec<u8> {
     if Content::of(id).is_some() {
         return events::data_of(id).to_string().into_bytes();
     }

@@ -101,7 +101,7 @@ pub enum Outcome {
         last_versions: Vec<u64>,
         epoch_us: u64,
     },
-    /// The events of the append were sent as an import, whose answer has no positions.
+    /// The events were sent as an import or as a checked append, whose answers have no positions.
     Imported,
     /// The stream was deleted, tombstoned or truncated by the notice at `position`.
     Removed {

@@ -141,8 +141,8 @@ pub struct Machine {
     pub stop: CancellationToken,
     seed: u64,
     bug: Option<Bug>,
-    /// Whether the nemesis has damaged a file. The node may then exit with an error.
-    pub has_damaged_file: bool,
+    /// Whether a fault explains an exit with an error: a damaged file, or a rollback.
+    pub may_exit: bool,
     /// Whether the nemesis has damaged the log or restored a copy. Only then may the member abstain.
     pub has_wrong_folder: bool,
     /// Whether the node finds that its folder is a copy.
@@ -176,6 +176,7 @@ pub struct Machines {
     archives: Option<Repository>,
     /// Whether the nodes make a continuous backup.
     has_backups: bool,
+    has_further_clients: bool,
 }
 
 #[derive(Debug, Default)]
@@ -205,6 +206,7 @@ impl Machines {
             objects,
             archives,
             has_backups,
+            has_further_clients: scenario.has_further_clients,
         }
     }
 
@@ -236,7 +238,7 @@ impl Machines {
             stop: CancellationToken::new(),
             seed,
             bug: self.bug,
-            has_damaged_file: false,
+            may_exit: false,
             has_wrong_folder: false,
             is_copy: false,
             reused_identity: None,
@@ -377,7 +379,7 @@ impl Machines {
             let mut shared = self.shared.borrow_mut();
             // A process may exit after a disk error. The next process must work with the files on the disk.
             let machine = &shared.machines[&name];
-            if !machine.has_damaged_file && !machine.volume.has_failed() {
+            if !machine.may_exit && !machine.volume.has_failed() {
                 shared.exits.push(Exit { at, machine: name, why });
             }
         }
@@ -444,7 +446,7 @@ impl Machines {
             node.clone(),
             self.with(name, |machine| machine.metrics.clone()),
             server::Options {
-                kurrentdb: None,
+                kurrentdb: self.has_further_clients.then(Default::default),
                 requests: pipeline::Options {
                     request_timeout: Duration::from_secs(5),
                     appends_in_flight_max: 100,

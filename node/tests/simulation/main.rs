@@ -19,12 +19,15 @@
 //!   `-- --only-liveness` runs only those.
 //! - `histories` adds a continuous backup and a standby, and ends with a rollback of all volumes, in a tenth of the
 //!   seeds. `-- --only-histories` runs only those.
-//! - `slowness` slows down all connections or all logs, in one seed of twenty. `-- --only-slowness` runs only those.
+//! - `checked_appends` and `read_model` are further clients in a tenth of the seeds: `-- --only-further-clients`.
+//! - `last_phase` has slowness, a rollback, a second copy of a voter or cyclic cuts, in a tenth of the seeds:
+//!   `-- --only-last-phase`.
 //! - `history` records the requests and their outcomes, and `checks` verifies them.
 
 mod arguments;
 mod batch;
 mod bugs;
+mod checked_appends;
 mod checks;
 mod client;
 mod data;
@@ -32,6 +35,7 @@ mod delivery;
 mod faults;
 mod histories;
 mod history;
+mod last_phase;
 mod liveness;
 mod log_disk;
 mod losses;
@@ -40,10 +44,10 @@ mod nemesis;
 mod network;
 mod one;
 mod operator;
+mod read_model;
 mod retention;
 mod run;
 mod scenario;
-mod slowness;
 mod snapshots;
 mod trace;
 mod workload;

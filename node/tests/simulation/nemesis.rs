@@ -462,7 +462,7 @@ impl Nemesis {
             let (path, bytes) = &files[rng.random_range(0..files.len())];
             let rotten: [u8; 64] = rng.random();
             machine.volume.overwrite(path, rng.random_range(0..*bytes), &rotten);
-            machine.has_damaged_file = true;
+            machine.may_exit = true;
             true
         })
     }

@@ -14,6 +14,7 @@ use tonic::Request;
 use turmoil::Sim;
 use v1::streams_client::StreamsClient;
 
+use crate::checked_appends::CheckedAppends;
 use crate::checks::replicas::{self, Replica};
 use crate::checks::{Violation, consumers, followers, gaps, order, retention, scavenges};
 use crate::client::{Client, read_all};
@@ -21,10 +22,12 @@ use crate::data::{Data, Effect};
 use crate::delivery::{Counts, Deliveries};
 use crate::histories::Backups;
 use crate::history::{History, Outcome};
+use crate::last_phase::LastPhase;
 use crate::machine::Machines;
 use crate::nemesis::Nemesis;
 use crate::network::SimulatedDial;
 use crate::operator::{self, Operator, Task};
+use crate::read_model::ReadModel;
 use crate::retention::Retention;
 use crate::scenario::Scenario;
 use crate::snapshots::{Snapshots, read_snapshots};
@@ -55,6 +58,7 @@ pub struct Report {
     pub operations: usize,
     pub unknown: usize,
     pub reads: usize,
+    pub checked_appends: usize,
     pub events: usize,
     pub undecided: usize,
     /// The time from the last fault until the store had recovered, milliseconds.
@@ -79,7 +83,7 @@ pub struct Run<'s> {
     snapshots: Snapshots,
     retention: Retention,
     data: Data,
-    ending: Rc<Cell<bool>>,
+    pub ending: Rc<Cell<bool>>,
 }
 
 /// Runs a seed in this process. A process must not run more than one seed.
@@ -99,10 +103,13 @@ pub fn run(scenario: &Scenario) -> Report {
     }
     for name in run.machines.names() {
         // Raft and seals exclude a split store, so the health check must not report one under any fault. Only a planted
-        // bug may split the store.
+        // bug or a rollback may split the store.
         let split_brains =
             run.machines.with(&name, |machine| machine.metrics.health().split_brains());
-        if split_brains > 0 && scenario.bug.is_none() {
+        if split_brains > 0
+            && scenario.bug.is_none()
+            && !matches!(scenario.last_phase, Some(LastPhase::Rollback))
+        {
             let what = format!("{name} reported a split store {split_brains} times");
             report.violations.push(("no-split-brain".to_owned(), what));
         }
@@ -174,6 +181,10 @@ impl Run<'_> {
         if self.scenario.liveness.as_ref().is_none_or(|plan| plan.idle.is_none()) {
             self.start_clients();
         }
+        let further = self
+            .scenario
+            .has_further_clients
+            .then(|| (CheckedAppends::start(self), ReadModel::start(self)));
         let start = self.sim.elapsed();
         let spares = spare_names(&self.scenario).collect();
         let mut nemesis = Nemesis::new(
@@ -211,8 +222,13 @@ impl Run<'_> {
         report.recovery_ms = self.sim.elapsed().saturating_sub(healed).as_millis() as u64;
         let found = found.borrow_mut().take().expect("the audit has ended");
         self.check(&found, report);
-        if let Some(slowness) = self.scenario.slowness {
-            return self.run_slowness(slowness, report);
+        if let Some((appends, model)) = further {
+            report.checked_appends = appends.acknowledged();
+            appends.check(&found[0].events)?;
+            model.check(self, &found[0].events, found[0].next_position)?;
+        }
+        if let Some(phase) = self.scenario.last_phase {
+            return self.run_last_phase(phase, report);
         }
         backups.map_or(Ok(()), |backups| backups.check_two_histories(self, report))
     }
@@ -348,6 +364,11 @@ impl Run<'_> {
         Ok(())
     }
 
+    pub fn step_for(&mut self, duration: Duration) -> Result<(), Violation> {
+        let end = self.sim.elapsed() + duration;
+        self.step_until(duration, "the end of a pause", |run| run.sim.elapsed() >= end)
+    }
+
     /// Runs a client on a new host to its end.
     pub fn call<T: 'static>(
         &mut self,
@@ -452,7 +473,7 @@ pub async fn read_replica(dial: &SimulatedDial, node: &str, streams: usize) -> O
     Some(Replica { node: node.to_owned(), next_position, events, snapshots, seal })
 }
 
-fn spare_names(scenario: &Scenario) -> impl Iterator<Item = String> + use<> {
+pub fn spare_names(scenario: &Scenario) -> impl Iterator<Item = String> + use<> {
     let founders = scenario.founders;
     (1..=scenario.spares).map(move |n| format!("node-{}", founders + n))
 }

@@ -8,8 +8,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::bugs::Bug;
 use crate::data::DataPlan;
 use crate::delivery::plan::Plan;
+use crate::last_phase::LastPhase;
 use crate::liveness::LivenessPlan;
-use crate::slowness::Slowness;
 use crate::workload::Mix;
 
 /// The parameters of a run. A seed always draws the same ones.
@@ -50,8 +50,10 @@ pub struct Scenario {
     pub liveness: Option<LivenessPlan>,
     /// Whether the store has a continuous backup and a standby.
     pub has_backups: bool,
-    /// `None`: the run has no phase of slowness.
-    pub slowness: Option<Slowness>,
+    /// Whether the run also has checked appends and a read model.
+    pub has_further_clients: bool,
+    /// `None`: the run has no fault with a fixed schedule.
+    pub last_phase: Option<LastPhase>,
     /// The planted bug.
     pub bug: Option<Bug>,
 }
@@ -92,7 +94,8 @@ impl Scenario {
             data: (bug.is_none() && rng.random_ratio(1, 3)).then(|| DataPlan::draw(&mut rng)),
             liveness: None,
             has_backups: false,
-            slowness: None,
+            has_further_clients: false,
+            last_phase: None,
         };
         // The further clients replace one of the workload, to limit the duration of the run.
         scenario.clients -= usize::from(scenario.data.is_some());
@@ -106,13 +109,26 @@ impl Scenario {
         let is_plain =
             bug.is_none() && !has_liveness && scenario.data.is_none() && !scenario.versions;
         scenario.has_backups = is_plain && rng.random_ratio(2, 5);
-        if is_plain && !scenario.has_backups && rng.random_ratio(1, 3) {
-            scenario.slowness = Some(Slowness::draw(&mut rng));
-            // The phase needs intact members, and is long.
-            scenario.duration = Duration::ZERO;
-            scenario.disk_us = scenario.disk_us.min((2_000, 40_000));
+        let has_room =
+            bug.is_none() && !has_liveness && scenario.data.is_none() && !scenario.has_backups;
+        let drawn = (has_room && rng.random_ratio(1, 4)).then(|| LastPhase::draw(&mut rng));
+        match bug.and_then(Bug::revealing_phase).or(drawn) {
+            Some(phase) => scenario.add_last_phase(phase),
+            None => scenario.has_further_clients = has_room && !scenario.versions,
         }
         scenario
+    }
+
+    /// The phase needs intact members, and is long.
+    fn add_last_phase(&mut self, phase: LastPhase) {
+        self.last_phase = Some(phase);
+        self.duration = Duration::ZERO;
+        self.versions = false;
+        self.disk_us = self.disk_us.min((2_000, 40_000));
+        self.spares = usize::from(matches!(phase, LastPhase::SecondCopy));
+        if !matches!(phase, LastPhase::Slowness(_)) {
+            self.founders = 3;
+        }
     }
 
     /// The phase is long, so the run has fewer temporary faults and clients.

@@ -60,7 +60,7 @@ pub async fn run(
     }
 }
 
-fn now() -> Duration {
+pub fn now() -> Duration {
     turmoil::sim_elapsed().unwrap_or_default()
 }
 

@@ -7,6 +7,7 @@ pub mod streams_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with StreamsServer.
@@ -401,6 +402,7 @@ pub mod cluster_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ClusterServer.
@@ -573,6 +575,15 @@ pub mod cluster_server {
             request: tonic::Request<crate::v1::RecoverRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::RecoverResponse>,
+            tonic::Status,
+        > {
+            Err(tonic::Status::unimplemented("Not yet implemented"))
+        }
+        async fn read_fenced(
+            &self,
+            request: tonic::Request<crate::v1::ReadFencedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ReadFencedResponse>,
             tonic::Status,
         > {
             Err(tonic::Status::unimplemented("Not yet implemented"))
@@ -771,6 +782,9 @@ pub mod cluster_server {
                 "/reckon.v1.Cluster/Recover" => {
                     settings.unary(req, &self.inner, |it, req| T::recover(it, req))
                 }
+                "/reckon.v1.Cluster/ReadFenced" => {
+                    settings.unary(req, &self.inner, |it, req| T::read_fenced(it, req))
+                }
                 "/reckon.v1.Cluster/SetAside" => {
                     settings.unary(req, &self.inner, |it, req| T::set_aside(it, req))
                 }
@@ -836,6 +850,7 @@ pub mod backups_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with BackupsServer.
@@ -1090,6 +1105,7 @@ pub mod subscriptions_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SubscriptionsServer.
@@ -1442,6 +1458,7 @@ pub mod scavenge_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ScavengeServer.

@@ -129,6 +129,22 @@ impl Client {
             .await
     }
 
+    /// Returns a page of the events of the fenced member at the endpoint.
+    pub async fn read_fenced(
+        &self,
+        endpoint: &str,
+        request: v1::ReadFencedRequest,
+    ) -> Result<v1::ReadFencedResponse, Error> {
+        let timeout = self.options().deadline;
+        self.ask(
+            endpoint,
+            timeout,
+            request,
+            |mut node, it| async move { node.read_fenced(it).await },
+        )
+        .await
+    }
+
     /// Lists the set-aside folders on the volume of the node.
     pub async fn list_set_aside(&self, endpoint: &str) -> Result<v1::ListSetAsideResponse, Error> {
         let timeout = self.options().attempt_timeout;

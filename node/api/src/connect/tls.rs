@@ -24,6 +24,7 @@ use tower::Service as _;
 use super::verifier::EitherName;
 use super::{Connector, Stream, Tunnel, open_tunnel};
 
+#[expect(deprecated, reason = "ring has no post-quantum algorithms: see node/docs/decisions.md")]
 static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
 
@@ -32,6 +33,16 @@ static SYSTEM_AUTHORITIES: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     Arc::new(roots)
 });
+
+/// The algorithms of all TLS connections of Reckon.
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::clone(&PROVIDER)
+}
+
+/// Makes [`provider`] the default of the process, unless it has one. Clients of HTTP need a default.
+pub fn install_provider() {
+    let _ = CryptoProvider::clone(&PROVIDER).install_default();
+}
 
 /// The authorities that a client trusts, and its own certificate. Cheap to clone.
 #[derive(Clone)]
@@ -212,10 +223,10 @@ impl Tls {
 
     fn config(&self, host: &str) -> Result<Arc<ClientConfig>, TlsError> {
         let roots = self.authorities.load()?;
-        let verifier = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&PROVIDER))
+        let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider())
             .build()
             .map_err(|error| unusable("the CA certificates", &error))?;
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
+        let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions of TLS");
         let builder = if self.accepts_host {

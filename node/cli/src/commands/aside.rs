@@ -1,4 +1,4 @@
-//! `reckon aside`: sets aside the data of fenced members, and lists or deletes data that is set aside.
+//! `reckon aside`: exports or sets aside the data of fenced members, and lists or deletes data that is set aside.
 //!
 //! A *fenced* member must not take part in Raft.
 
@@ -7,6 +7,7 @@ use reckon_api::client::Error;
 use reckon_api::{Client, v1};
 use serde::Serialize;
 
+use super::export::fenced::ExportFenced;
 use crate::decision::{Approval, Decision};
 use crate::failure::Failure;
 use crate::output::Output;
@@ -14,7 +15,7 @@ use crate::output::Output;
 /// An endpoint and its answer.
 type Answer = (String, Result<v1::ListSetAsideResponse, Error>);
 
-/// Set aside the data of fenced members, and list or delete data that is set aside.
+/// Export or set aside the data of fenced members, and list or delete data that is set aside.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -28,9 +29,11 @@ pub struct Aside {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    Export(ExportFenced),
     /// Show the state of a fenced member, and set its data aside on its volume if that state is approved.
     #[command(after_help = "\
-The store continues without events that only this member has. They are kept on its volume.
+The store continues without events that only this member has. Save them first with
+`reckon aside export`. Its files are kept on its volume.
 The member's process ends. After a restart it joins the store as an empty node.
 
 Examples:
@@ -85,6 +88,7 @@ impl Aside {
     /// Fails if no endpoint answers, or if the data to delete does not exist.
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         match self.command {
+            Command::Export(export) => export.run(client, output).await,
             Command::Set(approval) => set_aside(client, &approval, output).await,
             Command::List => {
                 let answers = list_on_all_endpoints(client).await;

@@ -1,6 +1,7 @@
 //! `reckon export`: writes events as JSON lines, up to the end that the store has when the command starts.
 
 mod beginnings;
+pub mod fenced;
 mod history;
 
 use std::fs::{File, OpenOptions};
@@ -83,11 +84,7 @@ impl Export {
         }
         let (file, tail) = self.open().map_err(|source| self.unreadable(source))?;
         let mut writer = BufWriter::with_capacity(BUFFER_BYTES, &file);
-        let copying = self.copy(client, &tail, |event| {
-            let written = serde_json::to_writer(&mut writer, event).map_err(io::Error::from);
-            written.and_then(|()| writer.write_all(b"\n")).map_err(Failure::Output)
-        });
-        let report = copying.await?;
+        let report = self.copy(client, &tail, |event| write_line(&mut writer, event)).await?;
         writer.flush().and_then(|()| file.sync_all()).map_err(Failure::Output)?;
         report.notices.iter().try_for_each(|text| output.notice(text))?;
         if output.is_json() {
@@ -193,6 +190,11 @@ impl Export {
     fn unreadable(&self, source: io::Error) -> Failure {
         Failure::Input { name: self.file.clone(), source }
     }
+}
+
+fn write_line(writer: &mut BufWriter<&File>, event: &Printed<'_>) -> Result<(), Failure> {
+    let written = serde_json::to_writer(&mut *writer, event).map_err(io::Error::from);
+    written.and_then(|()| writer.write_all(b"\n")).map_err(Failure::Output)
 }
 
 fn check_target(file: &File, resume: bool) -> io::Result<()> {

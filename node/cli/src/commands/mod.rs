@@ -194,7 +194,7 @@ pub enum Command {
     Fence(Fence),
     /// Show the state of a fenced member, and continue the store with it alone if that state is approved.
     Recover(Recover),
-    /// Set aside the data of fenced members, and list or delete data that is set aside.
+    /// Export or set aside the data of fenced members, and list or delete data that is set aside.
     Aside(Aside),
     /// Create a new store from a backup, with an empty node as its first member.
     Restore(Box<Restore>),

@@ -452,7 +452,9 @@ fn answer_over_tls(socket: std::net::TcpStream) -> io::Result<()> {
     let certificate =
         CertificateDer::from_pem_slice(include_bytes!("../certificates/server.crt")).unwrap();
     let key = PrivateKeyDer::from_pem_slice(include_bytes!("../certificates/server.key")).unwrap();
-    let config = rustls::ServerConfig::builder()
+    let config = rustls::ServerConfig::builder_with_provider(reckon_api::connect::tls::provider())
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_no_client_auth()
         .with_single_cert(vec![certificate], key)
         .unwrap();

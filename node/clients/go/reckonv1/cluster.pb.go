@@ -3456,6 +3456,114 @@ func (x *SetAsideResponse) GetFolder() string {
 	return ""
 }
 
+type ReadFencedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The volume id in the member's status.
+	VolumeId string `protobuf:"bytes,1,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
+	// The position at which the page starts.
+	FromPosition  uint64 `protobuf:"varint,2,opt,name=from_position,json=fromPosition,proto3" json:"from_position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadFencedRequest) Reset() {
+	*x = ReadFencedRequest{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadFencedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadFencedRequest) ProtoMessage() {}
+
+func (x *ReadFencedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadFencedRequest.ProtoReflect.Descriptor instead.
+func (*ReadFencedRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *ReadFencedRequest) GetVolumeId() string {
+	if x != nil {
+		return x.VolumeId
+	}
+	return ""
+}
+
+func (x *ReadFencedRequest) GetFromPosition() uint64 {
+	if x != nil {
+		return x.FromPosition
+	}
+	return 0
+}
+
+type ReadFencedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of their positions. Can be empty although more events follow.
+	Events []*Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	// The position at which the next page starts. Absent: no event follows.
+	NextPosition  *uint64 `protobuf:"varint,2,opt,name=next_position,json=nextPosition,proto3,oneof" json:"next_position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadFencedResponse) Reset() {
+	*x = ReadFencedResponse{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadFencedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadFencedResponse) ProtoMessage() {}
+
+func (x *ReadFencedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadFencedResponse.ProtoReflect.Descriptor instead.
+func (*ReadFencedResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *ReadFencedResponse) GetEvents() []*Event {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+func (x *ReadFencedResponse) GetNextPosition() uint64 {
+	if x != nil && x.NextPosition != nil {
+		return *x.NextPosition
+	}
+	return 0
+}
+
 type ListSetAsideRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3464,7 +3572,7 @@ type ListSetAsideRequest struct {
 
 func (x *ListSetAsideRequest) Reset() {
 	*x = ListSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3476,7 +3584,7 @@ func (x *ListSetAsideRequest) String() string {
 func (*ListSetAsideRequest) ProtoMessage() {}
 
 func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3489,7 +3597,7 @@ func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*ListSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 type ListSetAsideResponse struct {
@@ -3503,7 +3611,7 @@ type ListSetAsideResponse struct {
 
 func (x *ListSetAsideResponse) Reset() {
 	*x = ListSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3623,7 @@ func (x *ListSetAsideResponse) String() string {
 func (*ListSetAsideResponse) ProtoMessage() {}
 
 func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3636,7 @@ func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*ListSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListSetAsideResponse) GetVolumeId() string {
@@ -3556,7 +3664,7 @@ type SetAsideFolder struct {
 
 func (x *SetAsideFolder) Reset() {
 	*x = SetAsideFolder{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3676,7 @@ func (x *SetAsideFolder) String() string {
 func (*SetAsideFolder) ProtoMessage() {}
 
 func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3689,7 @@ func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideFolder.ProtoReflect.Descriptor instead.
 func (*SetAsideFolder) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetAsideFolder) GetName() string {
@@ -3609,7 +3717,7 @@ type DeleteSetAsideRequest struct {
 
 func (x *DeleteSetAsideRequest) Reset() {
 	*x = DeleteSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3729,7 @@ func (x *DeleteSetAsideRequest) String() string {
 func (*DeleteSetAsideRequest) ProtoMessage() {}
 
 func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3742,7 @@ func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeleteSetAsideRequest) GetVolumeId() string {
@@ -3661,7 +3769,7 @@ type DeleteSetAsideResponse struct {
 
 func (x *DeleteSetAsideResponse) Reset() {
 	*x = DeleteSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +3781,7 @@ func (x *DeleteSetAsideResponse) String() string {
 func (*DeleteSetAsideResponse) ProtoMessage() {}
 
 func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +3794,7 @@ func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeleteSetAsideResponse) GetBytes() uint64 {
@@ -3710,7 +3818,7 @@ type HoldsRequest struct {
 
 func (x *HoldsRequest) Reset() {
 	*x = HoldsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3830,7 @@ func (x *HoldsRequest) String() string {
 func (*HoldsRequest) ProtoMessage() {}
 
 func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3843,7 @@ func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsRequest.ProtoReflect.Descriptor instead.
 func (*HoldsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *HoldsRequest) GetClusterId() string {
@@ -3776,7 +3884,7 @@ type HoldsResponse struct {
 
 func (x *HoldsResponse) Reset() {
 	*x = HoldsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3788,7 +3896,7 @@ func (x *HoldsResponse) String() string {
 func (*HoldsResponse) ProtoMessage() {}
 
 func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3801,7 +3909,7 @@ func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsResponse.ProtoReflect.Descriptor instead.
 func (*HoldsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HoldsResponse) GetHolds() bool {
@@ -3819,7 +3927,7 @@ type HoldingsRequest struct {
 
 func (x *HoldingsRequest) Reset() {
 	*x = HoldingsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3831,7 +3939,7 @@ func (x *HoldingsRequest) String() string {
 func (*HoldingsRequest) ProtoMessage() {}
 
 func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3844,7 +3952,7 @@ func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsRequest.ProtoReflect.Descriptor instead.
 func (*HoldingsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 type HoldingsResponse struct {
@@ -3861,7 +3969,7 @@ type HoldingsResponse struct {
 
 func (x *HoldingsResponse) Reset() {
 	*x = HoldingsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +3981,7 @@ func (x *HoldingsResponse) String() string {
 func (*HoldingsResponse) ProtoMessage() {}
 
 func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +3994,7 @@ func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsResponse.ProtoReflect.Descriptor instead.
 func (*HoldingsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *HoldingsResponse) GetLastLogTerm() uint64 {
@@ -3921,7 +4029,7 @@ var File_reckon_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x17reckon/v1/cluster.proto\x12\treckon.v1\x1a\x16reckon/v1/memory.proto\x1a\x16reckon/v1/rights.proto\"\xb5\x01\n" +
+	"\x17reckon/v1/cluster.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/memory.proto\x1a\x16reckon/v1/rights.proto\"\xb5\x01\n" +
 	"\x11InitialiseRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -4195,7 +4303,14 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\"*\n" +
 	"\x10SetAsideResponse\x12\x16\n" +
-	"\x06folder\x18\x01 \x01(\tR\x06folder\"\x15\n" +
+	"\x06folder\x18\x01 \x01(\tR\x06folder\"U\n" +
+	"\x11ReadFencedRequest\x12\x1b\n" +
+	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12#\n" +
+	"\rfrom_position\x18\x02 \x01(\x04R\ffromPosition\"z\n" +
+	"\x12ReadFencedResponse\x12(\n" +
+	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12(\n" +
+	"\rnext_position\x18\x02 \x01(\x04H\x00R\fnextPosition\x88\x01\x01B\x10\n" +
+	"\x0e_next_position\"\x15\n" +
 	"\x13ListSetAsideRequest\"h\n" +
 	"\x14ListSetAsideResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x123\n" +
@@ -4240,7 +4355,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x15STALL_CAUSE_NO_LEADER\x10\x02\x12\x1a\n" +
 	"\x16STALL_CAUSE_NO_ENTRIES\x10\x03\x12\x17\n" +
 	"\x13STALL_CAUSE_REMOVED\x10\x04\x12\x14\n" +
-	"\x10STALL_CAUSE_DISK\x10\x052\xe6\x11\n" +
+	"\x10STALL_CAUSE_DISK\x10\x052\xc6\x12\n" +
 	"\aCluster\x12`\n" +
 	"\n" +
 	"Initialise\x12\x1c.reckon.v1.InitialiseRequest\x1a\x1d.reckon.v1.InitialiseResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12Z\n" +
@@ -4263,7 +4378,9 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"Checkpoint\x12\x1c.reckon.v1.CheckpointRequest\x1a\x1d.reckon.v1.CheckpointResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12Q\n" +
 	"\x05Fence\x12\x17.reckon.v1.FenceRequest\x1a\x18.reckon.v1.FenceResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12W\n" +
-	"\aRecover\x12\x19.reckon.v1.RecoverRequest\x1a\x1a.reckon.v1.RecoverResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12Z\n" +
+	"\aRecover\x12\x19.reckon.v1.RecoverRequest\x1a\x1a.reckon.v1.RecoverResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12^\n" +
+	"\n" +
+	"ReadFenced\x12\x1c.reckon.v1.ReadFencedRequest\x1a\x1d.reckon.v1.ReadFencedResponse\"\x13\xb2\x85\x1c\vstream/read\xb8\x85\x1c\x01\x12Z\n" +
 	"\bSetAside\x12\x1a.reckon.v1.SetAsideRequest\x1a\x1b.reckon.v1.SetAsideResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12a\n" +
 	"\fListSetAside\x12\x1e.reckon.v1.ListSetAsideRequest\x1a\x1f.reckon.v1.ListSetAsideResponse\"\x10\xb2\x85\x1c\fcluster/read\x12l\n" +
 	"\x0eDeleteSetAside\x12 .reckon.v1.DeleteSetAsideRequest\x1a!.reckon.v1.DeleteSetAsideResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12L\n" +
@@ -4284,7 +4401,7 @@ func file_reckon_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_reckon_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                         // 0: reckon.v1.Role
 	(FolderState)(0),                  // 1: reckon.v1.FolderState
@@ -4337,25 +4454,28 @@ var file_reckon_v1_cluster_proto_goTypes = []any{
 	(*RecoverResponse)(nil),           // 48: reckon.v1.RecoverResponse
 	(*SetAsideRequest)(nil),           // 49: reckon.v1.SetAsideRequest
 	(*SetAsideResponse)(nil),          // 50: reckon.v1.SetAsideResponse
-	(*ListSetAsideRequest)(nil),       // 51: reckon.v1.ListSetAsideRequest
-	(*ListSetAsideResponse)(nil),      // 52: reckon.v1.ListSetAsideResponse
-	(*SetAsideFolder)(nil),            // 53: reckon.v1.SetAsideFolder
-	(*DeleteSetAsideRequest)(nil),     // 54: reckon.v1.DeleteSetAsideRequest
-	(*DeleteSetAsideResponse)(nil),    // 55: reckon.v1.DeleteSetAsideResponse
-	(*HoldsRequest)(nil),              // 56: reckon.v1.HoldsRequest
-	(*HoldsResponse)(nil),             // 57: reckon.v1.HoldsResponse
-	(*HoldingsRequest)(nil),           // 58: reckon.v1.HoldingsRequest
-	(*HoldingsResponse)(nil),          // 59: reckon.v1.HoldingsResponse
-	nil,                               // 60: reckon.v1.StatusResponse.BytesEntry
-	(*MemoryStatsRequest)(nil),        // 61: reckon.v1.MemoryStatsRequest
-	(*CheckMemoryRequest)(nil),        // 62: reckon.v1.CheckMemoryRequest
-	(*MemoryStatsResponse)(nil),       // 63: reckon.v1.MemoryStatsResponse
-	(*CheckMemoryResponse)(nil),       // 64: reckon.v1.CheckMemoryResponse
+	(*ReadFencedRequest)(nil),         // 51: reckon.v1.ReadFencedRequest
+	(*ReadFencedResponse)(nil),        // 52: reckon.v1.ReadFencedResponse
+	(*ListSetAsideRequest)(nil),       // 53: reckon.v1.ListSetAsideRequest
+	(*ListSetAsideResponse)(nil),      // 54: reckon.v1.ListSetAsideResponse
+	(*SetAsideFolder)(nil),            // 55: reckon.v1.SetAsideFolder
+	(*DeleteSetAsideRequest)(nil),     // 56: reckon.v1.DeleteSetAsideRequest
+	(*DeleteSetAsideResponse)(nil),    // 57: reckon.v1.DeleteSetAsideResponse
+	(*HoldsRequest)(nil),              // 58: reckon.v1.HoldsRequest
+	(*HoldsResponse)(nil),             // 59: reckon.v1.HoldsResponse
+	(*HoldingsRequest)(nil),           // 60: reckon.v1.HoldingsRequest
+	(*HoldingsResponse)(nil),          // 61: reckon.v1.HoldingsResponse
+	nil,                               // 62: reckon.v1.StatusResponse.BytesEntry
+	(*Event)(nil),                     // 63: reckon.v1.Event
+	(*MemoryStatsRequest)(nil),        // 64: reckon.v1.MemoryStatsRequest
+	(*CheckMemoryRequest)(nil),        // 65: reckon.v1.CheckMemoryRequest
+	(*MemoryStatsResponse)(nil),       // 66: reckon.v1.MemoryStatsResponse
+	(*CheckMemoryResponse)(nil),       // 67: reckon.v1.CheckMemoryResponse
 }
 var file_reckon_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.StatusResponse.role:type_name -> reckon.v1.Role
 	29, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
-	60, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
+	62, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
 	25, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
 	23, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
 	24, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
@@ -4375,60 +4495,63 @@ var file_reckon_v1_cluster_proto_depIdxs = []int32{
 	32, // 19: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
 	32, // 20: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
 	29, // 21: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
-	53, // 22: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
-	3,  // 23: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
-	5,  // 24: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
-	7,  // 25: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
-	9,  // 26: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
-	11, // 27: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
-	19, // 28: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
-	26, // 29: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
-	61, // 30: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
-	62, // 31: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
-	39, // 32: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
-	28, // 33: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
-	33, // 34: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
-	34, // 35: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
-	35, // 36: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
-	37, // 37: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
-	41, // 38: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
-	43, // 39: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
-	45, // 40: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
-	47, // 41: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
-	49, // 42: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
-	51, // 43: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
-	54, // 44: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
-	56, // 45: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
-	58, // 46: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
-	4,  // 47: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
-	6,  // 48: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
-	8,  // 49: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
-	10, // 50: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
-	12, // 51: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
-	20, // 52: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
-	27, // 53: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
-	63, // 54: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
-	64, // 55: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
-	40, // 56: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
-	31, // 57: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
-	36, // 58: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
-	36, // 59: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
-	36, // 60: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
-	38, // 61: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
-	42, // 62: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
-	44, // 63: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
-	46, // 64: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
-	48, // 65: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
-	50, // 66: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
-	52, // 67: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
-	55, // 68: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
-	57, // 69: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
-	59, // 70: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
-	47, // [47:71] is the sub-list for method output_type
-	23, // [23:47] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	63, // 22: reckon.v1.ReadFencedResponse.events:type_name -> reckon.v1.Event
+	55, // 23: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
+	3,  // 24: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
+	5,  // 25: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
+	7,  // 26: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
+	9,  // 27: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
+	11, // 28: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
+	19, // 29: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
+	26, // 30: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
+	64, // 31: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
+	65, // 32: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
+	39, // 33: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
+	28, // 34: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
+	33, // 35: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
+	34, // 36: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
+	35, // 37: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
+	37, // 38: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
+	41, // 39: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
+	43, // 40: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
+	45, // 41: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
+	47, // 42: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
+	51, // 43: reckon.v1.Cluster.ReadFenced:input_type -> reckon.v1.ReadFencedRequest
+	49, // 44: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
+	53, // 45: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
+	56, // 46: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
+	58, // 47: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
+	60, // 48: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
+	4,  // 49: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
+	6,  // 50: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
+	8,  // 51: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
+	10, // 52: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
+	12, // 53: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
+	20, // 54: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
+	27, // 55: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
+	66, // 56: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
+	67, // 57: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
+	40, // 58: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
+	31, // 59: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
+	36, // 60: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
+	36, // 61: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
+	36, // 62: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
+	38, // 63: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
+	42, // 64: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
+	44, // 65: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
+	46, // 66: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
+	48, // 67: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
+	52, // 68: reckon.v1.Cluster.ReadFenced:output_type -> reckon.v1.ReadFencedResponse
+	50, // 69: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
+	54, // 70: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
+	57, // 71: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
+	59, // 72: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
+	61, // 73: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
+	49, // [49:74] is the sub-list for method output_type
+	24, // [24:49] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_cluster_proto_init() }
@@ -4436,18 +4559,20 @@ func file_reckon_v1_cluster_proto_init() {
 	if File_reckon_v1_cluster_proto != nil {
 		return
 	}
+	file_reckon_v1_event_proto_init()
 	file_reckon_v1_memory_proto_init()
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
 	file_reckon_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
 	file_reckon_v1_cluster_proto_msgTypes[27].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_cluster_proto_rawDesc), len(file_reckon_v1_cluster_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   58,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -37,6 +37,7 @@ const (
 	Cluster_Checkpoint_FullMethodName        = "/reckon.v1.Cluster/Checkpoint"
 	Cluster_Fence_FullMethodName             = "/reckon.v1.Cluster/Fence"
 	Cluster_Recover_FullMethodName           = "/reckon.v1.Cluster/Recover"
+	Cluster_ReadFenced_FullMethodName        = "/reckon.v1.Cluster/ReadFenced"
 	Cluster_SetAside_FullMethodName          = "/reckon.v1.Cluster/SetAside"
 	Cluster_ListSetAside_FullMethodName      = "/reckon.v1.Cluster/ListSetAside"
 	Cluster_DeleteSetAside_FullMethodName    = "/reckon.v1.Cluster/DeleteSetAside"
@@ -109,6 +110,10 @@ type ClusterClient interface {
 	// only other members have are lost, so a person must approve this. Refused if the member's fence or log differs from
 	// the request. Never forwarded.
 	Recover(ctx context.Context, in *RecoverRequest, opts ...grpc.CallOption) (*RecoverResponse, error)
+	// Returns a page of the events of this fenced member, without system streams. It includes events that the member does
+	// not know to be committed, and ignores later deletions and erasures of the store. So it needs `cluster/admin`
+	// besides the right to read all streams. Never forwarded.
+	ReadFenced(ctx context.Context, in *ReadFencedRequest, opts ...grpc.CallOption) (*ReadFencedResponse, error)
 	// Moves all data of this fenced member to a separate folder on the same volume. The move is durable when the call
 	// returns. The process then exits. After its restart it is an empty node that can join a store. Never forwarded.
 	SetAside(ctx context.Context, in *SetAsideRequest, opts ...grpc.CallOption) (*SetAsideResponse, error)
@@ -323,6 +328,16 @@ func (c *clusterClient) Recover(ctx context.Context, in *RecoverRequest, opts ..
 	return out, nil
 }
 
+func (c *clusterClient) ReadFenced(ctx context.Context, in *ReadFencedRequest, opts ...grpc.CallOption) (*ReadFencedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadFencedResponse)
+	err := c.cc.Invoke(ctx, Cluster_ReadFenced_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) SetAside(ctx context.Context, in *SetAsideRequest, opts ...grpc.CallOption) (*SetAsideResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetAsideResponse)
@@ -438,6 +453,10 @@ type ClusterServer interface {
 	// only other members have are lost, so a person must approve this. Refused if the member's fence or log differs from
 	// the request. Never forwarded.
 	Recover(context.Context, *RecoverRequest) (*RecoverResponse, error)
+	// Returns a page of the events of this fenced member, without system streams. It includes events that the member does
+	// not know to be committed, and ignores later deletions and erasures of the store. So it needs `cluster/admin`
+	// besides the right to read all streams. Never forwarded.
+	ReadFenced(context.Context, *ReadFencedRequest) (*ReadFencedResponse, error)
 	// Moves all data of this fenced member to a separate folder on the same volume. The move is durable when the call
 	// returns. The process then exits. After its restart it is an empty node that can join a store. Never forwarded.
 	SetAside(context.Context, *SetAsideRequest) (*SetAsideResponse, error)
@@ -518,6 +537,9 @@ func (UnimplementedClusterServer) Fence(context.Context, *FenceRequest) (*FenceR
 }
 func (UnimplementedClusterServer) Recover(context.Context, *RecoverRequest) (*RecoverResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Recover not implemented")
+}
+func (UnimplementedClusterServer) ReadFenced(context.Context, *ReadFencedRequest) (*ReadFencedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadFenced not implemented")
 }
 func (UnimplementedClusterServer) SetAside(context.Context, *SetAsideRequest) (*SetAsideResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetAside not implemented")
@@ -897,6 +919,24 @@ func _Cluster_Recover_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_ReadFenced_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadFencedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ReadFenced(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ReadFenced_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ReadFenced(ctx, req.(*ReadFencedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_SetAside_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetAsideRequest)
 	if err := dec(in); err != nil {
@@ -1069,6 +1109,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Recover",
 			Handler:    _Cluster_Recover_Handler,
+		},
+		{
+			MethodName: "ReadFenced",
+			Handler:    _Cluster_ReadFenced_Handler,
 		},
 		{
 			MethodName: "SetAside",

@@ -50,7 +50,7 @@ impl TlsSettings {
             Some(file) => read_authorities(file)?,
             None => rustls_native_certs::load_native_certs().certs,
         };
-        let provider = Arc::new(crypto::ring::default_provider());
+        let provider = reckon_api::connect::tls::provider();
         let algorithms = provider.signature_verification_algorithms;
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

@@ -72,6 +72,11 @@ pub fn commands_in(group: &[u8]) -> u32 {
     count.map_or(0, |count| u32::from_le_bytes(*count))
 }
 
+/// The checksum in a group's header; `None` if the bytes are too short.
+pub fn checksum_of(group: &[u8]) -> Option<u32> {
+    group.get(1..)?.first_chunk().copied().map(u32::from_le_bytes)
+}
+
 /// Whether a group has a scavenge, a command about archives or an import. Apply then looks up many streams that did not
 /// change recently, so it may have to wait for a disk.
 pub fn has_scavenge(group: &[u8]) -> bool {

@@ -59,8 +59,10 @@ impl FeatureLevel {
     pub const INCREMENTS: Self = Self::HOLDS;
     /// The same level adds appends with checks, and system events in the persistent subscriptions of KurrentDB.
     pub const CHECKS: Self = Self::HOLDS;
+    /// Adds the heads of streams to the digests of checkpoints.
+    pub const COMPARED_HEADS: Self = Self(9);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self::HOLDS;
+    pub const NEWEST: Self = Self::COMPARED_HEADS;
 
     /// The level with this number. A member that is older than feature levels reports 0, which means the first level.
     pub fn from_number(number: u32) -> Self {
@@ -86,7 +88,13 @@ impl FeatureLevel {
 
     /// The hash function for the digests of checkpoints.
     pub(super) const fn seal_hash(self) -> SealHash {
-        if self.0 >= Self::HOLDS.0 { SealHash::Blake3 } else { SealHash::Sha256 }
+        if self.0 >= Self::COMPARED_HEADS.0 {
+            SealHash::Blake3WithHeads
+        } else if self.0 >= Self::HOLDS.0 {
+            SealHash::Blake3
+        } else {
+            SealHash::Sha256
+        }
     }
 
     /// Returns an error if this level is above `level_max`, the highest level that a member supports.

@@ -70,7 +70,7 @@ pub use definition_notice::{Defined, DefinitionChange, DefinitionNotice};
 pub use error::{ApplyError, ReadError};
 pub use expectation::Expectation;
 pub use files::{CheckpointState, OpenError};
-pub use group::{CorruptGroup, Group, commands_in, encode_group, has_scavenge};
+pub use group::{CorruptGroup, Group, checksum_of, commands_in, encode_group, has_scavenge};
 pub use head::{Head, StreamStatus};
 pub use incarnation::{Incarnation, IncarnationCommand};
 pub use keys::{split_keys, with_keys};

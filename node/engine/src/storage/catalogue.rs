@@ -22,7 +22,6 @@ use parking_lot::Mutex;
 use redb::{Builder, Database, ReadableDatabase as _, ReadableTable, TableDefinition};
 use uuid::Uuid;
 
-use super::LogPosition;
 use super::backend::VolumeBackend;
 use super::checkpoint::Checkpoint;
 use super::error::is_temporary;
@@ -32,7 +31,7 @@ use super::identity::{FORMAT_VERSION, Identity, Origin};
 use super::names;
 use super::recovery::Recovery;
 use super::standby::Standby;
-use super::terms::Terms;
+use super::terms::{EntryMark, Terms};
 use super::volume::Volume;
 
 /// The name of the catalogue's file.
@@ -316,8 +315,12 @@ impl Catalogue {
         self.commit_rows(&mut state, &changed, rows)
     }
 
-    pub fn record_committed(&self, position: LogPosition) {
-        self.terms.lock().record(position);
+    pub fn record_committed(&self, mark: EntryMark) {
+        self.terms.lock().record(mark);
+    }
+
+    pub fn contradicts_history(&self, mark: EntryMark) -> bool {
+        self.terms.lock().contradicts(mark)
     }
 
     pub fn terms_up_to(&self, index: u64) -> Terms {

@@ -63,5 +63,6 @@ pub use store::{
     StoreError,
 };
 pub use table::Summary;
+pub use terms::EntryMark;
 pub(crate) use waiting::read_lock;
 pub use waiting::without_waiting;

@@ -30,7 +30,7 @@ use reckon_log::LogStore;
 use reckon_net::discovery::Discovery;
 use reckon_net::security::Security;
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, OnceCell, watch};
 use tokio::time::Instant;
 
 use crate::fitness;
@@ -124,6 +124,9 @@ pub enum OpenError {
     Holdings(#[from] HoldingsError),
     #[error("store.redb is older than the log, which no longer has the next entry {0}")]
     Gap(u64),
+    /// It may have events that no other member has, so a person decides about its volume.
+    #[error("the member is fenced, and its log belongs to another volume: put back its own log")]
+    FencedWithForeignLog,
     #[error(transparent)]
     Files(#[from] reckon_engine::storage::OpenError),
 }
@@ -176,7 +179,14 @@ impl Node {
                 node.store().remove_unlisted_files()?;
                 return Ok(node);
             };
-            let log = node.open_or_salvage_log(&identity).await?;
+            let log = node.open_or_salvage_log(&identity).await.map_err(|error| match error {
+                StartError::Log(log::OpenError::Foreign)
+                    if node.store().member_fence().is_some() =>
+                {
+                    OpenError::FencedWithForeignLog
+                }
+                other => other.into(),
+            })?;
             let is_copy = node.options().member.log.is_copy;
             let continuity = check_continuity(node.store(), &log);
             if continuity.is_ok() {
@@ -186,7 +196,8 @@ impl Node {
                 tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
                 node.shared.fenced.store(true, Ordering::SeqCst);
                 let holdings = Holdings::replay(node.store(), &log).await?;
-                let fenced_member = FencedMember { identity, fence, log, holdings };
+                let fenced_member =
+                    FencedMember { identity, fence, log, holdings, reader: OnceCell::new() };
                 *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
             } else if let Err(error) = node.start_member(identity, log, is_copy).await {
                 // A start can close a gap with the checkpoint of another member.

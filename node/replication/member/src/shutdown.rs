@@ -191,7 +191,7 @@ async fn transfer_leadership(node: &Node, member: &Member) {
     }
     // Without a fit voter, any voter is better than the wait for an election.
     let to = Fitness { node, leader: member }.choose_leader(0).await.unwrap_or(0);
-    match member.transfer_leader(to).await {
+    match member.transfer_leader(to, limits::TRANSFER_TIMEOUT).await {
         Ok((leader, term)) => tracing::info!(leader, term, "transferred the leadership"),
         Err(error) => {
             tracing::warn!(%error, "the leadership was not transferred: an election follows");

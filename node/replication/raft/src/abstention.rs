@@ -100,6 +100,10 @@ impl Abstention {
     }
 
     pub fn has_proven_identity(&self) -> bool {
+        #[cfg(feature = "planted-bugs")]
+        if reckon_base::planted::has(reckon_base::planted::Planted::CopyLeads) {
+            return true;
+        }
         !self.is_identity_unproven.load(Ordering::Relaxed)
     }
 

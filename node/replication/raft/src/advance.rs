@@ -50,11 +50,16 @@ pub struct Stall {
 pub struct Offer {
     /// A bit for each voter that its calls reach. Voters that share a bit can only cost a second transfer.
     pub reached_voters: u64,
+    /// No quorum is known to reach it. It would have to hand over too, and the leadership could move in a circle.
+    pub lacks_callers: bool,
 }
 
 impl Offer {
     fn reaching(voters: impl IntoIterator<Item = u64>) -> Self {
-        Self { reached_voters: voters.into_iter().fold(0, |bits, id| bits | 1 << (id % 64)) }
+        Self {
+            reached_voters: voters.into_iter().fold(0, |bits, id| bits | 1 << (id % 64)),
+            lacks_callers: false,
+        }
     }
 
     fn reaches(self, voter: u64) -> bool {

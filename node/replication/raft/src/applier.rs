@@ -18,6 +18,7 @@ use tokio::sync::{mpsc, watch};
 use super::sealer::Frozen;
 use super::snapshot::log_position;
 use super::state_machine::{Applied, SharedEngine};
+use crate::history;
 
 /// The state that applying an entry changes.
 #[derive(Debug)]
@@ -39,7 +40,7 @@ impl Applier {
     pub fn apply(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         for (entry, responder) in entries {
             let log_id = entry.log_id();
-            self.store.record_committed(log_position(&log_id));
+            self.store.record_committed(history::mark_of(&entry));
             let (outcome, next_position) = match entry.payload {
                 EntryPayload::Blank => (GroupOutcome::default(), None),
                 EntryPayload::Membership(membership) => {

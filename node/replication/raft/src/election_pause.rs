@@ -46,6 +46,10 @@ impl ElectionPause {
     }
 
     pub fn is_active(&self) -> bool {
+        #[cfg(feature = "planted-bugs")]
+        if reckon_base::planted::has(reckon_base::planted::Planted::ElectionInterrupted) {
+            return false;
+        }
         let state = self.state.lock();
         state.committed_term < state.voted_term
             && state.until.is_some_and(|until| Instant::now() < until)

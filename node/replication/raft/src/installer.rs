@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use openraft::async_runtime::watch::WatchReceiver as _;
 use reckon_api::v1;
-use reckon_engine::storage::LogPosition;
 use reckon_log::types::{TypeConfig, Vote};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -15,12 +15,15 @@ use super::fetcher::{FetchError, Fetcher, SourceMember};
 use super::intake::Intake;
 use super::snapshot::UnreadableCheckpoint;
 use super::{RaftCore, snapshot};
+use crate::history;
 
 /// Why a checkpoint was not installed. The leader offers one again.
 #[derive(Debug, thiserror::Error)]
 pub enum InstallError {
     #[error("another snapshot installation is in progress")]
     Busy,
+    #[error("the checkpoint has another history than this member")]
+    OtherHistory,
     #[error("the checkpoint of the leader cannot be read: {0}")]
     Unreadable(#[from] UnreadableCheckpoint),
     #[error(transparent)]
@@ -37,7 +40,9 @@ impl InstallError {
         match self {
             Self::Busy => true,
             Self::Fetch(error) => error.retryable(),
-            Self::Unreadable(_) | Self::Panicked(_) | Self::Stopped(_) => false,
+            Self::OtherHistory | Self::Unreadable(_) | Self::Panicked(_) | Self::Stopped(_) => {
+                false
+            }
         }
     }
 }
@@ -86,10 +91,13 @@ impl Installer {
         self.fetcher.fetch(&checkpoint, &source, progress).await?;
         self.intake.set_state_bytes(checkpoint.state_bytes());
         let snapshot = snapshot::snapshot(checkpoint).map_err(UnreadableCheckpoint::Membership)?;
-        for committed in offer.history {
-            self.fetcher
-                .store
-                .record_committed(LogPosition { term: committed.term, index: committed.index });
+        // Another leader may have sent entries during the transfer.
+        let own = self.raft.metrics().borrow_watched().vote;
+        if own.leader_id.term > vote.leader_id.term {
+            return Ok(own);
+        }
+        if !history::adopt(&self.fetcher.store, &offer.history) {
+            return Err(InstallError::OtherHistory);
         }
         let raft = self.raft.clone();
         let begun = Instant::now();

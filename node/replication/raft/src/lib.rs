@@ -12,6 +12,7 @@ mod election_pause;
 mod engine_summary;
 pub mod feature_level;
 pub mod fetcher;
+pub mod history;
 pub mod installer;
 pub mod intake;
 pub mod member;

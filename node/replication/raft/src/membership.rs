@@ -167,7 +167,11 @@ impl Member {
 
     /// Transfers the leadership to an up-to-date voter that answered recently, and returns when there is a new leader.
     /// `to` 0 selects the most up-to-date voter.
-    pub async fn transfer_leader(&self, to: u64) -> Result<(u64, u64), MembershipError> {
+    pub async fn transfer_leader(
+        &self,
+        to: u64,
+        timeout: Duration,
+    ) -> Result<(u64, u64), MembershipError> {
         let metrics = self.metrics();
         if metrics.state != ServerState::Leader {
             return Err(MembershipError::NotLeader);
@@ -182,18 +186,16 @@ impl Member {
             .transfer_leader(chosen)
             .await
             .map_err(|_fatal| MembershipError::Unknown)?;
-        let seen = self
-            .raft()
-            .wait(Some(limits::TRANSFER_TIMEOUT))
-            .metrics(|metrics| metrics.current_leader.is_some_and(|id| id != own), "a new leader")
-            .await;
-        match seen {
-            Ok(metrics) => Ok((metrics.current_leader.unwrap_or_default(), metrics.current_term)),
-            Err(_) => Err(MembershipError::TransferFailed(format!(
-                "node {chosen} did not become leader within {} s",
-                limits::TRANSFER_TIMEOUT.as_secs()
-            ))),
-        }
+        let is_decided = |now: &RaftMetrics<TypeConfig>| {
+            now.current_term > metrics.current_term && now.current_leader.is_some()
+        };
+        let failure =
+            match self.raft().wait(Some(timeout)).metrics(is_decided, "a new leader").await {
+                Ok(now) if now.current_leader == Some(own) => "has lost the election".to_owned(),
+                Ok(now) => return Ok((now.current_leader.unwrap_or_default(), now.current_term)),
+                Err(_) => format!("did not become leader within {} s", timeout.as_secs()),
+            };
+        Err(MembershipError::TransferFailed(format!("node {chosen} {failure}")))
     }
 
     /// The voter that [`Self::transfer_leader`] would choose without the `excluded` ones.

@@ -46,6 +46,7 @@ use super::snapshot::SnapshotData;
 use super::wire::{self, InvalidMessage, StreamAppendResult};
 use crate::abstention::Abstention;
 use crate::election_pause::ElectionPause;
+use crate::history;
 
 /// Makes a client per peer for openraft.
 #[derive(Debug, Clone)]
@@ -191,6 +192,13 @@ impl PeerLink {
         F: Future<Output = Result<tonic::Response<T>, Status>>,
     {
         let client = self.connections.control(&self.address).map_err(unreachable)?;
+        #[cfg(feature = "planted-bugs")]
+        let timeout = if reckon_base::planted::has(reckon_base::planted::Planted::LateAnswerIgnored)
+        {
+            Duration::from_millis(150)
+        } else {
+            timeout
+        };
         // This timeout does not mean that the connection has failed: it may still be opening. Keep-alives detect a dead
         // one. Dropping it at every missed heartbeat could prevent it from ever opening.
         let outcome = tokio::time::timeout(timeout, call(client))
@@ -374,19 +382,13 @@ impl PeerLink {
         let refused = |status: Status| unreachable(status.message());
         // The peer can fetch the checkpoint while `offer` lives.
         let offer = self.source.offers.offer(checkpoint).await;
-        let history = self
-            .source
-            .store
-            .history_up_to(checkpoint.applied.index)
-            .into_iter()
-            .chain([checkpoint.applied]);
         let request = v1::InstallSnapshotRequest {
             envelope: Some(self.envelope.clone()),
             vote: Some(wire::vote_to_wire(&vote)),
             checkpoint: offer.checkpoint.clone(),
             sender_address: self.source.own_address.clone(),
             checkpoint_file: offer.checkpoint_file.clone(),
-            history: history.map(|it| v1::LogId { term: it.term, index: it.index }).collect(),
+            history: history::to_wire(&self.source.store, checkpoint.applied),
         };
         let channel = self.connections.open(&self.address).map_err(unreachable)?;
         let mut client = client(channel);

@@ -28,6 +28,7 @@ use super::network::client;
 use super::snapshot::{decode_membership, log_id};
 use super::state_machine::SharedEngine;
 use super::{RaftCore, engine_summary, snapshot, wire};
+use crate::history;
 
 /// How another member's checkpoint can be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,6 +101,9 @@ impl Repairer {
         let Some(own) = self.fetcher.store.checkpoint() else { return Ok(()) };
         let membership = decode_membership(&own.membership).map_err(RepairError::Membership)?;
         let sources = self.other_members(&membership);
+        if self.has_damaged_files() {
+            history::record_log(&self.fetcher.store, log).await.map_err(RepairError::Log)?;
+        }
         let give_up = Instant::now() + limits::REPAIR_BEFORE_START_MAX;
         while self.has_damaged_files() {
             if sources.is_empty() || Instant::now() >= give_up {
@@ -163,7 +167,7 @@ impl Repairer {
             (engine.is_none() && seal > own.seal).then_some(Use::State)
         };
         let useful = |seal, contents: &[u8]| use_of(seal, contents).is_some();
-        let Some(offered) = self.fetch_useful_checkpoint(source, useful).await? else {
+        let Some((offered, marks)) = self.fetch_useful_checkpoint(source, useful).await? else {
             return Ok(false);
         };
         let _alone = if *interruptions < limits::REPAIR_INTERRUPTIONS_MAX {
@@ -173,6 +177,13 @@ impl Repairer {
             Arc::clone(&self.fetcher.rewriting).lock_owned().await
         };
         let Some(use_of_it) = use_of(offered.seal, &offered.digest) else { return Ok(false) };
+        if use_of_it == Use::State && !history::adopt(&store, &marks) {
+            tracing::error!(
+                from = source.address,
+                "a checkpoint is refused: it has another history"
+            );
+            return Ok(false);
+        }
         self.fetcher.fetch(&offered, source, |_bytes| ()).await?;
         let engine = engine.cloned();
         let taking = move || {
@@ -207,12 +218,12 @@ impl Repairer {
         Ok(())
     }
 
-    /// Returns the checkpoint of a member after reading all of it; `None`: the member has no useful one.
+    /// Returns the checkpoint of a member, read completely, and its history; `None`: the member has no useful one.
     async fn fetch_useful_checkpoint(
         &self,
         source: &SourceMember,
         useful: impl Fn(u64, &[u8]) -> bool,
-    ) -> Result<Option<Arc<Checkpoint>>, FetchError> {
+    ) -> Result<Option<(Arc<Checkpoint>, Vec<v1::EntryMark>)>, FetchError> {
         let mut peer = client(self.fetcher.connections.open(&source.address)?);
         let request = v1::GetCheckpointRequest { envelope: Some(source.envelope.clone()) };
         let asked = tokio::time::timeout(limits::FETCH_STALL_MAX, peer.get_checkpoint(request));
@@ -230,7 +241,7 @@ impl Repairer {
             None => answer.checkpoint,
         };
         let decoded = self.fetcher.offload.run(move || snapshot::decode(&encoded)).await?;
-        Ok(useful(decoded.seal, &decoded.digest).then(|| Arc::new(decoded)))
+        Ok(useful(decoded.seal, &decoded.digest).then(|| (Arc::new(decoded), answer.history)))
     }
 
     fn other_members(&self, membership: &StoredMembership) -> Vec<SourceMember> {

@@ -69,6 +69,7 @@ pub fn append_to_wire(
         prev_log_id: request.prev_log_id.as_ref().map(log_id_to_wire),
         leader_commit: request.leader_commit.as_ref().map(log_id_to_wire),
         entries: request.entries.iter().map(entry::encode).collect(),
+        history: Vec::new(),
     }
 }
 

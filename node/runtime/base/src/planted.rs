@@ -41,6 +41,16 @@ pub enum Planted {
     LossUnreported = 16,
     /// A call reports removed events outside of its range and filter.
     FalseAlarm = 17,
+    /// A member accepts the entries and checkpoints of a leader with another history.
+    HistoryOverwritten = 18,
+    /// A copy of a voter stands for election although no member calls it.
+    CopyLeads = 19,
+    /// The answer to a heartbeat or a vote counts only within the interval of heartbeats.
+    LateAnswerIgnored = 20,
+    /// An election begins while the last one still waits for a disk.
+    ElectionInterrupted = 21,
+    /// A follower offers to lead although no quorum can call it.
+    HandOverCircles = 22,
 }
 
 static PLANTED: AtomicU8 = AtomicU8::new(0);

@@ -45,8 +45,7 @@ impl Destination {
     }
 
     pub fn http_client(&self) -> Result<Http, Box<dyn Error>> {
-        // Fails only if a provider is installed already.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        reckon_api::connect::tls::install_provider();
         let mut builder =
             reqwest::Client::builder().timeout(self.timeout).default_headers(self.headers.clone());
         if !self.has_tls() {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::TryFutureExt as _;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
-use reckon_engine::engine::{Command, Outcome};
+use reckon_engine::engine::{AllRead, Command, Outcome};
 use reckon_engine::storage::{Fence, LogPosition, SetAside};
 use reckon_health::memory::MemoryMonitor;
 use reckon_member::fitness::Fitness;
@@ -25,6 +25,7 @@ use reckon_requests::forward::{
     Forwarder, MEMBERSHIP_TIMEOUT, Route, deadline_exceeded, membership_log_id,
 };
 use reckon_requests::refusals::{IntoStatus, OrStatus as _};
+use reckon_requests::wire::{event, read_failed};
 use reckon_requests::{deadline, not_decided, outcome_or_status, serve};
 use reckon_telemetry::log_level;
 use tokio::time::Instant;
@@ -282,8 +283,10 @@ impl ClusterService {
         decide!(self, request, transfer_leader, |member, message| async {
             let chosen = self.fitness(&member).choose_leader(message.to_node_id);
             let chosen = Box::pin(chosen).await.map_err(membership_refused)?;
-            let (leader_id, term) =
-                member.transfer_leader(chosen).await.map_err(membership_refused)?;
+            let (leader_id, term) = member
+                .transfer_leader(chosen, limits::REQUESTED_TRANSFER_TIMEOUT)
+                .await
+                .map_err(membership_refused)?;
             Ok(v1::TransferLeaderResponse { leader_id, term })
         })
     }
@@ -310,6 +313,20 @@ impl ClusterService {
         let seen = LogPosition { term: last_log_term, index: last_log_index };
         let member = self.node.recover(&volume_id, &nonce, seen).await.or_status()?;
         Ok(v1::RecoverResponse { epoch: member.identity().epoch })
+    }
+
+    async fn read_fenced(
+        &self,
+        request: Request<v1::ReadFencedRequest>,
+    ) -> Result<v1::ReadFencedResponse, Status> {
+        let v1::ReadFencedRequest { volume_id, from_position } = request.into_inner();
+        let reader = self.node.fenced_reader(&volume_id).await.or_status()?;
+        let read = move || reader.read_all(&AllRead { from: from_position, ..AllRead::default() });
+        let page = self.node.environment().offload.run(read).await.map_err(read_failed)?;
+        Ok(v1::ReadFencedResponse {
+            events: page.events.iter().map(event).collect(),
+            next_position: page.next,
+        })
     }
 
     async fn set_aside(

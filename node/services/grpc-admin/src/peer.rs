@@ -13,15 +13,17 @@ use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
 use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::KeyCommand;
-use reckon_log::types::{LogId, TypeConfig, Vote};
+use reckon_engine::storage::EntryMark;
+use reckon_log::types::{TypeConfig, Vote};
 use reckon_member::incarnation::{self, Declared};
 use reckon_member::keys;
 use reckon_member::node::Node;
+use reckon_member::recovery::contradiction::Contradiction;
 use reckon_member::recovery::{contradiction, stale_volume};
 use reckon_net::security::{Connection, Peer};
 use reckon_raft::intake::DiskLevel;
 use reckon_raft::offers::Offer;
-use reckon_raft::{Member, wire};
+use reckon_raft::{Member, history, snapshot, wire};
 use reckon_requests::answer::Pages;
 use reckon_requests::consistency::read_index_status;
 use reckon_requests::refusals::OrStatus as _;
@@ -172,7 +174,7 @@ fn check_leader(
     node: &Node,
     member: &Member,
     leader: &Vote,
-    sent: impl Iterator<Item = LogId>,
+    sent: impl Iterator<Item = EntryMark>,
 ) -> Result<(), Status> {
     let abstains = member.abstention().is_active();
     member.abstention().check_leader(leader).map_err(abstention_status)?;
@@ -189,23 +191,42 @@ fn check_leader(
         if term >= own.current_term {
             member.advance().record_leader_message();
         }
-        own.last_applied
+        own.last_applied.as_ref().map(snapshot::log_position)
     };
-    let log = member.log();
-    let found = contradiction::find_contradiction(term, sent, applied, log.vote_term(), |index| {
-        log.log_id_at(index)
-    });
-    let Some(contradiction) = found else { return Ok(()) };
-    node.fence_for_contradiction(contradiction);
-    Err(Reason::Fenced.plain(contradiction.to_string()))
+    let differs = |mark| member.store().contradicts_history(mark);
+    let found =
+        contradiction::find_contradiction(term, sent, applied, member.log().vote_term(), differs);
+    let found = found.or_else(|| contradiction::find_second_leader(leader, member.log().vote()));
+    found.map_or(Ok(()), |contradiction| Err(refuse_history(node, contradiction)))
 }
 
-fn check_history(
+fn refuse_history(node: &Node, contradiction: Contradiction) -> Status {
+    node.fence_for_contradiction(contradiction);
+    Reason::Fenced.plain(contradiction.to_string())
+}
+
+/// Checks and decodes a request of the leader.
+async fn accept_append(
     node: &Node,
     member: &Member,
-    append: AppendEntriesRequest<TypeConfig>,
+    secured: Option<&Connection>,
+    mut message: v1::ReplicateRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
-    check_leader(node, member, &append.vote, contradiction::log_ids_of(&append))?;
+    check_envelope(node, member, secured, message.envelope.as_ref())?;
+    check_room(member, &message)?;
+    let committed = std::mem::take(&mut message.history);
+    let append = wire::append_from_wire(message).or_status()?;
+    let sent = || history::from_wire(&committed).chain(contradiction::marks_of(&append));
+    check_leader(node, member, &append.vote, sent())?;
+    let term = append.vote.leader_id.term;
+    let log = member.log();
+    for mark in history::repeated_in(log, sent()) {
+        let index = mark.position.index;
+        let is_unchecked = index >= member.applied().borrow().next_index && term >= log.vote_term();
+        if is_unchecked && Box::pin(history::differs_in(log, mark)).await {
+            return Err(refuse_history(node, Contradiction::Entry { term, index }));
+        }
+    }
     Ok(append)
 }
 
@@ -244,11 +265,7 @@ impl v1::peer_server::Peer for PeerService {
                     let taken = match requests.message().await {
                         Ok(None) => return None,
                         Ok(Some(message)) => {
-                            let envelope = message.envelope.as_ref();
-                            check_envelope(&node, &member, secured.as_ref(), envelope)
-                                .and_then(|()| check_room(&member, &message))
-                                .and_then(|()| wire::append_from_wire(message).or_status())
-                                .and_then(|append| check_history(&node, &member, append))
+                            accept_append(&node, &member, secured.as_ref(), message).await
                         }
                         Err(status) => Err(status),
                     };
@@ -306,10 +323,10 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::ReplicateRequest>,
     ) -> Result<Response<v1::ReplicateResponse>, Status> {
-        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
-        let request = request.into_inner();
+        let member = self.member()?;
+        let secured = secured_connection(&request).cloned();
         let append =
-            check_history(&self.node, &member, wire::append_from_wire(request).or_status()?)?;
+            accept_append(&self.node, &member, secured.as_ref(), request.into_inner()).await?;
         let offer = member.advance().offer_to_lead(append.vote.leader_id.term);
         let result =
             member.raft().append_entries(append).await.map_err(|error| raft_stopped(&error))?;
@@ -328,6 +345,7 @@ impl v1::peer_server::Peer for PeerService {
             takes_entries,
             memory_pressure,
             offer_to_lead: offer.map_or(0, |offer| offer.reached_voters),
+            lacks_callers: offer.is_some_and(|offer| offer.lacks_callers),
             has_ample_space: !full && *intake.disk_level().borrow() == DiskLevel::Enough,
             ..answer
         }))
@@ -443,12 +461,7 @@ impl v1::peer_server::Peer for PeerService {
         let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
         let leader = wire::vote_from_wire(request.vote).or_status()?;
-        check_leader(
-            &self.node,
-            &member,
-            &leader,
-            request.history.iter().copied().map(wire::log_id_from_wire),
-        )?;
+        check_leader(&self.node, &member, &leader, history::from_wire(&request.history))?;
         // The transfer of files must not delay heartbeats.
         let _aside = self.node.upkeep_runtime().enter();
         checkpoints::install(member, request).map(Response::new)
@@ -473,10 +486,11 @@ impl v1::peer_server::Peer for PeerService {
         let Some(checkpoint) = member.store().checkpoint() else {
             return Ok(Response::new(v1::GetCheckpointResponse::default()));
         };
+        let history = history::to_wire(member.store(), checkpoint.applied);
         let offer = member.offers().offer(&checkpoint).await;
         member.offers().keep_answered(&offer);
         let Offer { checkpoint, checkpoint_file, .. } = offer;
-        Ok(Response::new(v1::GetCheckpointResponse { checkpoint, checkpoint_file }))
+        Ok(Response::new(v1::GetCheckpointResponse { checkpoint, checkpoint_file, history }))
     }
 }
 

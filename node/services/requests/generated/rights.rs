@@ -73,6 +73,7 @@ impl HasAction for v1::FenceRequest { const ACTION: Action = Action::ClusterAdmi
 demands! { FenceRequest => |_, holder| holder.require(Self::ACTION, Store); }
 impl HasAction for v1::RecoverRequest { const ACTION: Action = Action::ClusterAdmin; }
 demands! { RecoverRequest => |_, holder| holder.require(Self::ACTION, Store); }
+impl HasAction for v1::ReadFencedRequest { const ACTION: Action = Action::StreamRead; }
 impl HasAction for v1::SetAsideRequest { const ACTION: Action = Action::ClusterAdmin; }
 demands! { SetAsideRequest => |_, holder| holder.require(Self::ACTION, Store); }
 impl HasAction for v1::ListSetAsideRequest { const ACTION: Action = Action::ClusterRead; }

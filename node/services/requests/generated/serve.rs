@@ -66,6 +66,7 @@ audited "/reckon.v1.Cluster/RaiseFeatureLevel" raise_feature_level(::reckon_api:
 audited "/reckon.v1.Cluster/Checkpoint" checkpoint(::reckon_api::v1::CheckpointRequest) -> ::reckon_api::v1::CheckpointResponse;
 audited "/reckon.v1.Cluster/Fence" fence(::reckon_api::v1::FenceRequest) -> ::reckon_api::v1::FenceResponse;
 audited "/reckon.v1.Cluster/Recover" recover(::reckon_api::v1::RecoverRequest) -> ::reckon_api::v1::RecoverResponse;
+audited "/reckon.v1.Cluster/ReadFenced" read_fenced(::reckon_api::v1::ReadFencedRequest) -> ::reckon_api::v1::ReadFencedResponse;
 audited "/reckon.v1.Cluster/SetAside" set_aside(::reckon_api::v1::SetAsideRequest) -> ::reckon_api::v1::SetAsideResponse;
 unary "/reckon.v1.Cluster/ListSetAside" list_set_aside(::reckon_api::v1::ListSetAsideRequest) -> ::reckon_api::v1::ListSetAsideResponse;
 audited "/reckon.v1.Cluster/DeleteSetAside" delete_set_aside(::reckon_api::v1::DeleteSetAsideRequest) -> ::reckon_api::v1::DeleteSetAsideResponse;

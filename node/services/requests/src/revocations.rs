@@ -59,7 +59,7 @@ pub enum Progress {
     /// They are not read yet.
     #[default]
     Starting,
-    /// The node is empty or fenced, and serves no data. It has the revocations of its volume.
+    /// The node is empty or fenced. It has the revocations of its volume.
     NoMember,
     /// The member has read its volume, and waits for a leader.
     Local,

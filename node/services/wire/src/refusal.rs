@@ -177,7 +177,7 @@ pub fn read_failed(error: impl Borrow<ReadError>) -> Status {
     let message = error.to_string();
     if let Some(file) = error.damaged_file() {
         return Reason::Damaged.status(
-            format!("{message}; it is being replaced by a copy from another member"),
+            format!("{message}; the node replaces it if another member has a copy"),
             [("file", file)],
         );
     }

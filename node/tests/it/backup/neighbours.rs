@@ -61,7 +61,7 @@ async fn azurite_passes_cycle() {
     let mut request = request.body(HttpRequestBody::empty()).unwrap();
     let credential = AzureCredential::AccessKey(AzureAccessKey::try_new(key).unwrap());
     AzureAuthorizer::new(&credential, account).try_authorize(&mut request).unwrap();
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    reckon_api::connect::tls::install_provider();
     let client = ReqwestConnector::default().connect(&ClientOptions::new().with_allow_http(true));
     assert_eq!(client.unwrap().execute(request).await.unwrap().status(), 201);
 

@@ -208,11 +208,6 @@ impl Run<'_> {
         }
         Ok(())
     }
-
-    fn step_for(&mut self, duration: Duration) -> Result<(), Violation> {
-        let end = self.sim.elapsed() + duration;
-        self.step_until(duration, "the end of a pause", |run| run.sim.elapsed() >= end)
-    }
 }
 
 const fn check_of(role: Role) -> &'static str {

@@ -173,6 +173,20 @@ fn start_problem(pod: &Pod) -> Option<String> {
     Some(describe("Unschedulable", unschedulable.message.as_ref()))
 }
 
+/// A node writes one only if its volume is damaged.
+fn termination_message(pod: &Pod) -> Option<String> {
+    let node = pod
+        .status
+        .as_ref()?
+        .container_statuses
+        .iter()
+        .flatten()
+        .find(|it| it.name == NODE_CONTAINER)?;
+    let ended = node.state.iter().chain(&node.last_state).find_map(|it| it.terminated.as_ref())?;
+    let message = ended.message.as_ref().filter(|_| ended.reason.as_deref() == Some("Error"))?;
+    Some(message.chars().take(START_PROBLEM_CHARS_MAX).collect())
+}
+
 pub(super) fn pod_view(
     store: &EventStore,
     set_name: &str,
@@ -194,6 +208,7 @@ pub(super) fn pod_view(
         revision: revision::of_pod(pod, set, revision::restore_to_outgrow(store)),
         role_label: pod.labels().get(LABEL_ROLE).cloned(),
         start_problem: start_problem(pod),
+        damage: termination_message(pod),
         node,
         name,
     })

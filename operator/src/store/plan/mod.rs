@@ -301,6 +301,7 @@ fn plan_existing(observed: &Observed) -> Plan {
     volumes::plan(observed, &mut plan);
     version::block_refused(observed, &mut plan);
     provisioning::report(observed, &mut plan);
+    restart::report_damage(observed, &mut plan.verdict);
     if observed.set.as_ref().is_some_and(|set| set.deleting) {
         // If it were applied during its deletion, it might vanish or come back unchanged. Its pods keep running
         // meanwhile.

@@ -256,6 +256,8 @@ pub struct PodView {
     pub role_label: Option<String>,
     /// Why the pod does not start, as reported by Kubernetes, if known.
     pub start_problem: Option<String>,
+    /// The damage of the volume with which the last process of its node has ended.
+    pub damage: Option<String>,
     /// The status that its node reports; absent if the node does not answer.
     pub node: Option<NodeView>,
 }

@@ -276,8 +276,8 @@ fn propose_set_aside(
     let summary = format!(
         "Member {} of {store} in pod {} is fenced: {reason}. It may have events that no other \
          member has: its log ends at index {}, its events end before position {}, its last event \
-         is from {}. If you approve, all its data is moved to the folder aside on its volume, and \
-         the pod joins as a new member.",
+         is from {}. `kubectl reckon aside export` saves these events. If you approve, all its data \
+         is moved to the folder aside on its volume, and the pod joins as a new member.",
         node.node_id,
         pod.name,
         node.last_log.log_index,

@@ -201,6 +201,18 @@ pub(super) fn start_problems(observed: &Observed, pods: &[&str]) -> String {
     start_problems.collect::<Vec<_>>().join(" ")
 }
 
+/// Names the damage of each pod until it has joined again.
+pub(super) fn report_damage(observed: &Observed, verdict: &mut Verdict) {
+    let waiting = observed
+        .pods
+        .iter()
+        .filter(|pod| pod.node.as_ref().is_none_or(|it| it.node_id == 0) && !pod.ready);
+    let damages = waiting.filter_map(|pod| {
+        Some(format!(" The node of pod {} has ended: {}.", pod.name, pod.damage.as_ref()?))
+    });
+    verdict.message.extend(damages);
+}
+
 /// Whether a pod was deleted for a restart and its replacement is not up yet.
 fn pod_was_replaced(observed: &Observed) -> bool {
     observed

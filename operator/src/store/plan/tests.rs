@@ -104,6 +104,7 @@ fn pod(ordinal: i32, node: Option<NodeView>) -> PodView {
         revision: Some("new".to_owned()),
         role_label: None,
         start_problem: None,
+        damage: None,
         node,
     }
 }

@@ -34,7 +34,7 @@ fn trust(authority: &Authority) -> Credentials {
 async fn secure(server: &Scripted, authority: &Authority, name: &str) -> SocketAddr {
     let issued = authority.issue(name, &[name.to_owned()], Usage::Member, VALID).unwrap();
     let resolver = SingleCertAndKey::from(read_certified_key(issued.pem()).unwrap());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crate::connect::tls::provider();
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

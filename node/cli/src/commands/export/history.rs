@@ -114,7 +114,6 @@ async fn find_readable<'a>(
     Ok(None)
 }
 
-/// Whether the store has removed this version of the stream, and its times permit that it was this event.
 async fn was_removed(
     client: &Client,
     selected: &v1::ReadAllRequest,
@@ -125,13 +124,18 @@ async fn was_removed(
     }
     let (stream_id, consistency) = (event.stream.clone(), selected.consistency);
     let stream = client.get_stream(v1::GetStreamRequest { stream_id, consistency }).await?;
-    let version = event.version.cast_signed();
+    Ok(has_removed(&stream, event.version, event.epoch_us))
+}
+
+/// Whether this version of the stream is removed, and its times permit that it was an event of this time.
+pub fn has_removed(stream: &v1::StreamInfo, version: u64, epoch_us: u64) -> bool {
+    let version = version.cast_signed();
     let has_its_time = if stream.last_version == version {
-        stream.last_epoch_us == event.epoch_us
+        stream.last_epoch_us == epoch_us
     } else {
-        stream.last_epoch_us >= event.epoch_us
+        stream.last_epoch_us >= epoch_us
     };
-    Ok(stream.first_version > version && has_its_time)
+    stream.first_version > version && has_its_time
 }
 
 fn other_history(message: String) -> Failure {

@@ -13,6 +13,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use reckon_api::client::Settlement;
 use reckon_api::connect::Connector;
+use reckon_api::connect::tls::provider;
 use reckon_api::{text, v1};
 use tokio::sync::watch;
 
@@ -100,7 +101,7 @@ impl Requests {
         })?;
         let tls = HttpsConnectorBuilder::new();
         let tls = if uri.scheme_str() == Some("https") {
-            tls.with_native_roots().map_err(Failure::Runtime)?
+            tls.with_provider_and_native_roots(provider()).map_err(Failure::Runtime)?
         } else {
             // Without TLS no certificate is verified, so the system needs none.
             tls.with_tls_config(no_certificates())
@@ -266,7 +267,9 @@ fn add_default_port(url: &str) -> Option<Uri> {
 }
 
 fn no_certificates() -> rustls::ClientConfig {
-    rustls::ClientConfig::builder()
+    rustls::ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .expect("the provider supports them")
         .with_root_certificates(rustls::RootCertStore::empty())
         .with_no_client_auth()
 }

@@ -21,10 +21,14 @@ fn level_rises_and_never_falls() {
 }
 
 #[test]
-fn seal_hash_changes_only_with_level_eight() {
-    use crate::storage::SealHash::{Blake3, Sha256};
+fn seal_hash_follows_the_level() {
+    use crate::storage::SealHash::{Blake3, Blake3WithHeads, Sha256};
     let mut tested = Tested::default();
-    for (level, hash) in [(FeatureLevel::SEALED_KEYS, Sha256), (FeatureLevel::HOLDS, Blake3)] {
+    for (level, hash) in [
+        (FeatureLevel::SEALED_KEYS, Sha256),
+        (FeatureLevel::HOLDS, Blake3),
+        (FeatureLevel::COMPARED_HEADS, Blake3WithHeads),
+    ] {
         tested.command(raise(level));
         tested.command(Command::Seal);
         let sealing = tested.shared.write().take_sealing().unwrap();

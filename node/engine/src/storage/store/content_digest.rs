@@ -15,10 +15,12 @@ pub enum SealHash {
     Sha256,
     /// Several times as fast, most of all on processors without SHA instructions.
     Blake3,
+    /// From feature level 9 on, the digest also covers the heads of streams.
+    Blake3WithHeads,
 }
 
-/// A hash over the previous digest, each record with its position, version and time, the entries of the key run, and
-/// the small state.
+/// A hash over the previous digest, each record with its position, version and time, the changed heads, the entries of
+/// the key run, and the small state.
 pub(super) enum ContentDigest {
     Sha256(Box<digest::Context>),
     Blake3 { hasher: Box<blake3::Hasher>, input: Vec<u8> },
@@ -28,7 +30,7 @@ impl ContentDigest {
     pub fn after(before: Option<&Checkpoint>, hash: SealHash) -> Self {
         let mut digest = match hash {
             SealHash::Sha256 => Self::Sha256(Box::new(digest::Context::new(&digest::SHA256))),
-            SealHash::Blake3 => Self::Blake3 {
+            SealHash::Blake3 | SealHash::Blake3WithHeads => Self::Blake3 {
                 hasher: Box::default(),
                 input: Vec::with_capacity(BLAKE3_INPUT_BYTES),
             },

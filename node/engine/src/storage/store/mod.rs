@@ -35,7 +35,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 use uuid::Uuid;
 
-use super::LogPosition;
 use super::activity::RunningWrites;
 use super::aside::{self, SetAside};
 use super::catalogue::{Catalogue, CatalogueError, FILE_NAME};
@@ -47,6 +46,7 @@ use super::identity::{Identity, Origin};
 use super::names::{self, DAMAGED_FOLDER, RECORDS_FOLDER, RUNS_FOLDER, STAGING_FOLDER};
 use super::recovery::Recovery;
 use super::sealed::Sealed;
+use super::terms::EntryMark;
 use super::volume::{DirectoryVolume, Volume};
 pub use content_digest::SealHash;
 pub use error::{OpenError, StoreError};
@@ -259,6 +259,11 @@ impl Store {
         Self::open_with_all_files(Arc::new(DirectoryVolume::open(path)?), options, new_volume_id)
     }
 
+    /// Like [`Self::set_aside_all`], for a folder that cannot be opened as a store.
+    pub fn set_aside_folder(path: &Path, name: &str) -> std::io::Result<()> {
+        aside::request_set_aside(&DirectoryVolume::open(path).map_err(std::io::Error::other)?, name)
+    }
+
     /// The full path of the volume's folder, for messages.
     pub fn folder(&self) -> String {
         self.shared.volume.name("")
@@ -305,13 +310,18 @@ impl Store {
     }
 
     /// Records that a log entry is committed. This is stored with the checkpoint that covers it.
-    pub fn record_committed(&self, position: LogPosition) {
-        self.shared.catalogue.record_committed(position);
+    pub fn record_committed(&self, mark: EntryMark) {
+        self.shared.catalogue.record_committed(mark);
     }
 
-    /// The first and the last recorded entry of each term, up to a log index.
-    pub fn history_up_to(&self, index: u64) -> Vec<LogPosition> {
-        self.shared.catalogue.terms_up_to(index).positions().collect()
+    /// Whether an entry cannot be in one log with the recorded ones.
+    pub fn contradicts_history(&self, mark: EntryMark) -> bool {
+        self.shared.catalogue.contradicts_history(mark)
+    }
+
+    /// A few recorded entries of each term, up to a log index.
+    pub fn history_up_to(&self, index: u64) -> Vec<EntryMark> {
+        self.shared.catalogue.terms_up_to(index).marks().collect()
     }
 
     /// Records that another member has the log up to a committed entry on stable storage. This is stored with

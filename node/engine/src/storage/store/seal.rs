@@ -17,6 +17,7 @@ use super::content_digest::{ContentDigest, SealHash};
 use super::output::Output;
 use super::{KeyEntries, Shared, Store, StoreError};
 use crate::event::StoredRecord;
+use crate::storage::keys;
 
 /// The number of entries that are written between two checks whether the store is stopping.
 pub(super) const ENTRIES_BETWEEN_STOP_CHECKS: usize = 4096;
@@ -85,7 +86,13 @@ impl Store {
             )?;
             let (level, seals) = (0, seal..=seal);
             let prefix = names::run_prefix(level, &seals);
-            let file = write_run(shared, &volume, &mut output, &prefix, input.index)?;
+            let has_heads = input.hash == SealHash::Blake3WithHeads;
+            let index = input.index.into_iter().inspect(|(key, value)| {
+                if has_heads && keys::head_stream(key.as_ref()).is_some() {
+                    digest.add_entry(key.as_ref(), value.as_ref());
+                }
+            });
+            let file = write_run(shared, &volume, &mut output, &prefix, index)?;
             Some((records, RunMeta { file, level, seals, positions: positions.clone() }))
         };
         let mut key_run = None;

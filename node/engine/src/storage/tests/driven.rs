@@ -73,12 +73,16 @@ impl Model {
             }
             hashed.extend_from_slice(bytes);
         }
+        if hash_of(batch.seal) == SealHash::Blake3WithHeads {
+            let heads = sample::index(&batch.records).into_iter().filter(|(key, _)| key[0] == b'H');
+            hashed.extend(heads.flat_map(|(key, value)| [key, value].concat()));
+        }
         hashed.extend_from_slice(&state(batch.seal));
         self.digest = match hash_of(batch.seal) {
             SealHash::Sha256 => {
                 digest::digest(&digest::SHA256, &hashed).as_ref().try_into().unwrap()
             }
-            SealHash::Blake3 => blake3::hash(&hashed).into(),
+            SealHash::Blake3 | SealHash::Blake3WithHeads => blake3::hash(&hashed).into(),
         };
         self.index.extend(sample::index(&batch.records));
         self.records.extend(batch.records.iter().cloned());
@@ -263,7 +267,11 @@ pub fn receive(
     Ok(missing)
 }
 
-/// The store reaches feature level 8 after its second seal.
+/// The store reaches feature level 8 after its second seal, and level 9 after the next.
 const fn hash_of(seal: u64) -> SealHash {
-    if seal <= 2 { SealHash::Sha256 } else { SealHash::Blake3 }
+    match seal {
+        0..=2 => SealHash::Sha256,
+        3 => SealHash::Blake3,
+        _ => SealHash::Blake3WithHeads,
+    }
 }

@@ -174,7 +174,7 @@ mod tests {
 
     #[tokio::test]
     async fn external_account_exchanges_token_from_file() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        reckon_api::connect::tls::install_provider();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().route("/", post(exchange)).route("/as", post(impersonate));

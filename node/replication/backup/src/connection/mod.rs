@@ -53,8 +53,7 @@ pub fn connect(
     url: &Url,
     purpose: Purpose,
 ) -> Result<Arc<dyn ObjectStore>, BackupError> {
-    // This fails if another part of the process has set the provider before. All parts use ring.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    reckon_api::connect::tls::install_provider();
     let variables: Vec<_> = std::env::vars_os().collect();
     let check = |prefix| {
         let what = "the environment of the node is invalid".to_owned();

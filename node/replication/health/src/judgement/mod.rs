@@ -298,6 +298,15 @@ fn log_consistency(views: &Views<'_>, at_us: u64) -> Verdict {
              stale volume"
         ));
     }
+    for node_id in &views.with_other_history {
+        findings.degraded(format!(
+            "member {node_id} has another history than the store: save its events with `reckon aside export`"
+        ));
+    }
+    for view in views.answered.iter().filter(|view| views::abstains(view)) {
+        findings
+            .degraded(format!("member {} may lack entries that it has acknowledged", view.node_id));
+    }
     for member in progress.iter().filter(|member| member.voter) {
         // The message names the limit: the exact lag changes from check to check.
         if member.lag_bytes.is_some_and(|lag| lag > limits::CONSISTENCY_LAG_BYTES_MAX) {
@@ -349,17 +358,21 @@ fn quorum(views: &Views<'_>, membership: &v1::Membership) -> Verdict {
     let can_lose = available.saturating_sub(required);
     let status = match available {
         _ if total == 0 => ConsistencyResult::Degraded,
-        available if available < required => ConsistencyResult::NoQuorum,
+        available if available < required && !views.is_led_one_way(&voters, required) => {
+            ConsistencyResult::NoQuorum
+        }
         available if available < total => ConsistencyResult::Degraded,
         _ => ConsistencyResult::Healthy,
     };
+    let answering = views.answered.iter().filter(|view| voters.contains(&view.node_id)).count();
+    let state = if answering == available { "answer" } else { "are available" };
     let message = match status {
         _ if total == 0 => "this node has no membership with voters yet".to_owned(),
         ConsistencyResult::NoQuorum => format!(
-            "{available} of {total} voters answer, {required} are needed: appends and linearizable reads wait"
+            "{available} of {total} voters {state}, {required} are needed: appends and linearizable reads wait"
         ),
         _ => format!(
-            "{available} of {total} voters answer; the quorum survives the loss of {can_lose} of them"
+            "{available} of {total} voters {state}; the quorum survives the loss of {can_lose} of them"
         ),
     };
     let signed = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);

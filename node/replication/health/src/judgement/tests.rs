@@ -656,3 +656,13 @@ fn moved_client_port_is_reported_unlike_alias() {
         assert_eq!(super::former_client_address(&view), expected);
     }
 }
+
+#[test]
+fn voter_that_cannot_call_leader_completes_quorum() {
+    for (cause, result) in [(v1::StallCause::NoLeader, Degraded), (v1::StallCause::Disk, NoQuorum)]
+    {
+        let stall = v1::Stall { cause: cause.into(), message: String::new() };
+        let store = Store::healthy().without(3).with(2, |it| it.stall = Some(stall));
+        check(&store, result, CheckKind::Quorum, "1 of 3 voters");
+    }
+}

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reckon_api::v1;
+use reckon_member::recovery::contradiction;
 
 /// The node that runs the check. Its own store id and epoch are the expected ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub(super) struct Views<'a> {
     pub contradictions: Vec<String>,
     /// Members whose log ends before an entry that they acknowledged.
     pub regressed: Vec<Regressed>,
+    /// Members that have fenced themselves because the leader has another history.
+    pub with_other_history: Vec<u64>,
 }
 
 /// A member whose log ends before the last entry that it acknowledged to the leader.
@@ -51,6 +54,7 @@ impl<'a> Views<'a> {
             failed: Vec::new(),
             contradictions: Vec::new(),
             regressed: Vec::new(),
+            with_other_history: Vec::new(),
         };
         for MemberAnswer { member, answer } in answers {
             let valid = match answer {
@@ -79,6 +83,9 @@ impl<'a> Views<'a> {
     ) -> Result<(), String> {
         let id = member.node_id;
         if let Some(fence) = &status.fence {
+            if fence.nonce.starts_with(contradiction::NONCE_PREFIX) {
+                self.with_other_history.push(id);
+            }
             return Err(format!("it is fenced: {}", fence.reason));
         }
         if status.cluster_id.is_empty() {
@@ -169,6 +176,21 @@ impl<'a> Views<'a> {
         })
     }
 
+    /// Whether a leader advances with voters that cannot call it. These are stalled, but acknowledge its entries.
+    pub fn is_led_one_way(&self, voters: &[u64], quorum: usize) -> bool {
+        let follows = |view: &v1::StatusResponse, leader: &v1::StatusResponse| {
+            voters.contains(&view.node_id)
+                && view.term == leader.term
+                && !abstains(view)
+                && view.stall.as_ref().is_none_or(|it| it.cause() == v1::StallCause::NoLeader)
+        };
+        let mut leaders =
+            self.answered.iter().filter(|it| it.role() == v1::Role::Leader && it.stall.is_none());
+        leaders.any(|leader| {
+            self.answered.iter().filter(|view| follows(view, leader)).count() >= quorum
+        })
+    }
+
     /// The committed memberships that members reported, the newest first.
     pub fn memberships(&self) -> Vec<v1::MembershipView> {
         let mut known: Vec<v1::MembershipView> = Vec::new();
@@ -225,6 +247,6 @@ pub(super) fn join_ids(ids: &[u64]) -> String {
     ids.join(", ")
 }
 
-fn abstains(status: &v1::StatusResponse) -> bool {
+pub(super) fn abstains(status: &v1::StatusResponse) -> bool {
     matches!(status.folder_state(), v1::FolderState::Copied | v1::FolderState::Damaged)
 }

@@ -61,8 +61,7 @@ impl Kms {
                 .body(HttpRequestBody::from(body))
                 .map_err(|_invalid| KmsError::Variable(ENDPOINT))?;
 
-        // This fails if another part of the process has set the provider before. All parts use ring.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        reckon_api::connect::tls::install_provider();
         // The crate's own resolver uses the system's, which a static binary does not have.
         let mut options =
             ClientOptions::new().with_config(ClientConfigKey::RandomizeAddresses, "false");

@@ -7,10 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use reckon_base::task;
+use reckon_engine::engine::StateReader;
 use reckon_engine::storage::{Fence, Identity, LogPosition, Recovery, SetAside};
+use reckon_raft::abstention::Cause;
 
 use super::contradiction::Contradiction;
 use super::fenced_member::FencedMember;
+use super::holdings::replay_log;
 use super::sole_voter;
 use super::sole_voter::NewerState;
 use super::stale_volume::StaleVolume;
@@ -23,7 +26,9 @@ use reckon_raft::new_epoch;
 pub enum FencingError {
     #[error(transparent)]
     Node(#[from] NodeError),
-    #[error("this node is not fenced: only a fenced member can be recovered or set aside")]
+    #[error(
+        "this node is not fenced: only a fenced member can be recovered, exported or set aside"
+    )]
     NotFenced,
     #[error("this member is fenced with nonce {own}, not with {asked}")]
     WrongNonce { asked: String, own: String },
@@ -63,7 +68,11 @@ impl Node {
             return Err(NodeError::NotInitialised);
         }
         let known = store.member_fence().is_some_and(|known| known.older_copy);
-        let fence = Fence { older_copy: fence.older_copy || known, ..fence };
+        let mut fence = Fence { older_copy: fence.older_copy || known, ..fence };
+        // The fence replaces the record of the damage.
+        if let Some(damage) = store.log_damage() {
+            fence.reason = format!("{}; {}", fence.reason, Cause::Damage(damage));
+        }
         let written = fence.clone();
         let writing = self.environment().offload.run(move || store.fence_member(written));
         writing.await.map_err(NodeError::failed("be fenced"))?;
@@ -71,10 +80,7 @@ impl Node {
         tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
         let mut fenced_member = self.shared.fenced_member.write();
         if let Some(known) = fenced_member.take() {
-            let FencedMember { identity, log, holdings, .. } = &*known;
-            let (identity, log) = (identity.clone(), log.clone());
-            *fenced_member =
-                Some(Arc::new(FencedMember { identity, fence, log, holdings: *holdings }));
+            *fenced_member = Some(Arc::new(FencedMember { fence, ..Arc::unwrap_or_clone(known) }));
         } else {
             self.shared.restart.send_replace(Some("this member is fenced".to_owned()));
         }
@@ -122,6 +128,19 @@ impl Node {
         *self.shared.fenced_member.write() = None;
         self.shared.fenced.store(false, Ordering::SeqCst);
         Ok(member)
+    }
+
+    /// Reads the state that the fenced member of this volume has after its whole log.
+    pub async fn fenced_reader(&self, volume_id: &str) -> Result<StateReader, FencingError> {
+        self.check_volume(volume_id)?;
+        let fenced = self.fenced_member().ok_or(FencingError::NotFenced)?;
+        let replay = || async {
+            let replayed = replay_log(self.store(), &fenced.log, fenced.holdings.end).await;
+            let (engine, _) = replayed.map_err(NodeError::failed("replay its log"))?;
+            let reader = StateReader::new(Arc::new(engine.into()));
+            Ok(reader.with_keyring(self.environment().keyring.clone()))
+        };
+        fenced.reader.get_or_try_init(replay).await.cloned()
     }
 
     /// Makes the next start set aside everything on this volume, and returns the folder's name. The process has to
@@ -200,7 +219,7 @@ impl Node {
 
     /// Fences this member because a leader sent other entries than this member has applied.
     pub fn fence_for_contradiction(&self, contradiction: Contradiction) {
-        let nonce = format!("contradiction-{}-{}", contradiction.term, contradiction.index);
+        let nonce = contradiction.nonce();
         self.fence_for(Fence { nonce, reason: contradiction.to_string(), ..Fence::default() });
     }
 

@@ -4,7 +4,7 @@ use std::io;
 
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
-use reckon_engine::engine::{self, ApplyError};
+use reckon_engine::engine::{self, ApplyError, Engine};
 use reckon_engine::storage::{LogPosition, Store};
 use reckon_log::LogStore;
 use reckon_log::types::Group;
@@ -47,24 +47,7 @@ impl Holdings {
     /// Replays the log in memory, for a member that is fenced or has no leader. Changes nothing.
     pub async fn replay(store: &Store, log: &LogStore) -> Result<Self, HoldingsError> {
         let end = new_epoch::last_entry(store, log);
-        let applied = store.checkpoint().map(|checkpoint| checkpoint.applied).unwrap_or_default();
-        let mut engine = snapshot::engine(store)?;
-        let mut last_group = applied;
-        let mut reader = log.clone().get_log_reader().await;
-        let mut next = applied.index + 1;
-        while next <= end.index {
-            let entries = reader.limited_get_log_entries(next, end.index + 1).await?;
-            let Some(last) = entries.last() else {
-                let what = format!("log entry {next} is missing");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, what).into());
-            };
-            next = last.log_id.index + 1;
-            for entry in entries {
-                let EntryPayload::Normal(group) = entry.payload else { continue };
-                last_group = snapshot::log_position(&entry.log_id);
-                engine.apply_group(&group.0, last_group)?;
-            }
-        }
+        let (engine, last_group) = replay_log(store, log, end).await?;
         Ok(Self {
             end,
             last_group,
@@ -75,6 +58,33 @@ impl Holdings {
             last_us: engine.epoch_us(),
         })
     }
+}
+
+/// Returns the state after the entry at `end`, and the last entry with commands.
+pub(super) async fn replay_log(
+    store: &Store,
+    log: &LogStore,
+    end: LogPosition,
+) -> Result<(Engine, LogPosition), HoldingsError> {
+    let applied = store.checkpoint().map(|checkpoint| checkpoint.applied).unwrap_or_default();
+    let mut engine = snapshot::engine(store)?;
+    let mut last_group = applied;
+    let mut reader = log.clone().get_log_reader().await;
+    let mut next = applied.index + 1;
+    while next <= end.index {
+        let entries = reader.limited_get_log_entries(next, end.index + 1).await?;
+        let Some(last) = entries.last() else {
+            let what = format!("log entry {next} is missing");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, what).into());
+        };
+        next = last.log_id.index + 1;
+        for entry in entries {
+            let EntryPayload::Normal(group) = entry.payload else { continue };
+            last_group = snapshot::log_position(&entry.log_id);
+            engine.apply_group(&group.0, last_group)?;
+        }
+    }
+    Ok((engine, last_group))
 }
 
 /// Checks whether a log holds the entry at `at` with digest `says`, and so everything before it. Term and index do not

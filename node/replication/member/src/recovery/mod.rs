@@ -10,6 +10,7 @@ mod damaged_log;
 pub mod fenced_member;
 mod fencing;
 pub mod holdings;
+pub mod lost_catalogue;
 pub mod sole_voter;
 pub mod stale_volume;
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+pub(super) use reckon_api::connect::tls::provider;
 use reckon_security::certificate;
 use reckon_security::files::{ACCESS, AUTHORITIES, CLIENT_AUTHORITIES, OPERATOR_NAME};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -150,10 +150,6 @@ impl ServerCertVerifier for Trust {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.servers.supported_verify_schemes()
     }
-}
-
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 /// Whether the certificate covers the name. Checks neither its issuer nor its times.

@@ -25,6 +25,8 @@ pub struct Observation {
     pub file_writes: Option<RunningWrites>,
     /// The result of the last poll of each other voter that is being polled.
     pub voters: Vec<Voter>,
+    /// The other voters that have reported that their calls reach this member.
+    pub callers: usize,
     /// The voters that have answered a heartbeat in the last period, and their offers to lead.
     pub followers: Vec<(u64, Option<Offer>)>,
     /// While the disk of this member is full: those of these voters whose disks are far from full.
@@ -80,6 +82,8 @@ pub struct Verdict {
     pub offer: Option<Offer>,
     /// The next verdicts need the answers of all voters, not only of the leader.
     pub polls_all: bool,
+    /// The next verdicts need [`Observation::callers`].
+    pub counts_callers: bool,
 }
 
 /// What the judgement remembers of earlier observations.
@@ -169,8 +173,11 @@ impl Judge {
         let lacks_leader = seen.reaches_quorum_but_not_leader(period).then_some(seen.term);
         Verdict {
             successor: successor.filter(|_| leads && !is_muted),
-            offer: (self.unreachable_leader.update(lacks_leader, step) >= period)
-                .then(|| Offer::reaching(seen.answers().map(|answer| answer.node_id))),
+            offer: (self.unreachable_leader.update(lacks_leader, step) >= period).then(|| Offer {
+                lacks_callers: 1 + seen.callers < seen.quorum,
+                ..Offer::reaching(seen.answers().map(|answer| answer.node_id))
+            }),
+            counts_callers: lacks_leader.is_some(),
             stall: cause
                 .map(|cause| Stall { cause, others_serve: self.others_serve(seen, trouble) }),
             is_muted,
@@ -272,7 +279,8 @@ impl Observation {
         let offers = || self.followers.iter().filter_map(|(id, offer)| Some((*id, (*offer)?)));
         let connected = self.followers.len() - offers().count();
         let unreached = |id: &u64| offers().filter(|(_, offer)| !offer.reaches(*id)).count();
-        offers().map(|(id, _)| id).min_by_key(unreached).filter(|_| 1 + connected < self.quorum)
+        let fit = offers().filter(|(_, offer)| !offer.lacks_callers);
+        fit.map(|(id, _)| id).min_by_key(unreached).filter(|_| 1 + connected < self.quorum)
     }
 
     /// Whether this member forms a quorum with the voters that could acknowledge its entries.

@@ -23,7 +23,8 @@ type Metrics = RaftMetrics<TypeConfig>;
 /// Keeps [`Member::advance`] current until Raft stops. Waits neither for Raft's core nor for the disk.
 pub async fn monitor(member: Arc<Member>) {
     let mut judge = Judge::new(member.stall_period(), Instant::now());
-    let mut polls = Polls::default();
+    let mut polls = Polls::of_statuses();
+    let mut callers = Polls::of_callers();
     // Raft's core waits for the disk when it saves a vote or cuts the log.
     let ask_core = || Box::pin(member.raft().with_raft_state(|_| ()));
     let (mut question, mut core_answers) = (ask_core(), 0);
@@ -35,8 +36,10 @@ pub async fn monitor(member: Arc<Member>) {
             None => {}
         }
         let metrics = member.metrics();
-        let verdict = judge.judge(&observe(&member, &metrics, core_answers, polls.results()));
+        let verdict = judge.judge(&observe(&member, &metrics, core_answers, &polls, &callers));
         polls.set_targets(&member, poll_targets(&metrics, verdict.polls_all));
+        let asked = verdict.counts_callers.then(|| poll_targets(&metrics, true));
+        callers.set_targets(&member, asked.unwrap_or_default());
         publish(&member, &metrics, verdict);
         if let Some(to) = verdict.successor
             && transfer.as_ref().is_none_or(JoinHandle::is_finished)
@@ -51,7 +54,8 @@ fn observe(
     member: &Member,
     metrics: &Metrics,
     core_answers: u64,
-    voters: Vec<Voter>,
+    polls: &Polls<Voter>,
+    callers: &Polls<bool>,
 ) -> Observation {
     let (now, advance) = (Instant::now(), member.advance());
     let contact = if metrics.state != ServerState::Leader {
@@ -100,13 +104,17 @@ fn observe(
         committed_index,
         disk_work,
         file_writes: member.store().running_writes(),
-        voters,
+        voters: polls.results(),
+        callers: callers.results().into_iter().filter(|calls| *calls).count(),
         majority_report: *advance.majority_report.lock(),
     }
 }
 
 fn offer_in(answer: &v1::ReplicateResponse) -> Option<Offer> {
-    (answer.offer_to_lead != 0).then_some(Offer { reached_voters: answer.offer_to_lead })
+    (answer.offer_to_lead != 0).then_some(Offer {
+        reached_voters: answer.offer_to_lead,
+        lacks_callers: answer.lacks_callers,
+    })
 }
 
 /// All other voters, or only the leader.
@@ -141,6 +149,6 @@ async fn hand_over(member: Arc<Member>, to: u64) {
         "transferring the leadership: the disk hangs or is full, or no quorum reaches this member"
     );
     // The fault can hide the new leader from this member, so an error says nothing about the result.
-    let _ = member.transfer_leader(to).await;
+    let _ = member.transfer_leader(to, limits::TRANSFER_TIMEOUT).await;
     sleep(member.stall_period() / 2).await;
 }

@@ -5,8 +5,9 @@ use std::error::Error;
 use std::io;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use reckon_api::v1;
-use reckon_base::task;
+use reckon_base::{limits, task};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -17,40 +18,81 @@ use crate::Member;
 /// The node id and the peer address of a voter.
 pub type Target = (u64, String);
 
-/// One task for each polled voter, so that a silent voter does not delay the answers of the others.
-#[derive(Debug, Default)]
-pub struct Polls(BTreeMap<Target, (watch::Receiver<Option<Voter>>, AbortOnDropHandle<()>)>);
+/// Asks a voter once.
+type Ask<T> = for<'a> fn(&'a Member, &'a Target) -> BoxFuture<'a, T>;
 
-impl Polls {
+/// One task for each polled voter, so that a silent voter does not delay the answers of the others.
+#[derive(Debug)]
+pub struct Polls<T> {
+    ask: Ask<T>,
+    running: BTreeMap<Target, (watch::Receiver<Option<T>>, AbortOnDropHandle<()>)>,
+}
+
+impl Polls<Voter> {
+    pub fn of_statuses() -> Self {
+        Self::new(|member, target| {
+            Box::pin(async {
+                timeout(member.stall_period(), poll(member, target)).await.unwrap_or(Voter::Silent)
+            })
+        })
+    }
+}
+
+impl Polls<bool> {
+    /// Whether the calls of each voter reach this member.
+    pub fn of_callers() -> Self {
+        Self::new(|member, (_, address)| Box::pin(is_called_from(member, address)))
+    }
+}
+
+impl<T: Copy + Send + Sync + 'static> Polls<T> {
+    const fn new(ask: Ask<T>) -> Self {
+        Self { ask, running: BTreeMap::new() }
+    }
+
     /// Polls exactly these voters from now on.
     pub fn set_targets(&mut self, member: &Arc<Member>, targets: Vec<Target>) {
-        self.0.retain(|target, _| targets.contains(target));
+        self.running.retain(|target, _| targets.contains(target));
         for target in targets {
-            self.0.entry(target).or_insert_with_key(|target| {
+            self.running.entry(target).or_insert_with_key(|target| {
                 let (sender, result) = watch::channel(None);
-                let polling = poll_repeatedly(Arc::clone(member), target.clone(), sender);
+                let polling = poll_repeatedly(Arc::clone(member), target.clone(), self.ask, sender);
                 (result, AbortOnDropHandle::new(task::spawn(polling)))
             });
         }
     }
 
     /// The last result of each voter that has one.
-    pub fn results(&self) -> Vec<Voter> {
-        self.0.values().filter_map(|(result, _)| *result.borrow()).collect()
+    pub fn results(&self) -> Vec<T> {
+        self.running.values().filter_map(|(result, _)| *result.borrow()).collect()
     }
 }
 
-async fn poll_repeatedly(
+async fn poll_repeatedly<T>(
     member: Arc<Member>,
     target: Target,
-    result: watch::Sender<Option<Voter>>,
+    ask: Ask<T>,
+    result: watch::Sender<Option<T>>,
 ) {
     let period = member.stall_period();
     loop {
-        let found = timeout(period, poll(&member, &target)).await.unwrap_or(Voter::Silent);
-        result.send_replace(Some(found));
+        result.send_replace(Some(ask(&member, &target).await));
         sleep(if member.advance().stall().is_some() { period / 4 } else { period / 2 }).await;
     }
+}
+
+async fn is_called_from(member: &Member, address: &str) -> bool {
+    #[cfg(feature = "planted-bugs")]
+    if reckon_base::planted::has(reckon_base::planted::Planted::HandOverCircles) {
+        return true;
+    }
+    let Ok(mut peer) = member.raft_connections().control(address) else { return false };
+    let probing = peer.probe(v1::ProbeRequest { store: false, voters: true });
+    let answer = timeout(member.stall_period() + limits::VOTER_PROBE_TIMEOUT, probing).await;
+    let Ok(Ok(answer)) = answer else { return false };
+    let own = member.identity();
+    answer.get_ref().cluster_id == own.cluster_id
+        && !answer.get_ref().silent_voters.contains(&own.node_id)
 }
 
 async fn poll(member: &Member, (node_id, address): &Target) -> Voter {

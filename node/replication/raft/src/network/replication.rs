@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::commits::Outgoing;
 use super::{Answers, PeerLink, client, invalid_answer, muted, rpc_error, unreachable};
 use crate::wire::{self, StreamAppendResult};
+use crate::{history, snapshot};
 
 impl PeerLink {
     /// Replicates over an ordered stream: many requests in flight, limited in bytes, and answered in order.
@@ -37,6 +38,8 @@ impl PeerLink {
         if advance.is_muted(term) {
             return Err(muted());
         }
+        let committed = first.leader_commit.as_ref().map(snapshot::log_position);
+        let mut history = committed.map(|last| history::to_wire(&self.source.store, last));
         // When the transport changes, the stream ends after its last answer, and openraft opens the next one.
         let retired = self.connections.retirement().unwrap_or_default().cancelled_owned();
         let input = stream::iter([first]).chain(input.take_until(Box::pin(retired)));
@@ -47,7 +50,8 @@ impl PeerLink {
         let envelope = self.envelope();
         let pump = AbortOnDropHandle::new(task::spawn(async move {
             while let Some(request) = input.next().await {
-                let message = wire::append_to_wire(envelope.clone(), &request);
+                let mut message = wire::append_to_wire(envelope.clone(), &request);
+                message.history = history.take().unwrap_or_default();
                 let bytes: usize = message.entries.iter().map(bytes::Bytes::len).sum();
                 let share = bytes.clamp(1, limits::REPLICATION_IN_FLIGHT_BYTES_MAX) as u32;
                 let Ok(permit) = Arc::clone(&budget).acquire_many_owned(share).await else {

@@ -20,8 +20,8 @@ pub const PEER_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a follower waits for a read index. With five voters it takes up to three round trips, because the
 /// leader first ends its running round. A new connection needs two more.
 pub const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
-/// Timeout of the probes before a change of the voters. A learner makes them within one such call.
-pub const VOTER_PROBE_TIMEOUT: Duration = Duration::from_millis(400);
+/// Timeout of the probes before a change of the voters or a hand-over. A learner makes them within one such call.
+pub const VOTER_PROBE_TIMEOUT: Duration = Duration::from_millis(700);
 /// Largest message between peers: one entry with the largest append, and its frame.
 pub const PEER_MESSAGE_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
 /// HTTP/2 window of peer connections. It is large enough that pipelined requests do not wait for window
@@ -66,6 +66,8 @@ pub const PROMOTION_LAG_BYTES_MAX: u64 = 1024 * 1024;
 pub const TRANSFER_LAG_BYTES_MAX: u64 = 512 * 1024;
 /// Time that a leadership transfer waits for the new leader.
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same for a caller that needs the result. An election has three syncs, which may be slow. The operator waits 8 s.
+pub const REQUESTED_TRANSFER_TIMEOUT: Duration = Duration::from_secs(7);
 /// Time that Raft's core has to answer the liveness probe.
 pub const RAFT_CORE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -81,6 +83,8 @@ pub const CACHED_WRITE_MAX: Duration = Duration::from_millis(200);
 pub const ABSTENTION_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time that such a poll waits for discovery, and for each member.
 pub const ABSTENTION_POLL_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time that a node without a usable catalogue waits for the other voters to serve. It covers an election.
+pub const LOST_CATALOGUE_WAIT: Duration = Duration::from_secs(4);
 
 // ---- Members that cannot advance ----
 

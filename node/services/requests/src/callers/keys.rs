@@ -131,8 +131,7 @@ async fn fetch(provider: &Oidc) -> Result<KeySet, FetchError> {
 }
 
 fn https_client(provider: &Oidc) -> reqwest::Result<reqwest::Client> {
-    // Fails only if a provider is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    reckon_api::connect::tls::install_provider();
     let mut builder = reqwest::Client::builder()
         .https_only(true)
         .user_agent(concat!("reckon/", env!("CARGO_PKG_VERSION")))

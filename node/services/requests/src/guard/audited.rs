@@ -75,6 +75,7 @@ audited! {
     SetLogLevelRequest { level }
     FenceRequest { volume_id, reason }
     RecoverRequest { volume_id, last_log_term, last_log_index }
+    ReadFencedRequest { volume_id, from_position }
     SetAsideRequest { volume_id }
     DeleteSetAsideRequest { volume_id, name }
     ConfigureHealthRequest {

@@ -120,6 +120,10 @@ demands! {
     };
     HasEventsRequest, EffectsRequest, CauseRequest, ChainRequest, CorrelatedRequest, GraphRequest
         => |request, holder| holder.require_prefix(Self::ACTION, "", request.include_system);
+    ReadFencedRequest => |_, holder| {
+        holder.require_prefix(Self::ACTION, "", false)?;
+        holder.require(ClusterAdmin, Store)
+    };
     ListTypesRequest => |_, holder| holder.require_prefix(Self::ACTION, "", false);
     // The service hides the events of other streams.
     GetEventRequest => |_, holder| holder.require_somewhere(Self::ACTION);

@@ -63,6 +63,10 @@ async fn check_rights(store: &SecureStore, index: usize) {
         let (channel, enough, mut too_little) = match right.as_str() {
             "caller" => (&tls, Some(narrow.clone()), Vec::new()),
             "member" => (&member, None, vec![all.clone()]),
+            action if name == "Cluster/ReadFenced" => {
+                let halves = [action, "cluster/admin"].map(|it| store.token(&account("only", it)));
+                (&tls, Some(all.clone()), halves.to_vec())
+            }
             action => (
                 &tls,
                 Some(store.token(&account("only", action))),

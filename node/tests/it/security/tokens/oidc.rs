@@ -30,13 +30,12 @@ impl Provider {
         let authority = new_authority();
         let pem = issue(&authority, "127.0.0.1", days(-1, 1));
         let chain = vec![CertificateDer::from_pem_slice(pem.as_bytes()).unwrap()];
-        let config =
-            ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-                .with_safe_default_protocol_versions()
-                .unwrap()
-                .with_no_client_auth()
-                .with_single_cert(chain, PrivateKeyDer::from_pem_slice(pem.as_bytes()).unwrap())
-                .unwrap();
+        let config = ServerConfig::builder_with_provider(reckon_api::connect::tls::provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(chain, PrivateKeyDer::from_pem_slice(pem.as_bytes()).unwrap())
+            .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("https://{}", listener.local_addr().unwrap());

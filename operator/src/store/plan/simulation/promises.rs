@@ -211,7 +211,7 @@ fn version_two_minors_ahead_reaches_no_pod() {
 }
 
 #[test]
-fn version_that_never_ran_is_not_a_step_of_an_upgrade() {
+fn upgrade_cannot_skip_version_that_never_ran() {
     let mut world = settled(3);
     world.handle(&Input::Image(1));
     world.reconcile(1);

@@ -1,3 +1,4 @@
+from reckon.v1 import event_pb2 as _event_pb2
 from reckon.v1 import memory_pb2 as _memory_pb2
 from reckon.v1 import rights_pb2 as _rights_pb2
 from google.protobuf.internal import containers as _containers
@@ -596,6 +597,22 @@ class SetAsideResponse(_message.Message):
     FOLDER_FIELD_NUMBER: _ClassVar[int]
     folder: str
     def __init__(self, folder: _Optional[str] = ...) -> None: ...
+
+class ReadFencedRequest(_message.Message):
+    __slots__ = ("volume_id", "from_position")
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    FROM_POSITION_FIELD_NUMBER: _ClassVar[int]
+    volume_id: str
+    from_position: int
+    def __init__(self, volume_id: _Optional[str] = ..., from_position: _Optional[int] = ...) -> None: ...
+
+class ReadFencedResponse(_message.Message):
+    __slots__ = ("events", "next_position")
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_POSITION_FIELD_NUMBER: _ClassVar[int]
+    events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
+    next_position: int
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_position: _Optional[int] = ...) -> None: ...
 
 class ListSetAsideRequest(_message.Message):
     __slots__ = ()

@@ -132,6 +132,11 @@ class ClusterStub(object):
                 request_serializer=reckon_dot_v1_dot_cluster__pb2.RecoverRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_cluster__pb2.RecoverResponse.FromString,
                 _registered_method=True)
+        self.ReadFenced = channel.unary_unary(
+                '/reckon.v1.Cluster/ReadFenced',
+                request_serializer=reckon_dot_v1_dot_cluster__pb2.ReadFencedRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_cluster__pb2.ReadFencedResponse.FromString,
+                _registered_method=True)
         self.SetAside = channel.unary_unary(
                 '/reckon.v1.Cluster/SetAside',
                 request_serializer=reckon_dot_v1_dot_cluster__pb2.SetAsideRequest.SerializeToString,
@@ -317,6 +322,15 @@ class ClusterServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReadFenced(self, request, context):
+        """Returns a page of the events of this fenced member, without system streams. It includes events that the member does
+        not know to be committed, and ignores later deletions and erasures of the store. So it needs `cluster/admin`
+        besides the right to read all streams. Never forwarded.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def SetAside(self, request, context):
         """Moves all data of this fenced member to a separate folder on the same volume. The move is durable when the call
         returns. The process then exits. After its restart it is an empty node that can join a store. Never forwarded.
@@ -453,6 +467,11 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.Recover,
                     request_deserializer=reckon_dot_v1_dot_cluster__pb2.RecoverRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_cluster__pb2.RecoverResponse.SerializeToString,
+            ),
+            'ReadFenced': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadFenced,
+                    request_deserializer=reckon_dot_v1_dot_cluster__pb2.ReadFencedRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_cluster__pb2.ReadFencedResponse.SerializeToString,
             ),
             'SetAside': grpc.unary_unary_rpc_method_handler(
                     servicer.SetAside,
@@ -995,6 +1014,33 @@ class Cluster(object):
             '/reckon.v1.Cluster/Recover',
             reckon_dot_v1_dot_cluster__pb2.RecoverRequest.SerializeToString,
             reckon_dot_v1_dot_cluster__pb2.RecoverResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadFenced(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Cluster/ReadFenced',
+            reckon_dot_v1_dot_cluster__pb2.ReadFencedRequest.SerializeToString,
+            reckon_dot_v1_dot_cluster__pb2.ReadFencedResponse.FromString,
             options,
             channel_credentials,
             insecure,

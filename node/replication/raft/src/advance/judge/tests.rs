@@ -33,6 +33,7 @@ fn healthy(now: Instant) -> Observation {
         disk_work: [None; 3],
         file_writes: None,
         voters: vec![Voter::Answers(leader(now))],
+        callers: 2,
         followers: Vec::new(),
         followers_with_space: Vec::new(),
         majority_report: None,
@@ -211,13 +212,10 @@ fn follower_offers_only_if_it_reaches_quorum() {
     let start = Instant::now();
     let other = Voter::Answers(follower(start));
     for (voters, expect) in [
-        ([Voter::Silent, other], Some(Offer { reached_voters: 0b100 })),
+        ([Voter::Silent, other], Some(Offer::reaching([2]))),
         ([Voter::Silent, Voter::Silent], None),
         ([Voter::Answers(leader(start)), other], None),
-        (
-            [Voter::Answers(Answer { term: 2, ..leader(start) }), other],
-            Some(Offer { reached_voters: 0b100 }),
-        ),
+        ([Voter::Answers(Answer { term: 2, ..leader(start) }), other], Some(Offer::reaching([2]))),
     ] {
         let mut judge = Judge::new(PERIOD, start);
         let offers = [0, 1, 2].map(|half| {
@@ -265,5 +263,23 @@ fn full_leader_needs_a_quorum_with_space() {
             .collect();
         successors.dedup();
         assert_eq!(successors, expected);
+    }
+}
+
+#[test]
+fn only_follower_with_callers_gets_leadership() {
+    for (callers, expected) in [(0, None), (1, Some(2))] {
+        let start = Instant::now();
+        let mut judge = Judge::new(PERIOD, start);
+        let offer = (0..30).find_map(|tick| {
+            let now = start + PERIOD * tick / 10;
+            let voters = vec![Voter::Silent, Voter::Answers(follower(now))];
+            judge.judge(&Observation { voters, callers, ..healthy(now) }).offer
+        });
+        assert!(offer.is_some());
+        assert_eq!(
+            Observation { followers: vec![(2, offer)], ..healthy(start) }.better_leader(),
+            expected
+        );
     }
 }
