@@ -212,10 +212,13 @@ fn follower_offers_only_if_it_reaches_quorum() {
     let start = Instant::now();
     let other = Voter::Answers(follower(start));
     for (voters, expect) in [
-        ([Voter::Silent, other], Some(Offer::reaching([2]))),
+        ([Voter::Silent, other], Some(Offer { reached_voters: 0b100, lacks_callers: false })),
         ([Voter::Silent, Voter::Silent], None),
         ([Voter::Answers(leader(start)), other], None),
-        ([Voter::Answers(Answer { term: 2, ..leader(start) }), other], Some(Offer::reaching([2]))),
+        (
+            [Voter::Answers(Answer { term: 2, ..leader(start) }), other],
+            Some(Offer { reached_voters: 0b100, lacks_callers: false }),
+        ),
     ] {
         let mut judge = Judge::new(PERIOD, start);
         let offers = [0, 1, 2].map(|half| {
