@@ -170,7 +170,7 @@ pub struct EventStoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
 
-    /// The version of the nodes. If they differ, the oldest one; if no node answers, the last known one.
+    /// The version of the nodes. If they differ, the oldest one; for a silent node, the last known one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 

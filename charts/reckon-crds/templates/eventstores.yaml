@@ -2437,7 +2437,7 @@ spec:
                 type: object
               version:
                 description: >-
-                  The version of the nodes. If they differ, the oldest one; if no node answers,
+                  The version of the nodes. If they differ, the oldest one; for a silent node,
                   the last known one.
                 nullable: true
                 type: string

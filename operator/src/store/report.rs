@@ -101,8 +101,6 @@ pub fn status(
         members.iter().filter(|member| member.ready && member.role != MemberRole::Learner).count();
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
     let replicas = &observed.read_replicas.pods;
-    let versions = observed.pods.iter().filter_map(|pod| pod.node.as_ref());
-    let version = versions.map(|node| node.version.clone()).filter(|version| !version.is_empty());
     EventStoreStatus {
         observed_generation: generation,
         conditions: conditions(observed, &latches, plan, failure, generation),
@@ -141,7 +139,7 @@ pub fn status(
         leader: observed.leader().map(|pod| pod.name.clone()),
         consistency: observed.checked.as_ref().map(|checked| checked.result),
         selector: Some(selector_text(&observed.desired.name)),
-        version: version.min().or(latches.version),
+        version: super::plan::oldest_version(observed),
         feature_level: feature_level(observed, plan, latches.feature_level),
     }
 }

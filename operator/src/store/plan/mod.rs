@@ -54,7 +54,7 @@ pub use standby::status as standby_status;
 pub use verdict::{Finding, Outcome, Verdict, reason};
 pub use version::{
     FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_INCREMENTS, FEATURE_LEVEL_OF_KURRENTDB,
-    follows_operator, has_nodes_below, image_lacks_level, is_same_image,
+    follows_operator, has_nodes_below, image_lacks_level, is_same_image, oldest_version,
 };
 pub use volumes::recent_growths;
 

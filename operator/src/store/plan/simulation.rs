@@ -290,9 +290,7 @@ impl World {
                 );
                 self.status.conditions = vec![quorum];
             }
-            let versions = observed.pods.iter().filter_map(|pod| pod.node.as_ref());
-            let version = versions.map(|node| node.version.clone()).min();
-            self.status.version = version.or(self.status.version.take());
+            self.status.version = version::oldest_version(&observed);
             let latch = self.status.feature_level;
             self.status.feature_level =
                 crate::store::report::feature_level(&observed, &plan, latch);

@@ -175,7 +175,17 @@ fn running_versions(observed: &Observed) -> Vec<Running> {
     running
 }
 
-/// The oldest version among the nodes that answered last.
+/// The version for the status: the oldest one that a node may have run last.
+pub fn oldest_version(observed: &Observed) -> Option<String> {
+    let reported = observed.pods.iter().filter_map(|pod| Some(&pod.node.as_ref()?.version));
+    let mut versions: Vec<_> = reported.filter(|version| !version.is_empty()).collect();
+    if versions.is_empty() || versions.len() < observed.pods.len() {
+        versions.extend(&observed.status.version);
+    }
+    versions.into_iter().min_by_key(|version| parse(version)).cloned()
+}
+
+/// The last result of [`oldest_version`].
 fn last_reported(observed: &Observed) -> Option<Running> {
     let version = parse(observed.status.version.as_deref()?)?;
     Some(Running { version, format_version: 0 })

@@ -61,3 +61,15 @@ fn store_with_tls_refuses_version_without_it() {
         assert_eq!(super::plan(&observed).shape.is_some(), is_allowed, "{members}");
     }
 }
+
+#[test]
+fn status_has_oldest_version_that_may_run() {
+    let mut observed = formed(3, 3);
+    observed.status.version = Some("0.8.0".to_owned());
+    for (pod, version) in observed.pods.iter_mut().zip(["0.10.0", "0.9.0", "0.10.0"]) {
+        pod.node.as_mut().unwrap().version = version.to_owned();
+    }
+    assert_eq!(crate::store::plan::oldest_version(&observed).unwrap(), "0.9.0");
+    observed.pods[1].node = None;
+    assert_eq!(crate::store::plan::oldest_version(&observed).unwrap(), "0.8.0");
+}
