@@ -406,3 +406,23 @@ async fn reflection_describes_every_service() {
         assert!(names.iter().any(|name| name == "reckon.v1.Streams"), "{names:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_after_crash_is_not_healthy() {
+    let mut store = Store::start_with(3, &["health.consistency_interval_ms=3600000"]);
+    let leader = store.at_newest_level().await;
+    store.nodes.swap(0, leader);
+    let endpoints = [0, 1].map(|node| store.nodes[node].endpoint()).join(",");
+    let result = |words: &[&str]| {
+        let ended = std::process::Command::new(reckon_testkit::command_line())
+            .args(["status", "-e", &endpoints, "-o", "json"])
+            .args(words)
+            .output()
+            .unwrap();
+        serde_json::from_slice::<serde_json::Value>(&ended.stdout).unwrap()["consistency"]["result"]
+            .clone()
+    };
+    assert_eq!(result(&["--wait", "healthy", "--timeout", "60s"]), "healthy");
+    store.nodes[1].kill();
+    assert_eq!(result(&[]), "degraded");
+}

@@ -108,12 +108,15 @@ fn nodes(answers: &[Answer]) -> impl Iterator<Item = &v1::StatusResponse> {
 async fn read_agreement(client: &Client, answers: &[Answer]) -> Agreement {
     client.leave_stalled(answers);
     let report = async {
-        // The last periodic report can be older than a stall.
-        if nodes(answers).any(|node| node.stall.is_some()) {
-            client.check_now(v1::CheckNowRequest::default()).await.ok()?.report
-        } else {
-            client.consistency(v1::ConsistencyRequest {}).await.ok()?.report
+        // The last periodic report can be older than a stall or a crash.
+        if nodes(answers).all(|node| node.stall.is_none()) {
+            let last = client.consistency(v1::ConsistencyRequest {}).await.ok()?.report?;
+            let have_all_answered = answers.iter().all(|(_, answer)| answer.is_ok());
+            if have_all_answered || last.result() != v1::ConsistencyResult::Healthy {
+                return Some(last);
+            }
         }
+        client.check_now(v1::CheckNowRequest::default()).await.ok()?.report
     };
     let (report, health) = tokio::join!(report, client.health(v1::HealthRequest {}));
     Agreement { report, health: health.ok() }
