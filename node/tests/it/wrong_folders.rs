@@ -235,10 +235,27 @@ async fn other_history_is_kept_reported_and_exported() {
         ["exported", "stored_again", "removed"].map(|name| report[name].clone())
     };
     assert_eq!(counts("lost"), [1, 0, 1]);
+    assert_eq!(run(&["aside", "export", "all", "--include-removed"])["exported"], 2);
+    for (node, words) in [(INTACT, "only fenced members"), (LAGGING, "no fenced member")] {
+        assert_export_is_refused(&store.nodes[node].endpoint(), words);
+    }
+    let other = Store::start_with(1, &[]);
+    other.at_newest_level().await;
+    let mixed = [&store.nodes[INTACT], &other.nodes[0]].map(NodeProcess::endpoint).join(",");
+    assert_export_is_refused(&mixed, "belongs to another store");
     run(&["import", "lost"]);
     assert_eq!(
         read_all(&store.nodes[LAGGING]).await.unwrap().pop().unwrap().stream_id,
         LAST_STREAM
     );
     assert_eq!(counts("rest"), [0, 1, 1]);
+}
+
+fn assert_export_is_refused(endpoints: &str, words: &str) {
+    let ended = Command::new(command_line())
+        .args(["aside", "export", "-", "-e", endpoints])
+        .output()
+        .unwrap();
+    assert_eq!(ended.status.code(), Some(1), "{ended:?}");
+    assert!(String::from_utf8_lossy(&ended.stderr).contains(words), "{ended:?}");
 }

@@ -125,7 +125,8 @@ async fn set_aside(
     output.line(&format!(
         "the data of member {node_id} is set aside as {name}, and its process ends"
     ))?;
-    output.line("After a restart it joins the store as an empty node.")
+    output.line("After a restart it joins the store as an empty node.")?;
+    output.notice(&format!("if the store still lists member {node_id} then, and has no operator, run `reckon members replace id={node_id}`"))
 }
 
 async fn list_on_all_endpoints(client: &Client) -> Vec<Answer> {

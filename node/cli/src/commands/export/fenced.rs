@@ -19,6 +19,9 @@ use crate::output::Output;
 use crate::output::progress::ProgressLine;
 use crate::output::words::count;
 
+/// The streams whose removals the export remembers.
+const KNOWN_STREAMS_MAX: usize = 100_000;
+
 /// Write the events that only a fenced member has as JSON lines, for `reckon import`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -209,6 +212,9 @@ impl Search<'_> {
             v1::GetStreamRequest { stream_id: event.stream_id.clone(), consistency: None };
         let stream = self.client.get_stream(request).await?;
         let is_removed = is_removed_in(&stream);
+        if self.streams.len() >= KNOWN_STREAMS_MAX {
+            self.streams.clear();
+        }
         self.streams.insert(event.stream_id.clone(), stream);
         Ok(is_removed)
     }
