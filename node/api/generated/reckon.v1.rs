@@ -6176,7 +6176,7 @@ pub struct Member {
     /// The last log index that the member has acknowledged. Only known to the leader, like the next two fields.
     #[prost(uint64, optional, tag = "8")]
     pub matched_index: ::core::option::Option<u64>,
-    /// How many bytes of the log the member does not have yet. If it needs a checkpoint, also the size of the sealed files.
+    /// How many committed bytes of the log the member lacks. If it needs a checkpoint, also the size of the sealed files.
     #[prost(uint64, optional, tag = "9")]
     pub lag_bytes: ::core::option::Option<u64>,
     /// Milliseconds since the member last answered the leader.
@@ -11413,7 +11413,7 @@ pub struct LogReport {
     /// The number of entries that are committed according to any member, but not applied by this member.
     #[prost(uint64, tag = "6")]
     pub lag_entries: u64,
-    /// How many bytes of the log the member does not have yet, according to the leader.
+    /// How many committed bytes of the log the member lacks, according to the leader.
     #[prost(uint64, optional, tag = "7")]
     pub lag_bytes: ::core::option::Option<u64>,
     #[prost(uint64, tag = "8")]

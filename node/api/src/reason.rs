@@ -164,8 +164,8 @@ reasons! {
     TransferFailed = "TRANSFER_FAILED", Aborted;
     /// The deadline passed; a write may or may not have taken effect.
     DeadlineExceeded = "DEADLINE_EXCEEDED", DeadlineExceeded;
-    /// A file of this node is damaged and is being replaced by a copy from another member; other nodes can answer the
-    /// request.
+    /// A file of this node is damaged. The node replaces it if another member has an intact copy; such a member can answer
+    /// the request.
     Damaged = "DAMAGED", DataLoss;
     /// The backup repository refused a request or could not be reached, or the work was interrupted; no incomplete
     /// backup is listed.

@@ -15,8 +15,8 @@ use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedDial};
 
 /// The id of the store.
 const CLUSTER: &str = "simulated-store";
-/// The timeout of one call.
-const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout of one call, like that of the real operator.
+const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 /// The pause before a request is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 

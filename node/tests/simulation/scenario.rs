@@ -125,7 +125,7 @@ impl Scenario {
         self.duration = Duration::ZERO;
         self.versions = false;
         self.disk_us = self.disk_us.min((2_000, 40_000));
-        self.spares = usize::from(matches!(phase, LastPhase::SecondCopy));
+        self.spares = usize::from(matches!(phase, LastPhase::SecondCopy | LastPhase::Slowness(_)));
         if !matches!(phase, LastPhase::Slowness(_)) {
             self.founders = 3;
         }

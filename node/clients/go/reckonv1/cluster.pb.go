@@ -2266,7 +2266,7 @@ type Member struct {
 	VolumeId      string                 `protobuf:"bytes,7,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
 	// The last log index that the member has acknowledged. Only known to the leader, like the next two fields.
 	MatchedIndex *uint64 `protobuf:"varint,8,opt,name=matched_index,json=matchedIndex,proto3,oneof" json:"matched_index,omitempty"`
-	// How many bytes of the log the member does not have yet. If it needs a checkpoint, also the size of the sealed files.
+	// How many committed bytes of the log the member lacks. If it needs a checkpoint, also the size of the sealed files.
 	LagBytes *uint64 `protobuf:"varint,9,opt,name=lag_bytes,json=lagBytes,proto3,oneof" json:"lag_bytes,omitempty"`
 	// Milliseconds since the member last answered the leader.
 	LastAckAgeMs *uint64 `protobuf:"varint,10,opt,name=last_ack_age_ms,json=lastAckAgeMs,proto3,oneof" json:"last_ack_age_ms,omitempty"`

@@ -2127,7 +2127,7 @@ type LogReport struct {
 	AppliedIndex   uint64                 `protobuf:"varint,5,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	// The number of entries that are committed according to any member, but not applied by this member.
 	LagEntries uint64 `protobuf:"varint,6,opt,name=lag_entries,json=lagEntries,proto3" json:"lag_entries,omitempty"`
-	// How many bytes of the log the member does not have yet, according to the leader.
+	// How many committed bytes of the log the member lacks, according to the leader.
 	LagBytes       *uint64 `protobuf:"varint,7,opt,name=lag_bytes,json=lagBytes,proto3,oneof" json:"lag_bytes,omitempty"`
 	Seal           uint64  `protobuf:"varint,8,opt,name=seal,proto3" json:"seal,omitempty"`
 	SealedPosition uint64  `protobuf:"varint,9,opt,name=sealed_position,json=sealedPosition,proto3" json:"sealed_position,omitempty"`

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::v1::{self, CheckKind, ConsistencyResult};
 use reckon_base::limits;
 use reckon_base::metrics::HealthMetrics;
@@ -185,28 +184,16 @@ impl Checker {
     }
 
     async fn request_status(&self, address: &str) -> Result<v1::StatusResponse, String> {
-        let connections = &self.shared.connections;
-        let message = |status: tonic::Status| status.message().to_owned();
-        let mut peer = connections.control(address).map_err(|error| error.to_string())?;
-        let limit = limits::CONSISTENCY_ANSWER_TIMEOUT;
-        let answer = match timeout(limit, peer.status(v1::StatusRequest {})).await {
-            Ok(answer) => answer.map(tonic::Response::into_inner).map_err(message),
-            Err(_elapsed) => Err(format!("no answer within {} ms", limit.as_millis())),
-        };
-        if answer.is_err() {
-            connections.drop_control(address);
-        }
-        answer
+        let answer =
+            self.shared.connections.status(address, limits::CONSISTENCY_ANSWER_TIMEOUT).await;
+        answer.map_err(|status| status.message().to_owned())
     }
 
     /// Requests the byte counts of a member's status. They are only in the status for clients, not in the one for
     /// peers.
     async fn request_bytes(&self, client_address: &str) -> Option<BTreeMap<String, u64>> {
-        let channel = self.shared.connections.open(client_address).ok()?;
-        let mut client = ClusterClient::new(channel);
-        let request = client.status(v1::StatusRequest {});
-        let answer = timeout(limits::CONSISTENCY_ANSWER_TIMEOUT, request).await.ok()?.ok()?;
-        Some(answer.into_inner().bytes)
+        let limit = limits::CONSISTENCY_ANSWER_TIMEOUT;
+        Some(self.shared.connections.client_status(client_address, limit).await.ok()?.bytes)
     }
 
     /// The last report of all checks; the receiver is notified of each new one.

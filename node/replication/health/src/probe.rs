@@ -29,14 +29,7 @@ impl Probes {
     ) -> Outcome {
         let at_us = (self.environment.clock)();
         let began = Instant::now();
-        let answer = timeout(limit, self.request(own, member, kind)).await;
-        let answer = answer
-            .unwrap_or_else(|_elapsed| Err(format!("no answer within {} ms", limit.as_millis())));
-        if answer.is_err() {
-            // Closing the connection makes the next probe resolve the name again: a pod keeps its name and changes its
-            // address.
-            self.connections.drop_control(&member.peer_address);
-        }
+        let answer = self.request(own, member, kind, limit).await;
         let took_us = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
         Outcome { at_us, took_us, answer: answer.map_err(truncate_reason) }
     }
@@ -46,24 +39,25 @@ impl Probes {
         own: &Identity,
         member: &v1::Member,
         kind: v1::ProbeType,
+        limit: Duration,
     ) -> Result<(), String> {
         let address = &member.peer_address;
         let store = match kind {
             v1::ProbeType::Ping => {
-                return self
-                    .environment
-                    .dial
-                    .reach(address)
+                return timeout(limit, self.environment.dial.reach(address))
                     .await
+                    .map_err(|_elapsed| format!("no answer within {} ms", limit.as_millis()))?
                     .map_err(|error| error.to_string());
             }
             v1::ProbeType::Rpc | v1::ProbeType::Unspecified => false,
             v1::ProbeType::Store => true,
         };
-        let mut peer = self.connections.control(address).map_err(|error| error.to_string())?;
-        let answer = peer.probe(v1::ProbeRequest { store, voters: false }).await;
-        let answer = answer.map_err(|status| status.message().to_owned())?.into_inner();
-        verify_identity(own, member, &answer)?;
+        let answer =
+            self.connections.probe(address, v1::ProbeRequest { store, voters: false }, limit).await;
+        let answer = answer.map_err(|status| status.message().to_owned())?;
+        // The next probe resolves the name again: a pod keeps its name and changes its address.
+        verify_identity(own, member, &answer)
+            .inspect_err(|_| self.connections.drop_control(address))?;
         answer.stall.map_or(Ok(()), |stall| Err(stall.message))
     }
 }

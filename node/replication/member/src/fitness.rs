@@ -3,16 +3,15 @@
 //! [`reckon_raft::membership`] checks the quorum, the lag and the feature level.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_raft::membership::MembershipError;
 use reckon_raft::network::client;
 use reckon_raft::{Member, PeerNode, wire};
-use tonic::transport::Channel;
-use tonic::{Response, Status};
+use tonic::Status;
 
 use crate::node::Node;
 
@@ -90,11 +89,9 @@ impl Fitness<'_> {
             let own_id = self.leader.identity().node_id;
             checked.map_err(|it| MembershipError::Unsafe(it.describe(own_id, &own)))?;
         }
-        let probe =
-            |it| async { client(it).probe(v1::ProbeRequest { store: false, voters: true }).await };
         let (checked, own, mut voters) = futures::join!(
             self.check(id, peer),
-            self.call(&peer.peer_address, probe),
+            self.probe(peer, v1::ProbeRequest { store: false, voters: true }),
             probe_voters(self.leader)
         );
         checked.map_err(|it| MembershipError::Unsafe(it.describe(id, peer)))?;
@@ -178,8 +175,7 @@ impl Fitness<'_> {
 
     async fn check_peer_port(self, peer: &PeerNode) -> Result<Option<v1::Stall>, Obstacle> {
         let address = peer.peer_address.clone();
-        let probe = |it| async { client(it).probe(v1::ProbeRequest::default()).await };
-        match self.call(&address, probe).await {
+        match self.probe(peer, v1::ProbeRequest::default()).await {
             Ok(it) if it.volume_id != peer.volume_id => Err(Obstacle::OtherNode("peer", address)),
             Ok(it) if it.read_replica => Err(Obstacle::ReadReplica),
             Ok(it) => Ok(it.stall),
@@ -194,8 +190,7 @@ impl Fitness<'_> {
         if address.is_empty() {
             return Ok(());
         }
-        let status = |it| async { ClusterClient::new(it).status(v1::StatusRequest {}).await };
-        match self.call(&address, status).await {
+        match self.leader.connections().client_status(&address, self.call_timeout()).await {
             Ok(it) if it.volume_id != peer.volume_id => Err(Obstacle::OtherNode("client", address)),
             Err(status) if Reason::of(&status).is_none() => {
                 Err(Obstacle::ClientSilent(address, status.message().to_owned()))
@@ -216,24 +211,24 @@ impl Fitness<'_> {
         }
         let envelope = Some(wire::envelope(self.leader.identity(), id));
         let request = v1::ReportKeysRequest { envelope, examine_again: false };
-        let report =
-            self.call(&peer.peer_address, |it| async { client(it).report_keys(request).await });
+        let report = self.leader.connections().ask(&peer.peer_address, self.call_timeout(), |it| {
+            Box::pin(async { client(it).report_keys(request).await })
+        });
         let report = report.await.map_err(|it| Obstacle::KeysUnknown(it.message().to_owned()))?;
         let missing = needed.into_iter().find(|it| !report.master_keys.contains_key(it));
         missing.map_or(Ok(()), |key| Err(Obstacle::KeyMissing(key)))
     }
 
-    async fn call<T, F>(self, address: &str, send: impl FnOnce(Channel) -> F) -> Result<T, Status>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let (connections, limit) = (self.leader.connections(), limits::PEER_CALL_TIMEOUT);
-        let channel = connections.shared(address).map_err(|it| Status::from_error(it.into()))?;
-        // After a timeout the connection stays, because it may still be opening.
-        let answer = tokio::time::timeout(limit, send(channel)).await.map_err(|_elapsed| {
-            Status::from_error(format!("no answer within {} ms", limit.as_millis()).into())
-        })?;
-        answer.map(Response::into_inner).inspect_err(|_| connections.drop_control(address))
+    async fn probe(
+        self,
+        peer: &PeerNode,
+        request: v1::ProbeRequest,
+    ) -> Result<v1::ProbeResponse, Status> {
+        self.leader.connections().probe(&peer.peer_address, request, self.call_timeout()).await
+    }
+
+    fn call_timeout(self) -> Duration {
+        self.leader.advance().call_timeout()
     }
 }
 
@@ -248,14 +243,10 @@ pub async fn probe_voters(member: &Member) -> BTreeMap<u64, Option<v1::ProbeResp
     let (membership, connections) = (&member.metrics().membership_config, member.connections());
     let probe = |id| async move {
         let address = &membership.get_node(&id)?.peer_address;
-        let mut peer = connections.control(address).ok()?;
-        let answer = tokio::time::timeout(
-            limits::VOTER_PROBE_TIMEOUT,
-            peer.probe(v1::ProbeRequest::default()),
-        )
-        .await
-        .ok()?;
-        answer.inspect_err(|_| connections.drop_control(address)).ok().map(Response::into_inner)
+        connections
+            .probe(address, v1::ProbeRequest::default(), limits::VOTER_PROBE_TIMEOUT)
+            .await
+            .ok()
     };
     let others: Vec<_> =
         membership.voter_ids().filter(|id| *id != member.identity().node_id).collect();

@@ -89,9 +89,9 @@ pub async fn join(
             cluster_id: cluster_id.to_owned(),
             volume_id: volume_id.to_owned(),
         });
-        request.set_timeout(limits::PEER_CALL_TIMEOUT);
+        request.set_timeout(limits::JOINING_CALL_TIMEOUT);
         let call = client.allocate_node_id(request);
-        match tokio::time::timeout(limits::PEER_CALL_TIMEOUT, call).await {
+        match tokio::time::timeout(limits::JOINING_CALL_TIMEOUT, call).await {
             Ok(Ok(answer)) => {
                 let answer = answer.into_inner();
                 let identity = Identity {
@@ -302,8 +302,7 @@ pub(crate) async fn request_addition(
     };
     send_to_first(connections, addresses, |mut client| {
         let mut request = Request::new(request.clone());
-        // The leader calls this node before it answers, and its refusal names the cause.
-        request.set_timeout(3 * limits::PEER_CALL_TIMEOUT);
+        request.set_timeout(limits::JOINING_CALL_TIMEOUT);
         async move { client.add_learner(request).await }
     })
     .await
@@ -360,18 +359,10 @@ async fn probe_all(
     connections: &Connections,
     peers: &BTreeSet<String>,
 ) -> BTreeMap<String, v1::ProbeResponse> {
-    let probes =
-        peers.iter().map(async |peer| Some((peer.clone(), probe(connections, peer).await?)));
+    let probes = peers.iter().map(async |peer| {
+        let answer =
+            connections.probe(peer, v1::ProbeRequest::default(), limits::PEER_CALL_TIMEOUT);
+        Some((peer.clone(), answer.await.ok()?))
+    });
     futures::future::join_all(probes).await.into_iter().flatten().collect()
-}
-
-/// The answer of the node with a peer address, if it answers in time.
-pub async fn probe(connections: &Connections, peer: &str) -> Option<v1::ProbeResponse> {
-    let mut client = connections.control(peer).ok()?;
-    let call = client.probe(v1::ProbeRequest::default());
-    if let Ok(Ok(answer)) = tokio::time::timeout(limits::PEER_CALL_TIMEOUT, call).await {
-        return Some(answer.into_inner());
-    }
-    connections.drop_control(peer);
-    None
 }

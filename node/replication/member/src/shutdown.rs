@@ -11,7 +11,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use crate::fitness::Fitness;
-use crate::formation::probe;
 use crate::node::Node;
 use reckon_raft::{Member, checkpointer};
 
@@ -145,7 +144,10 @@ async fn wait_for_upload_of_leader(member: &Member) -> Option<()> {
     let seal = member.engine_summary().covering_seal;
     loop {
         let (_, leader) = member.other_leader()?;
-        if probe(member.connections(), &leader.peer_address).await?.uploaded_seal? >= seal {
+        let request = reckon_api::v1::ProbeRequest::default();
+        let answer =
+            member.connections().probe(&leader.peer_address, request, limits::PEER_CALL_TIMEOUT);
+        if answer.await.ok()?.uploaded_seal? >= seal {
             return Some(());
         }
         tokio::time::sleep(limits::INCREMENT_LOOK_INTERVAL).await;

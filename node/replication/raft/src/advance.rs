@@ -10,11 +10,13 @@ mod polls;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::metrics::RaftMetrics;
 use parking_lot::Mutex;
 use reckon_api::v1::{self, StallCause};
+use reckon_base::limits;
 use reckon_log::types::TypeConfig;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -31,10 +33,17 @@ pub struct Advance {
     muted_term: AtomicU64,
     /// The term whose leader this follower offers to replace, and the offer.
     offer: Mutex<Option<(u64, Offer)>>,
-    /// For each follower: its last answer to a heartbeat, and the time of that.
-    heartbeat_answers: Mutex<BTreeMap<u64, (v1::ReplicateResponse, Instant)>>,
+    /// The last answer of each follower that has answered recently.
+    heartbeat_answers: Mutex<BTreeMap<u64, HeartbeatAnswer>>,
     leader_heard_at: Mutex<Option<Instant>>,
     majority_report: Mutex<Option<(bool, Instant)>>,
+}
+
+#[derive(Debug)]
+struct HeartbeatAnswer {
+    message: v1::ReplicateResponse,
+    at: Instant,
+    round_trip: Duration,
 }
 
 /// The state of a member that cannot advance.
@@ -99,8 +108,21 @@ impl Advance {
         self.offer.lock().filter(|(own, _)| *own == term).map(|(_, offer)| offer)
     }
 
-    pub(crate) fn record_heartbeat_answer(&self, follower: u64, answer: &v1::ReplicateResponse) {
-        self.heartbeat_answers.lock().insert(follower, (*answer, Instant::now()));
+    pub(crate) fn record_heartbeat_answer(
+        &self,
+        follower: u64,
+        message: &v1::ReplicateResponse,
+        sent_at: Instant,
+    ) {
+        let at = Instant::now();
+        let answer = HeartbeatAnswer { message: *message, at, round_trip: at - sent_at };
+        self.heartbeat_answers.lock().insert(follower, answer);
+    }
+
+    /// The time for which a leader waits for an answer that needs no disk. It grows with the distance of its followers.
+    pub fn call_timeout(&self) -> Duration {
+        let longest = self.heartbeat_answers.lock().values().map(|it| it.round_trip).max();
+        limits::PEER_CALL_TIMEOUT + longest.unwrap_or_default() * limits::FIRST_CALL_ROUND_TRIPS
     }
 
     /// Records whether a majority serves, according to an observer that reaches more members than this one.

@@ -18,6 +18,7 @@ use reckon_log::types::PeerNode;
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
+use super::advance::Advance;
 use super::network::Connections;
 use super::proposer::{ProposeError, Proposer};
 use super::reads::ReadIndexes;
@@ -75,6 +76,7 @@ pub struct Levels {
     pub reads: ReadIndexes,
     pub applied: watch::Receiver<Applied>,
     pub connections: Connections,
+    pub advance: Arc<Advance>,
     /// Held while the level is raised, and while a member is added.
     pub deciding: Arc<Mutex<()>>,
 }
@@ -190,7 +192,8 @@ impl Levels {
         wanted: FeatureLevel,
     ) -> Result<(), LevelError> {
         let name = node.name.clone();
-        let status = self.status_of(&node.peer_address).await;
+        let limit = self.advance.call_timeout();
+        let status = self.connections.status(&node.peer_address, limit).await.ok();
         let Some(status) = status.filter(|status| is_from(node, status)) else {
             return Err(LevelError::Silent { node_id, name, wanted });
         };
@@ -199,17 +202,6 @@ impl Levels {
             return Ok(());
         }
         Err(LevelError::Outdated { node_id, name, version: status.version, known, wanted })
-    }
-
-    /// The answer of the node at an address, whichever node that is.
-    async fn status_of(&self, address: &str) -> Option<v1::StatusResponse> {
-        let mut client = self.connections.control(address).ok()?;
-        let asked = timeout(limits::PEER_CALL_TIMEOUT, client.status(v1::StatusRequest {})).await;
-        if let Ok(Ok(answer)) = asked {
-            return Some(answer.into_inner());
-        }
-        self.connections.drop_control(address);
-        None
     }
 }
 

@@ -28,6 +28,8 @@ use super::snapshot::{UnreadableCheckpoint, decode_membership};
 /// Why a file or a checkpoint could not be fetched.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
+    #[error("the term of the checkpoint cannot be stored: {0}")]
+    Vote(std::io::Error),
     #[error("the other member refused or failed to send the file: {0}")]
     Peer(#[from] Box<Status>),
     #[error(transparent)]
@@ -52,7 +54,7 @@ impl FetchError {
     pub fn retryable(&self) -> bool {
         match self {
             Self::Peer(_) | Self::Address(_) | Self::Stalled(_) | Self::Digest => true,
-            Self::TooLarge(_) | Self::Unreadable(_) => false,
+            Self::TooLarge(_) | Self::Unreadable(_) | Self::Vote(_) => false,
             Self::Store(error) => error.retryable(),
         }
     }

@@ -88,3 +88,45 @@ pub(crate) async fn record_log(store: &Store, log: &LogStore) -> io::Result<()> 
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use openraft::storage::RaftLogStorageExt as _;
+    use reckon_engine::engine::{Command, encode_group};
+    use reckon_engine::storage;
+    use reckon_log::files::Directory;
+    use reckon_log::types::Group;
+    use tempfile::TempDir;
+
+    use super::*;
+
+    #[test]
+    fn other_history_is_not_adopted() {
+        let folder = TempDir::new().unwrap();
+        let store =
+            Store::open_folder(folder.path(), &storage::Options::default(), uuid::Uuid::new_v4)
+                .unwrap();
+        let mark = |term, index| v1::EntryMark { term, index, checksum: None };
+        assert!(adopt(&store, &[mark(1, 1), mark(1, 5)]));
+        assert!(!adopt(&store, &[mark(1, 1), mark(2, 4), mark(2, 9)]));
+        assert!(adopt(&store, &[mark(1, 9)]), "the refused history has left no mark");
+    }
+
+    #[tokio::test]
+    async fn equal_log_ids_differ_by_checksum() {
+        let folder = TempDir::new().unwrap();
+        let disk = Arc::new(Directory::open(folder.path()).unwrap());
+        let mut log = LogStore::open(disk, reckon_log::Options::default()).unwrap();
+        let entry = |term, at_us| Entry {
+            log_id: log_id(LogPosition { term, index: 0 }),
+            payload: Payload::Normal(Group(encode_group(at_us, &[Command::Activate.encode()]))),
+        };
+        log.blocking_append([entry(1, 10)]).await.unwrap();
+        for (sent, differs) in [(entry(1, 10), false), (entry(1, 11), true), (entry(2, 11), false)]
+        {
+            assert_eq!(differs_in(&log, mark_of(&sent)).await, differs);
+        }
+    }
+}

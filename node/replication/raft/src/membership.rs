@@ -3,6 +3,7 @@
 //! Changes run on the leader; other members forward them. `append_membership` changes one voter in one log entry
 //! (Ongaro's dissertation, §4.1), so a leader that fails in between leaves no joint configuration behind.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::metrics::RaftMetrics;
 use openraft::raft::Precondition;
 use openraft::type_config::TypeConfigExt as _;
+use openraft::type_config::alias::InstantOf;
 use openraft::{EntryPayload, Instant as _, ServerState};
 use reckon_api::v1;
 use reckon_base::limits;
@@ -60,12 +62,16 @@ impl Member {
         self.membership_in(&self.metrics())
     }
 
-    /// The membership of these metrics. A member that needs purged entries also lags by all sealed files.
+    /// The membership of these metrics. A member that needs purged entries also lags by all sealed files. Uncommitted
+    /// entries are no lag: a slow store under load always has many.
     pub fn membership_in(&self, metrics: &RaftMetrics<TypeConfig>) -> v1::Membership {
         let purged = metrics.purged.as_ref().map(LogId::index);
+        let committed = metrics.local_committed.as_ref().map(LogId::index);
         describe(metrics, |matched| {
             let files = self.store().checkpoint().filter(|_| matched < purged);
-            self.log().bytes_behind(matched) + files.map_or(0, |it| it.file_bytes())
+            let missing = self.log().bytes_behind(matched);
+            missing.saturating_sub(self.log().bytes_behind(committed))
+                + files.map_or(0, |it| it.file_bytes())
         })
     }
 
@@ -166,7 +172,7 @@ impl Member {
     }
 
     /// Transfers the leadership to an up-to-date voter that answered recently, and returns when there is a new leader.
-    /// `to` 0 selects the most up-to-date voter.
+    /// `to` 0 selects the most up-to-date voter. `timeout` is for the election.
     pub async fn transfer_leader(
         &self,
         to: u64,
@@ -180,12 +186,17 @@ impl Member {
         if to == own {
             return Ok((own, metrics.current_term));
         }
+        let paused = self.proposer().pause().await;
         let chosen = self.next_leader(to, &[])?;
+        if self.advance().stall().is_none() {
+            self.wait_for_whole_log(chosen).await?;
+        }
         self.raft()
             .trigger()
             .transfer_leader(chosen)
             .await
             .map_err(|_fatal| MembershipError::Unknown)?;
+        drop(paused);
         let is_decided = |now: &RaftMetrics<TypeConfig>| {
             now.current_term > metrics.current_term && now.current_leader.is_some()
         };
@@ -196,6 +207,29 @@ impl Member {
                 Err(_) => format!("did not become leader within {} s", timeout.as_secs()),
             };
         Err(MembershipError::TransferFailed(format!("node {chosen} {failure}")))
+    }
+
+    /// A voter refuses the leadership unless it stores the last entry within an election timeout. By then the leader
+    /// has given up, so an ordinary election follows.
+    async fn wait_for_whole_log(&self, voter: u64) -> Result<(), MembershipError> {
+        let lags = |it: &RaftMetrics<TypeConfig>| {
+            let matched = it.replication.as_ref().and_then(|all| all.get(&voter));
+            matched.is_some_and(|matched| matched.as_ref().map(LogId::index) < it.last_log_index)
+        };
+        let silence_max = self.advance().call_timeout();
+        let is_silent = |it: &RaftMetrics<TypeConfig>| {
+            last_acknowledged_at(it, voter).is_none_or(|at| at.elapsed() > silence_max)
+        };
+        let wait = self.raft().wait(Some(limits::TRANSFER_CATCH_UP_WAIT));
+        let waited =
+            wait.metrics(|it| !lags(it) || is_silent(it), "the log of the next leader").await;
+        if waited.is_ok_and(|it| lags(&it)) {
+            return Err(MembershipError::TransferFailed(format!(
+                "node {voter} has not answered within {} ms: the leader stays the same",
+                silence_max.as_millis()
+            )));
+        }
+        Ok(())
     }
 
     /// The voter that [`Self::transfer_leader`] would choose without the `excluded` ones.
@@ -303,14 +337,12 @@ impl Member {
     ) -> Result<(), MembershipError> {
         let asked_at = TypeConfig::now();
         let count_answers = |metrics: &RaftMetrics<TypeConfig>| {
-            // Raft records when it sent the acknowledged request.
-            let sent_at = |id| metrics.heartbeat.as_ref()?.get(id)?.as_deref().copied();
-            voters.iter().filter(|id| **id == metrics.id || sent_at(*id) >= Some(asked_at)).count()
+            let answers = |id: u64| last_acknowledged_at(metrics, id) >= Some(asked_at);
+            voters.iter().filter(|id| **id == metrics.id || answers(**id)).count()
         };
         let (all, quorum) = (voters.len(), voters.len() / 2 + 1);
         self.raft().trigger().heartbeat().await.map_err(|_fatal| MembershipError::NotLeader)?;
-        // The refusal must arrive within the attempt of a client.
-        let wait = self.raft().wait(Some(limits::LEADER_WAIT));
+        let wait = self.raft().wait(Some(self.advance().call_timeout()));
         let is_decided = |it: &RaftMetrics<TypeConfig>| {
             count_answers(it) >= quorum || it.state != ServerState::Leader
         };
@@ -337,6 +369,14 @@ impl Member {
     }
 }
 
+/// When the leader sent the last request that a member has acknowledged.
+fn last_acknowledged_at(
+    metrics: &RaftMetrics<TypeConfig>,
+    node_id: u64,
+) -> Option<InstantOf<TypeConfig>> {
+    metrics.heartbeat.as_ref()?.get(&node_id)?.as_deref().copied()
+}
+
 /// Chooses the voter that receives the leadership: `to`, or the most up-to-date one if `to` is 0.
 fn choose_next_leader(
     members: &[v1::Member],
@@ -351,7 +391,7 @@ fn choose_next_leader(
     if to == 0 {
         let others = members.iter().filter(|member| member.node_id != own);
         let fit = others.filter(|member| obstacle(member).is_none());
-        return match fit.min_by_key(|member| member.lag_bytes) {
+        return match fit.min_by_key(|member| (member.lag_bytes, Reverse(member.matched_index))) {
             Some(chosen) => Ok(chosen.node_id),
             None => refused("no other voter is up to date and answers".to_owned()),
         };

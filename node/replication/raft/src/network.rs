@@ -235,6 +235,7 @@ impl PeerLink {
                 }
                 link.commits.announce(&request);
                 let message = wire::append_to_wire(link.envelope(), &request);
+                let sent_at = tokio::time::Instant::now();
                 let answer =
                     link.call_unary(timeout, |mut client| async move {
                         client.heartbeat(message).await
@@ -244,7 +245,7 @@ impl PeerLink {
                         // A peer without this field refuses all entries while it is full.
                         let takes_entries = answer.takes_entries.unwrap_or(!answer.full);
                         let follower = link.envelope.to_node_id;
-                        link.restraints.advance.record_heartbeat_answer(follower, &answer);
+                        link.restraints.advance.record_heartbeat_answer(follower, &answer, sent_at);
                         link.intake.set_follower(follower, answer.full, takes_entries);
                         let pressure = wire::pressure_from_wire(answer.memory_pressure());
                         link.intake.memory().set_follower(follower, pressure);

@@ -18,7 +18,7 @@ use reckon_base::gathering::Gathering;
 use reckon_base::{limits, task};
 use reckon_engine::engine::{FeatureLevel, Outcome, encode_group, level_needed};
 use reckon_log::types::{self, TypeConfig};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Mutex, MutexGuard, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::RaftCore;
@@ -86,6 +86,7 @@ pub struct Proposer {
     /// The bytes that may still be queued.
     queue_space: Arc<Semaphore>,
     gathering: Arc<Gathering>,
+    pause: Arc<Mutex<()>>,
 }
 
 impl Proposer {
@@ -102,9 +103,10 @@ impl Proposer {
         let gathering = Arc::default();
         let proposals =
             Proposals { first, queued, left_over: None, gathering: Arc::clone(&gathering) };
-        task::spawn(run(raft.clone(), prefetcher, options, clock, proposals));
+        let pause = Arc::default();
+        task::spawn(run(raft.clone(), prefetcher, options, clock, proposals, Arc::clone(&pause)));
         let queue_space = Arc::new(Semaphore::new(limits::PROPOSALS_BYTES_MAX));
-        Self { queue, urgent, raft, intake, queue_space, gathering }
+        Self { queue, urgent, raft, intake, queue_space, gathering, pause }
     }
 
     /// Proposes one encoded append and waits for its outcome.
@@ -143,6 +145,11 @@ impl Proposer {
     /// Why this node refuses every append at the moment; `None`: it does not.
     pub fn refusal(&self) -> Option<Full> {
         self.intake.refusal(|| self.voters())
+    }
+
+    /// Keeps new commands in the queue until the guard is dropped.
+    pub(crate) async fn pause(&self) -> MutexGuard<'_, ()> {
+        self.pause.lock().await
     }
 
     fn voters(&self) -> BTreeSet<u64> {
@@ -214,6 +221,7 @@ async fn run(
     options: Options,
     clock: Clock,
     mut proposals: Proposals,
+    pause: Arc<Mutex<()>>,
 ) {
     let in_flight = Arc::new(Semaphore::new(options.groups_in_flight_max));
     loop {
@@ -226,6 +234,7 @@ async fn run(
         // The answers of the last group leave first, and more commands can join this one.
         tokio::task::yield_now().await;
         proposals.gathering.wait().await;
+        drop(pause.lock().await);
         let mut group = Group::starting_with(first);
         while group.commands.len() < options.group_commands_max {
             let Some(next) = proposals.next_ready() else { break };

@@ -19,7 +19,7 @@ use reckon_base::limits;
 use reckon_engine::engine::Engine;
 use reckon_engine::storage::{Checkpoint, Identity};
 use reckon_log::LogStore;
-use reckon_log::types::StoredMembership;
+use reckon_log::types::{StoredMembership, Vote};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -37,6 +37,13 @@ enum Use {
     Files,
     /// It is newer: it can replace the whole state, if no engine runs yet.
     State,
+}
+
+/// The state of the member whose files are replaced.
+#[derive(Clone, Copy)]
+enum Phase<'a> {
+    BeforeStart(&'a LogStore),
+    Running(&'a SharedEngine),
 }
 
 /// Replaces damaged files by those of other members.
@@ -73,7 +80,10 @@ impl Repairer {
                 let sources =
                     self.other_members(&raft.metrics().borrow_watched().membership_config);
                 for source in sources {
-                    match self.replace_from(&source, Some(&engine), &mut interruptions).await {
+                    match self
+                        .replace_from(&source, Phase::Running(&engine), &mut interruptions)
+                        .await
+                    {
                         Ok(true) => {
                             self.read_removals(&engine).await;
                             break;
@@ -116,7 +126,7 @@ impl Repairer {
                 break;
             }
             for source in &sources {
-                match self.replace_from(source, None, &mut 0).await {
+                match self.replace_from(source, Phase::BeforeStart(log), &mut 0).await {
                     Ok(true) => return self.align_log(log).await.map_err(RepairError::Log),
                     Ok(false) => {}
                     Err(error) => self.log_failed_attempt(source, &error),
@@ -155,7 +165,7 @@ impl Repairer {
     async fn replace_from(
         &self,
         source: &SourceMember,
-        engine: Option<&SharedEngine>,
+        phase: Phase<'_>,
         interruptions: &mut u32,
     ) -> Result<bool, FetchError> {
         let store = self.fetcher.store.clone();
@@ -164,7 +174,7 @@ impl Repairer {
             if seal == own.seal && contents == own.digest {
                 return Some(Use::Files);
             }
-            (engine.is_none() && seal > own.seal).then_some(Use::State)
+            (matches!(phase, Phase::BeforeStart(_)) && seal > own.seal).then_some(Use::State)
         };
         let useful = |seal, contents: &[u8]| use_of(seal, contents).is_some();
         let Some((offered, marks)) = self.fetch_useful_checkpoint(source, useful).await? else {
@@ -184,8 +194,16 @@ impl Repairer {
             );
             return Ok(false);
         }
+        if let (Use::State, Phase::BeforeStart(log)) = (use_of_it, phase)
+            && !self.adopt_term(source, log).await?
+        {
+            return Ok(false);
+        }
         self.fetcher.fetch(&offered, source, |_bytes| ()).await?;
-        let engine = engine.cloned();
+        let engine = match phase {
+            Phase::Running(engine) => Some(Arc::clone(engine)),
+            Phase::BeforeStart(_) => None,
+        };
         let taking = move || {
             if use_of_it == Use::State {
                 return store.install(&offered).map(drop);
@@ -197,6 +215,26 @@ impl Repairer {
             Ok(())
         };
         self.fetcher.offload.run(taking).await?;
+        Ok(true)
+    }
+
+    /// The entries of a checkpoint may have been committed in any term up to that of its source. A deposed leader of an
+    /// earlier term can have other entries, and must not count as a second history. Returns false if the source no
+    /// longer runs.
+    async fn adopt_term(&self, source: &SourceMember, log: &LogStore) -> Result<bool, FetchError> {
+        let status = self.fetcher.connections.status(&source.address, limits::FETCH_STALL_MAX);
+        let v1::StatusResponse { cluster_id, epoch, fence, term, .. } =
+            status.await.map_err(Box::new)?;
+        if cluster_id != self.identity.cluster_id || epoch != self.identity.epoch || fence.is_some()
+        {
+            return Ok(false);
+        }
+        if term > log.vote_term() {
+            log.clone()
+                .save_vote(&Vote::new(term, self.identity.node_id))
+                .await
+                .map_err(FetchError::Vote)?;
+        }
         Ok(true)
     }
 

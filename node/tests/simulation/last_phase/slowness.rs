@@ -1,14 +1,27 @@
 //! All connections between members, all their logs, or both are evenly slow. The store must serve
-//! without elections, and again after its leader has crashed.
+//! without elections, add a voter or hand over under load, and serve again after its leader has crashed.
 
 use std::time::Duration;
 
-use rand::RngExt as _;
+use futures::StreamExt as _;
+use futures::stream;
 use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use reckon_api::v1;
+use reckon_api::v1::cluster_client::ClusterClient;
+use reckon_api::v1::streams_client::StreamsClient;
 use reckon_engine::testing::Survival;
+use tokio::time::sleep;
+use tonic::transport::Channel;
+use tonic::{Request, Status};
 
 use crate::checks::Violation;
-use crate::run::Run;
+use crate::machine::random_id;
+use crate::operator::Task;
+use crate::run::{RECOVERY_MAX, Run, spare_names};
+
+/// Shorter than a slow sync, so that entries are always in flight.
+const APPEND_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The further time of each round trip between members, and of each operation of a log.
 #[derive(Debug, Clone, Copy)]
@@ -40,8 +53,9 @@ impl Run<'_> {
         rng: &mut StdRng,
     ) -> Result<(), Violation> {
         let mut nodes = self.operator.nodes.borrow().clone();
-        for (place, node) in nodes.iter().enumerate() {
-            for other in nodes[..place].iter().filter(|_| !slowness.round_trip.is_zero()) {
+        let all = self.machines.names();
+        for (place, node) in all.iter().enumerate() {
+            for other in all[..place].iter().filter(|_| !slowness.round_trip.is_zero()) {
                 self.sim.set_link_latency(node.as_str(), other.as_str(), slowness.round_trip / 2);
             }
             self.machines.with(node, |it| it.disk_delays.lock().log_delay = slowness.sync);
@@ -55,8 +69,53 @@ impl Run<'_> {
                 format!("{slowness:?} has ended term {term}"),
             ));
         }
+        if rng.random() {
+            let spare = spare_names(&self.scenario).next().expect("the scenario has a spare");
+            self.operator.nodes.borrow_mut().push(spare.clone());
+            self.operator.add_task(Task::AddVoter(spare));
+        } else {
+            let ids = StdRng::from_rng(rng);
+            let handed = self.call("slow-administrator", async move |dial| {
+                hand_over_under_load(dial.client_port(&leader), ids).await
+            })?;
+            handed.map_err(|it| Violation::new("elections-end", format!("{slowness:?}: {it}")))?;
+        }
+        self.step_until(RECOVERY_MAX, "the slow store has changed", Self::is_healthy)?;
+        let leader = self.leaders().remove(0);
         self.machines.crash(&mut self.sim, &leader, Survival::Nothing);
         nodes.retain(|node| *node != leader);
         self.use_each("slow-client-after-crash", &nodes, rng).map(drop)
+    }
+}
+
+/// Fails unless the requested voter wins the next election.
+async fn hand_over_under_load(leader: Channel, mut ids: StdRng) -> Result<(), Status> {
+    let ticks = stream::repeat(APPEND_INTERVAL).then(sleep);
+    let load = ticks.for_each_concurrent(None, |()| {
+        let append = reckon_testkit::append("last-phase", &random_id(&mut ids).to_string(), "{}");
+        let mut client = StreamsClient::new(leader.clone());
+        async move { drop(client.append(append).await) }
+    });
+    let transfer = async {
+        sleep(APPEND_INTERVAL * 4).await;
+        let mut client = ClusterClient::new(leader.clone());
+        let before = client.status(v1::StatusRequest {}).await?.into_inner();
+        let members = before.membership.unwrap_or_default().members;
+        let other = members.iter().find(|it| !it.leader).expect("the store has several voters");
+        let mut request = Request::new(v1::TransferLeaderRequest { to_node_id: other.node_id });
+        request.set_timeout(RECOVERY_MAX);
+        let after = client.transfer_leader(request).await?.into_inner();
+        if after.leader_id == other.node_id && after.term == before.term + 1 {
+            return Ok(());
+        }
+        Err(Status::aborted(format!(
+            "a hand-over to node {} in term {} gave {after:?}",
+            other.node_id, before.term
+        )))
+    };
+    tokio::select! {
+        biased;
+        result = transfer => result,
+        () = load => unreachable!("the load never ends"),
     }
 }

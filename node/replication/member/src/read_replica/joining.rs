@@ -15,7 +15,6 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::fitness::former_entry;
 use crate::formation;
 use crate::node::Node;
-use crate::recovery::sole_voter;
 
 /// Joins the store that discovery finds, which must be `cluster_id` if that is set, and joins it again after a removal
 /// or at a new address. Never returns.
@@ -67,14 +66,8 @@ async fn join(node: &Node, connections: &Connections, wanted: Option<&str>) -> R
     node.check_not_fenced().map_err(|error| error.to_string())?;
     let own = node.member().map(|member| member.identity().cluster_id.clone());
     let peers = formation::discover(node.options().discovery.as_ref()).await?;
-    let statuses = join_all(peers.iter().map(async |peer| {
-        let asking = sole_voter::status(connections, peer);
-        let status = timeout(limits::PEER_CALL_TIMEOUT, asking).await.ok().flatten();
-        if status.is_none() {
-            connections.drop_control(peer);
-        }
-        status
-    }));
+    let statuses =
+        join_all(peers.iter().map(|peer| connections.status(peer, limits::PEER_CALL_TIMEOUT)));
     let found = Store::among(statuses.await.into_iter().flatten(), own.as_deref().or(wanted))?;
     let member = match node.member() {
         Some(member) => member,

@@ -11,7 +11,6 @@ use reckon_raft::abstention::{Cause, Floor, NoFloor};
 use reckon_raft::{Member, new_epoch, snapshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::sole_voter;
 use super::stale_volume::StaleVolume;
 use crate::node::Node;
 
@@ -113,8 +112,7 @@ impl Node {
             addresses.extend(found);
         }
         let poll = |address: String| async move {
-            let status =
-                timeout(limit, sole_voter::status(member.connections(), &address)).await.ok()??;
+            let status = member.connections().status(&address, limit).await.ok()?;
             (status.cluster_id == member.identity().cluster_id).then_some((address, status))
         };
         join_all(addresses.into_iter().map(poll)).await.into_iter().flatten().collect()

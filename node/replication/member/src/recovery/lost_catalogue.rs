@@ -13,8 +13,6 @@ use reckon_net::discovery::Discovery;
 use reckon_raft::network::Connections;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::sole_voter;
-
 /// A node that cannot open its volume.
 #[derive(Debug)]
 pub struct LostCatalogue {
@@ -46,8 +44,8 @@ impl LostCatalogue {
         let Ok(Ok(peers)) = timeout(limit, self.discovery.query_peers()).await else {
             return Vec::new();
         };
-        let polls = peers.iter().map(|peer| timeout(limit, sole_voter::status(connections, peer)));
-        join_all(polls).await.into_iter().flatten().flatten().collect()
+        let polls = peers.iter().map(|peer| connections.status(peer, limit));
+        join_all(polls).await.into_iter().flatten().collect()
     }
 }
 

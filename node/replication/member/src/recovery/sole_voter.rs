@@ -16,7 +16,6 @@ use super::stale_volume;
 use super::stale_volume::StaleVolume;
 use crate::node::Node;
 use reckon_raft::Member;
-use reckon_raft::network::Connections;
 use reckon_raft::new_epoch;
 
 /// What other members have that this one lacks.
@@ -39,10 +38,12 @@ pub async fn find_newer_state(node: &Node, member: &Member) -> Option<NewerState
                 BTreeSet::new()
             }
         };
-        let mut answers: FuturesUnordered<_> =
-            peers.iter().map(|peer| status(member.connections(), peer)).collect();
+        let mut answers: FuturesUnordered<_> = peers
+            .iter()
+            .map(|peer| member.connections().status(peer, limits::NEWER_STATE_TIMEOUT))
+            .collect();
         while let Some(answer) = answers.next().await {
-            let newer = answer.and_then(|other| newer_state_of(node, member, &other));
+            let newer = answer.ok().and_then(|other| newer_state_of(node, member, &other));
             if newer.is_some() {
                 return newer;
             }
@@ -50,12 +51,6 @@ pub async fn find_newer_state(node: &Node, member: &Member) -> Option<NewerState
         None
     };
     timeout(limits::NEWER_STATE_TIMEOUT, looking).await.unwrap_or_default()
-}
-
-/// The status of the node at a peer address.
-pub(crate) async fn status(connections: &Connections, peer: &str) -> Option<v1::StatusResponse> {
-    let mut client = connections.control(peer).ok()?;
-    client.status(v1::StatusRequest {}).await.ok().map(tonic::Response::into_inner)
 }
 
 fn newer_state_of(node: &Node, member: &Member, other: &v1::StatusResponse) -> Option<NewerState> {

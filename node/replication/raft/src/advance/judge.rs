@@ -256,7 +256,7 @@ impl Judge {
 }
 
 impl Observation {
-    fn answers(&self) -> impl Iterator<Item = &Answer> {
+    pub fn answers(&self) -> impl Iterator<Item = &Answer> {
         self.voters.iter().filter_map(|voter| match voter {
             Voter::Answers(answer) => Some(answer),
             _ => None,

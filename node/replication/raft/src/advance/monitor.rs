@@ -36,9 +36,10 @@ pub async fn monitor(member: Arc<Member>) {
             None => {}
         }
         let metrics = member.metrics();
-        let verdict = judge.judge(&observe(&member, &metrics, core_answers, &polls, &callers));
+        let seen = observe(&member, &metrics, core_answers, &polls, &callers);
+        let verdict = judge.judge(&seen);
         polls.set_targets(&member, poll_targets(&metrics, verdict.polls_all));
-        let asked = verdict.counts_callers.then(|| poll_targets(&metrics, true));
+        let asked = verdict.counts_callers.then(|| answering_voters(&metrics, &seen));
         callers.set_targets(&member, asked.unwrap_or_default());
         publish(&member, &metrics, verdict);
         if let Some(to) = verdict.successor
@@ -84,9 +85,11 @@ fn observe(
         })
     });
     let mut answers = advance.heartbeat_answers.lock();
-    answers.retain(|_, (_, at)| now - *at < member.stall_period());
-    let followers =
-        metrics.membership_config.voter_ids().filter_map(|id| Some((id, answers.get(&id)?.0)));
+    answers.retain(|_, answer| now - answer.at < member.stall_period());
+    let followers = metrics
+        .membership_config
+        .voter_ids()
+        .filter_map(|id| Some((id, answers.get(&id)?.message)));
     let followers: Vec<_> = followers.collect();
     let is_full = *member.intake().disk_level().borrow() == DiskLevel::Full;
     let with_space = followers.iter().filter(|(_, answer)| is_full && answer.has_ample_space);
@@ -123,6 +126,13 @@ fn poll_targets(metrics: &Metrics, all: bool) -> Vec<Target> {
     let is_target = |id: &u64| *id != metrics.id && (all || metrics.current_leader == Some(*id));
     let with_address = |id| Some((id, membership.get_node(&id)?.peer_address.clone()));
     membership.voter_ids().filter(is_target).filter_map(with_address).collect()
+}
+
+/// Without fenced members, which answer a probe but call no voter.
+fn answering_voters(metrics: &Metrics, seen: &Observation) -> Vec<Target> {
+    let mut voters = poll_targets(metrics, true);
+    voters.retain(|(id, _)| seen.answers().any(|answer| answer.node_id == *id));
+    voters
 }
 
 fn publish(member: &Member, metrics: &Metrics, verdict: Verdict) {

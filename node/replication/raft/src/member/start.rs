@@ -209,6 +209,7 @@ impl Member {
                 reads: read_indexes(),
                 applied: applied.clone(),
                 connections: Connections::new(Arc::clone(&environment.dial)),
+                advance: Arc::clone(&advance),
                 deciding: Arc::default(),
             },
             reads: read_indexes(),

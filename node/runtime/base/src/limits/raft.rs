@@ -17,6 +17,12 @@ pub const PEER_KEEP_ALIVE: KeepAlive =
 pub const PEER_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Timeout of calls between members for which openraft sets none.
 pub const PEER_CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// Round trips of the first call on a connection: TCP, TLS and the call itself.
+pub const FIRST_CALL_ROUND_TRIPS: u32 = 3;
+/// Time for which a call continues after its caller has stopped waiting, so that its connection can open.
+pub const LATE_ANSWER_WAIT: Duration = Duration::from_secs(2);
+/// Timeout of the calls of a joining node, which wait for a commit. Keep-alives detect a dead member much earlier.
+pub const JOINING_CALL_TIMEOUT: Duration = Duration::from_secs(7);
 /// Time that a follower waits for a read index. With five voters it takes up to three round trips, because the
 /// leader first ends its running round. A new connection needs two more.
 pub const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,9 +70,11 @@ pub const IN_PLACE_SYNC_MAX: Duration = Duration::from_millis(1);
 pub const PROMOTION_LAG_BYTES_MAX: u64 = 1024 * 1024;
 /// Most log bytes that a voter may lack to receive the leadership: the contents of one request.
 pub const TRANSFER_LAG_BYTES_MAX: u64 = 512 * 1024;
+/// Longest pause of proposals while the next leader stores the last entries. They may wait for two slow syncs.
+pub const TRANSFER_CATCH_UP_WAIT: Duration = Duration::from_millis(4_500);
 /// Time that a leadership transfer waits for the new leader.
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same for a caller that needs the result. An election has three syncs, which may be slow. The operator waits 8 s.
+/// The same for a caller that needs the result. An election has three syncs, which may be slow.
 pub const REQUESTED_TRANSFER_TIMEOUT: Duration = Duration::from_secs(7);
 /// Time that Raft's core has to answer the liveness probe.
 pub const RAFT_CORE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,7 +8,6 @@ use std::time::Duration;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
-use reckon_member::formation::probe;
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use tokio::time::{Instant, sleep};
@@ -43,9 +42,10 @@ impl Lag {
                 continue;
             };
             // A leader that does not answer must not delay the uploads of its successor.
-            let asking = probe(member.connections(), &leader.peer_address);
+            let limit = limits::VOTER_PROBE_TIMEOUT;
+            let request = v1::ProbeRequest::default();
             let answer =
-                tokio::time::timeout(limits::VOTER_PROBE_TIMEOUT, asking).await.ok().flatten();
+                member.connections().probe(&leader.peer_address, request, limit).await.ok();
             let seal = answer.as_ref().and_then(|answer| answer.uploaded_seal);
             let mut status =
                 v1::ContinuousBackupStatus { seal: seal.unwrap_or(0), ..Default::default() };

@@ -1213,7 +1213,7 @@ export type Member = Message<"reckon.v1.Member"> & {
   matchedIndex?: bigint | undefined;
 
   /**
-   * How many bytes of the log the member does not have yet. If it needs a checkpoint, also the size of the sealed files.
+   * How many committed bytes of the log the member lacks. If it needs a checkpoint, also the size of the sealed files.
    *
    * @generated from field: optional uint64 lag_bytes = 9;
    */

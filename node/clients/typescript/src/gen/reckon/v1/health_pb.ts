@@ -1004,7 +1004,7 @@ export type LogReport = Message<"reckon.v1.LogReport"> & {
   lagEntries: bigint;
 
   /**
-   * How many bytes of the log the member does not have yet, according to the leader.
+   * How many committed bytes of the log the member lacks, according to the leader.
    *
    * @generated from field: optional uint64 lag_bytes = 7;
    */
