@@ -1,6 +1,8 @@
 //! All connections between members, all their logs, or both are evenly slow. The store must serve
 //! without elections, add a voter or hand over under load, and serve again after its leader has crashed.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -22,6 +24,7 @@ use crate::run::{RECOVERY_MAX, Run, spare_names};
 
 /// Shorter than a slow sync, so that entries are always in flight.
 const APPEND_INTERVAL: Duration = Duration::from_millis(300);
+const HAND_OVER_ATTEMPTS: usize = 4;
 
 /// The further time of each round trip between members, and of each operation of a log.
 #[derive(Debug, Clone, Copy)]
@@ -73,18 +76,36 @@ impl Run<'_> {
             let spare = spare_names(&self.scenario).next().expect("the scenario has a spare");
             self.operator.nodes.borrow_mut().push(spare.clone());
             self.operator.add_task(Task::AddVoter(spare));
+            // The first operator has ended before the audit.
+            let ending = Rc::new(Cell::new(true));
+            self.sim.client("slow-operator", self.operator.clone().run(ending));
         } else {
-            let ids = StdRng::from_rng(rng);
-            let handed = self.call("slow-administrator", async move |dial| {
-                hand_over_under_load(dial.client_port(&leader), ids).await
-            })?;
-            handed.map_err(|it| Violation::new("elections-end", format!("{slowness:?}: {it}")))?;
+            self.hand_over_slowly(rng)?;
         }
         self.step_until(RECOVERY_MAX, "the slow store has changed", Self::is_healthy)?;
         let leader = self.leaders().remove(0);
         self.machines.crash(&mut self.sim, &leader, Survival::Nothing);
         nodes.retain(|node| *node != leader);
         self.use_each("slow-client-after-crash", &nodes, rng).map(drop)
+    }
+
+    /// A hand-over can fail: while the successor syncs its vote, the other voters may all become candidates.
+    fn hand_over_slowly(&mut self, rng: &mut StdRng) -> Result<(), Violation> {
+        let mut failures = Vec::new();
+        for attempt in 0..HAND_OVER_ATTEMPTS {
+            let nodes = self.operator.nodes.borrow().clone();
+            self.use_each(&format!("client-before-hand-over-{attempt}"), &nodes[..1], rng)?;
+            self.step_until(RECOVERY_MAX, "the slow store is healthy", Self::is_healthy)?;
+            let leader = self.leaders().remove(0);
+            let ids = StdRng::from_rng(rng);
+            let handed = self.call(&format!("administrator-{attempt}"), async move |dial| {
+                hand_over_under_load(dial.client_port(&leader), ids).await
+            })?;
+            let Err(failure) = handed else { return Ok(()) };
+            tracing::warn!(%failure, "a hand-over has failed");
+            failures.push(failure.message().to_owned());
+        }
+        Err(Violation::new("elections-end", failures.join("; ")))
     }
 }
 

@@ -74,8 +74,8 @@ pub const TRANSFER_LAG_BYTES_MAX: u64 = 512 * 1024;
 pub const TRANSFER_CATCH_UP_WAIT: Duration = Duration::from_millis(4_500);
 /// Time that a leadership transfer waits for the new leader.
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same for a caller that needs the result. An election has three syncs, which may be slow.
-pub const REQUESTED_TRANSFER_TIMEOUT: Duration = Duration::from_secs(7);
+/// The same for a caller that needs the result. The leader learns it after four syncs, which may be slow.
+pub const REQUESTED_TRANSFER_TIMEOUT: Duration = Duration::from_secs(9);
 /// Time that Raft's core has to answer the liveness probe.
 pub const RAFT_CORE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
