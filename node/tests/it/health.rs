@@ -408,11 +408,11 @@ async fn reflection_describes_every_service() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn status_after_crash_is_not_healthy() {
+async fn status_shows_crash_and_return_at_once() {
     let mut store = Store::start_with(3, &["health.consistency_interval_ms=3600000"]);
     let leader = store.at_newest_level().await;
     store.nodes.swap(0, leader);
-    let endpoints = [0, 1].map(|node| store.nodes[node].endpoint()).join(",");
+    let endpoints = [0, 1, 2].map(|node| store.nodes[node].endpoint()).join(",");
     let result = |words: &[&str]| {
         let ended = std::process::Command::new(reckon_testkit::command_line())
             .args(["status", "-e", &endpoints, "-o", "json"])
@@ -425,4 +425,7 @@ async fn status_after_crash_is_not_healthy() {
     assert_eq!(result(&["--wait", "healthy", "--timeout", "60s"]), "healthy");
     store.nodes[1].kill();
     assert_eq!(result(&[]), "degraded");
+    store.nodes[1].start();
+    eventually("the status is healthy", || async { (result(&[]) == "healthy").then_some(()) })
+        .await;
 }

@@ -108,11 +108,10 @@ fn nodes(answers: &[Answer]) -> impl Iterator<Item = &v1::StatusResponse> {
 async fn read_agreement(client: &Client, answers: &[Answer]) -> Agreement {
     client.leave_stalled(answers);
     let report = async {
-        // The last periodic report can be older than a stall or a crash.
+        // The last periodic report can be older than a stall.
         if nodes(answers).all(|node| node.stall.is_none()) {
             let last = client.consistency(v1::ConsistencyRequest {}).await.ok()?.report?;
-            let have_all_answered = answers.iter().all(|(_, answer)| answer.is_ok());
-            if have_all_answered || last.result() != v1::ConsistencyResult::Healthy {
+            if !is_outdated(&last, answers) {
                 return Some(last);
             }
         }
@@ -120,6 +119,16 @@ async fn read_agreement(client: &Client, answers: &[Answer]) -> Agreement {
     };
     let (report, health) = tokio::join!(report, client.health(v1::HealthRequest {}));
     Agreement { report, health: health.ok() }
+}
+
+/// Whether the answers suggest that a member has failed or returned since a report.
+fn is_outdated(report: &v1::ConsistencyReport, answers: &[Answer]) -> bool {
+    if report.result() == v1::ConsistencyResult::Healthy {
+        return answers.iter().any(|(_, answer)| answer.is_err());
+    }
+    let memberships = nodes(answers).filter_map(|node| node.membership.as_ref());
+    let mut members = memberships.flat_map(|it| &it.members).filter(|it| !it.read_replica);
+    members.all(|member| nodes(answers).any(|node| node.node_id == member.node_id))
 }
 
 /// Repeats the checks of all members until they succeed, or until the deadline.
