@@ -412,10 +412,10 @@ async fn status_shows_crash_and_return_at_once() {
     let mut store = Store::start_with(3, &["health.consistency_interval_ms=3600000"]);
     let leader = store.at_newest_level().await;
     store.nodes.swap(0, leader);
-    let endpoints = [0, 1, 2].map(|node| store.nodes[node].endpoint()).join(",");
+    let endpoint = store.nodes[0].endpoint();
     let result = |words: &[&str]| {
         let ended = std::process::Command::new(reckon_testkit::command_line())
-            .args(["status", "-e", &endpoints, "-o", "json"])
+            .args(["status", "-e", &endpoint, "-o", "json"])
             .args(words)
             .output()
             .unwrap();

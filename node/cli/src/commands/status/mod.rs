@@ -3,6 +3,7 @@
 //! The *feature level* is a replicated number: members use a new command only when the store has reached the level of
 //! this command.
 
+mod agreement;
 mod security;
 
 use std::time::Duration;
@@ -13,10 +14,11 @@ use reckon_api::{Client, Reason, v1};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
+use self::agreement::{Agreement, print_agreement, read_agreement};
 use self::security::{PrintedSecurity, print_security};
 use crate::commands::backup::{PrintedContinuous, PrintedStandby};
 use crate::failure::Failure;
-use crate::output::member_health::{self, PrintedMemberHealth};
+use crate::output::member_health::PrintedMemberHealth;
 use crate::output::progress::ProgressLine;
 use crate::output::report::{self, PrintedReport};
 use crate::output::words::{id_or_dash, role};
@@ -43,13 +45,6 @@ pub struct Status {
 enum Wanted {
     /// All members answer and all checks succeed.
     Healthy,
-}
-
-/// The members' reports about each other. Empty if no member answers.
-#[derive(Debug, Default)]
-struct Agreement {
-    report: Option<v1::ConsistencyReport>,
-    health: Option<v1::HealthResponse>,
 }
 
 impl Status {
@@ -101,34 +96,6 @@ async fn read_statuses(client: &Client) -> Vec<Answer> {
 /// The nodes that have answered.
 fn nodes(answers: &[Answer]) -> impl Iterator<Item = &v1::StatusResponse> {
     answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
-}
-
-/// Requests the reports. Nodes without a store and nodes of older versions do not have them; their answers are left
-/// empty.
-async fn read_agreement(client: &Client, answers: &[Answer]) -> Agreement {
-    client.leave_stalled(answers);
-    let report = async {
-        // The last periodic report can be older than a stall.
-        if nodes(answers).all(|node| node.stall.is_none()) {
-            let last = client.consistency(v1::ConsistencyRequest {}).await.ok()?.report?;
-            if !is_outdated(&last, answers) {
-                return Some(last);
-            }
-        }
-        client.check_now(v1::CheckNowRequest::default()).await.ok()?.report
-    };
-    let (report, health) = tokio::join!(report, client.health(v1::HealthRequest {}));
-    Agreement { report, health: health.ok() }
-}
-
-/// Whether the answers suggest that a member has failed or returned since a report.
-fn is_outdated(report: &v1::ConsistencyReport, answers: &[Answer]) -> bool {
-    if report.result() == v1::ConsistencyResult::Healthy {
-        return answers.iter().any(|(_, answer)| answer.is_err());
-    }
-    let memberships = nodes(answers).filter_map(|node| node.membership.as_ref());
-    let mut members = memberships.flat_map(|it| &it.members).filter(|it| !it.read_replica);
-    members.all(|member| nodes(answers).any(|node| node.node_id == member.node_id))
 }
 
 /// Repeats the checks of all members until they succeed, or until the deadline.
@@ -298,6 +265,7 @@ fn print_status(
         return output.json(&serde_json::json!({
             "endpoints": endpoints,
             "consistency": agreement.report.as_ref().map(PrintedReport::from),
+            "check_error": agreement.check_error,
             "health": health,
         }));
     }
@@ -388,21 +356,6 @@ fn print_available_level(answers: &[Answer], output: &mut Output) -> Result<(), 
         format!("these nodes do not support it: {}", old.join(", "))
     };
     output.line(&format!("The feature level is {level}, and {newest} is available: {why}"))
-}
-
-fn print_agreement(agreement: &Agreement, output: &mut Output) -> Result<(), Failure> {
-    let unwell = agreement.health.iter().flat_map(|health| &health.members);
-    for member in unwell {
-        if matches!(member.state(), v1::HealthState::Suspect | v1::HealthState::Failed) {
-            let state = member_health::state(member.state());
-            let why = output::escape_control(&member.error);
-            output.line(&format!("node {} is {state}: {why}", member.node_id))?;
-        }
-    }
-    let Some(report) = &agreement.report else { return Ok(()) };
-    let (result, reasons) = (report::result(report.result()), report::reasons(report));
-    let why = if reasons.is_empty() { String::new() } else { format!(": {reasons}") };
-    output.line(&format!("The store is {result}{}", output::escape_control(&why)))
 }
 
 fn yes_or_no(value: bool) -> String {
@@ -530,43 +483,14 @@ mod tests {
     }
 
     #[test]
-    fn failed_members_and_checks_are_shown() {
-        let failed = v1::MemberHealth {
-            node_id: 2,
-            state: v1::HealthState::Failed.into(),
-            error: "connection refused".to_owned(),
-            ..Default::default()
-        };
-        let check = v1::Check {
-            status: v1::ConsistencyResult::Degraded.into(),
-            message: "2 of 3 voters answer; 0 of them may be lost".to_owned(),
-            ..Default::default()
-        };
-        let agreement = Agreement {
-            report: Some(v1::ConsistencyReport {
-                result: v1::ConsistencyResult::Degraded.into(),
-                checks: vec![check],
-                ..Default::default()
-            }),
-            health: Some(v1::HealthResponse { members: vec![failed], ..Default::default() }),
-        };
-        let (mut output, written) = Output::to_memory(Format::Text);
-        print_agreement(&agreement, &mut output).unwrap();
-        assert_eq!(
-            written.text(),
-            "node 2 is failed: connection refused\n\
-             The store is degraded: 2 of 3 voters answer; 0 of them may be lost\n"
-        );
-    }
-
-    #[test]
     fn json_lists_reachable_and_unreachable_endpoints() {
         let (mut output, written) = Output::to_memory(Format::Json);
         let report = Some(v1::ConsistencyReport {
             result: v1::ConsistencyResult::Degraded.into(),
             ..Default::default()
         });
-        print_status(&answers(), &Agreement { report, health: None }, &mut output).unwrap();
+        print_status(&answers(), &Agreement { report, ..Agreement::default() }, &mut output)
+            .unwrap();
         let object: serde_json::Value = serde_json::from_str(&written.text()).unwrap();
         assert_eq!(object["endpoints"][0]["role"], "leader");
         assert_eq!(object["endpoints"][0]["feature_level"], 2);
