@@ -24,6 +24,7 @@ mod reclaim;
 mod seal;
 mod staging;
 mod standby;
+mod swapped;
 mod trace_runs;
 mod view;
 
@@ -129,7 +130,7 @@ struct Changes {
 impl Store {
     /// Opens the store on a volume that this process has locked. A volume without an id gets the one that
     /// `new_volume_id` returns. Files from an interrupted change are removed. A damaged catalogue is an
-    /// error. Missing and short files are fenced; other damage is reported when it is read.
+    /// error. Missing, short and swapped files are fenced; other damage is reported when it is read.
     pub fn open(
         volume: Arc<dyn Volume>,
         options: &Options,
@@ -175,7 +176,7 @@ impl Store {
         let volume = GuardedVolume::new(volume);
         let shared: Arc<dyn Volume> = Arc::new(volume.clone());
         let files = Files::new(Arc::clone(&shared), options.cache_bytes);
-        let catalogue = Catalogue::open(shared, new_volume_id)?;
+        let catalogue = Catalogue::open(Arc::clone(&shared), new_volume_id)?;
         let io = |path: &str| {
             let path = volume.name(path);
             move |source| OpenError::Io { path, source }
@@ -186,6 +187,11 @@ impl Store {
         volume.sync_folder("").map_err(io(""))?;
 
         let checkpoint = catalogue.checkpoint();
+        for file in checkpoint.iter().flat_map(|it| swapped::find_swapped(&shared, it)) {
+            let moved_to = names::damaged_path(&file.name);
+            volume.rename(&file.name, &moved_to).map_err(io(&file.name))?;
+            tracing::error!(target: crate::LOG_TARGET, moved_to, "a sealed file has the contents of another one");
+        }
         let mut missing: BTreeMap<String, FileMeta> = checkpoint
             .iter()
             .flat_map(|checkpoint| checkpoint.files())
@@ -201,11 +207,10 @@ impl Store {
                 }
             }
         }
-        // The remains of a missing file may be in the folder for damaged files.
-        let aside: BTreeSet<_> = missing.keys().map(|name| names::damaged_path(name)).collect();
-        for name in volume.list(DAMAGED_FOLDER).map_err(io(DAMAGED_FOLDER))? {
-            let path = format!("{DAMAGED_FOLDER}/{name}");
-            if !aside.contains(&path) {
+        // Any damaged file may have the remains of a missing one.
+        if missing.is_empty() {
+            for name in volume.list(DAMAGED_FOLDER).map_err(io(DAMAGED_FOLDER))? {
+                let path = format!("{DAMAGED_FOLDER}/{name}");
                 volume.remove(&path).map_err(io(&path))?;
             }
         }

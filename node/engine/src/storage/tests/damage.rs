@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::driven::{self, Model};
 use crate::event::StoredRecord;
-use crate::storage::{Checkpoint, Files, ReadError, RecordsReader, RunReader, keys};
+use crate::storage::{Checkpoint, Files, ReadError, RecordsReader, RunReader, Volume as _, keys};
 use crate::testing::{FaultyVolume, Survival};
 
 const DAMAGES: usize = 1000;
@@ -181,5 +181,27 @@ fn checkpoint_with_invalid_file_names_is_refused() {
         let mut forged = (*checkpoint).clone();
         forged.runs[0].file.name = name.to_owned();
         assert!(Checkpoint::decode(&forged.encode()).is_err(), "{name}");
+    }
+}
+
+#[test]
+fn start_fences_file_with_contents_of_another() {
+    let disk = FaultyVolume::default();
+    let store = driven::open(&disk).unwrap();
+    let mut model = Model::new(1);
+    for _ in 0..30 {
+        driven::seal(&store, &model.batch(1)).unwrap();
+    }
+    let checkpoint = store.checkpoint().unwrap();
+    for folder in ["records/", "runs/"] {
+        let files = || checkpoint.files().filter(|file| file.name.starts_with(folder));
+        let mut pairs = files().flat_map(|file| files().map(move |other| (file, other)));
+        let (file, other) = pairs.find(|(a, b)| a.bytes == b.bytes && a != b).unwrap();
+        let wrong = disk.crash(Survival::Everything);
+        wrong.overwrite(&file.name, 0, &disk.contents(&other.name));
+        // This one is only damaged, so it stays readable.
+        wrong.overwrite(&other.name, 0, b"damage");
+        assert_eq!(driven::open(&wrong).unwrap().fenced(), std::slice::from_ref(file));
+        assert!(wrong.open(&file.name).is_err(), "no read finds the other contents");
     }
 }
