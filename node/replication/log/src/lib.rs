@@ -32,6 +32,7 @@ pub mod runtime;
 pub mod salvage;
 pub mod types;
 
+mod alignment;
 mod cache;
 mod frame;
 mod index;

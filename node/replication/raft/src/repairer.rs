@@ -10,9 +10,7 @@
 
 use std::sync::Arc;
 
-use openraft::RaftLogReader as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::entry::RaftEntry;
 use openraft::storage::RaftLogStorage as _;
 use reckon_api::v1;
 use reckon_base::limits;
@@ -104,10 +102,16 @@ impl Repairer {
         }
     }
 
-    /// Repairs damaged files before Raft starts. Stops after [`limits::REPAIR_BEFORE_START_MAX`], because another
-    /// member may need this one to start. The damaged files stay fenced then, and [`Repairer::run`] continues the
-    /// repair.
+    /// Repairs damaged files before Raft starts, and aligns the log with the checkpoint.
     pub async fn before_start(&self, log: &LogStore) -> Result<(), RepairError> {
+        self.replace_before_start(log).await?;
+        let Some(checkpoint) = self.fetcher.store.checkpoint() else { return Ok(()) };
+        log.align_with(log_id(checkpoint.applied)).await.map_err(RepairError::Log)
+    }
+
+    /// Stops after [`limits::REPAIR_BEFORE_START_MAX`], because another member may need this one to start. The damaged
+    /// files stay fenced then, and [`Repairer::run`] continues the repair.
+    async fn replace_before_start(&self, log: &LogStore) -> Result<(), RepairError> {
         let Some(own) = self.fetcher.store.checkpoint() else { return Ok(()) };
         let membership = decode_membership(&own.membership).map_err(RepairError::Membership)?;
         let sources = self.other_members(&membership);
@@ -127,7 +131,7 @@ impl Repairer {
             }
             for source in &sources {
                 match self.replace_from(source, Phase::BeforeStart(log), &mut 0).await {
-                    Ok(true) => return self.align_log(log).await.map_err(RepairError::Log),
+                    Ok(true) => return Ok(()),
                     Ok(false) => {}
                     Err(error) => self.log_failed_attempt(source, &error),
                 }
@@ -236,24 +240,6 @@ impl Repairer {
                 .map_err(FetchError::Vote)?;
         }
         Ok(true)
-    }
-
-    /// Removes a log entry that differs from the committed one in the checkpoint, and everything behind it. If there is
-    /// none, all entries behind the checkpoint stay, because this member has acknowledged them.
-    async fn align_log(&self, log: &LogStore) -> std::io::Result<()> {
-        let Some(checkpoint) = self.fetcher.store.checkpoint() else { return Ok(()) };
-        let applied = log_id(checkpoint.applied);
-        let mut log = log.clone();
-        let index = applied.index();
-        let mut reader = log.get_log_reader().await;
-        let entries = reader.try_get_log_entries(index.saturating_sub(1)..=index).await?;
-        let own = entries.iter().find(|entry| entry.index() == index).map(RaftEntry::log_id);
-        if own.is_some_and(|own| own != applied) {
-            // Another leader's entry was committed at this index, so no entry of this log from here on was.
-            let before = entries.iter().find(|entry| entry.index() + 1 == index);
-            log.truncate_after(before.map(RaftEntry::log_id)).await?;
-        }
-        Ok(())
     }
 
     /// Returns the checkpoint of a member, read completely, and its history; `None`: the member has no useful one.

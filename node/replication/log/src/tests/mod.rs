@@ -1,5 +1,6 @@
 //! Tests of the log. Most use a disk that loses unsynced data.
 
+mod alignment;
 mod crash;
 mod damage;
 mod disk;
