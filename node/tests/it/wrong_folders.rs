@@ -4,8 +4,13 @@ use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 
+use openraft::storage::RaftLogStorage as _;
 use reckon_api::v1::{self, FolderState};
+use reckon_log::LogStore;
+use reckon_log::files::Directory;
+use reckon_log::types::Vote;
 use reckon_testkit::{
     NodeProcess, Store, append, command_line, copy_folder, envelope, eventually, read_all,
 };
@@ -163,6 +168,25 @@ async fn pod_gives_up_volume_only_while_others_serve() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_copy_catches_up_before_it_votes() {
     assert_repaired(FolderState::Copied, |it| replace_folder(&it.own, it.older.path())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_with_a_later_vote_catches_up() {
+    let mut store = Store::start_with(3, &[]);
+    let follower = (store.at_newest_level().await + 1) % 3;
+    let node = &mut store.nodes[follower];
+    append_event(node).await;
+    let status = node.status().await.unwrap();
+    node.kill();
+    let copy = TempDir::new().unwrap();
+    copy_folder(&node.data, copy.path());
+    let disk = Arc::new(Directory::open(&copy.path().join("log")).unwrap());
+    let mut log = LogStore::open(disk, reckon_log::Options::default()).unwrap();
+    log.save_vote(&Vote::new(status.term + 5, status.node_id)).await.unwrap();
+    drop(log);
+    replace_folder(&node.data, copy.path());
+    node.start();
+    wait_for_events(&store, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -112,9 +112,11 @@ impl Abstention {
         self.has_proven_identity() && !self.is_active()
     }
 
-    /// Refuses a leader that this member may have helped to replace.
-    pub fn check_leader(&self, leader: &Vote) -> Result<(), Abstaining> {
-        self.check(|floor| leader.leader_id.term >= floor.term)
+    /// Refuses a leader that this member may have helped to replace. Raft itself refuses one below `vote_term`, the term
+    /// of the stored vote. Its answer ends the term of that leader, so that the next one reaches the floor.
+    pub fn check_leader(&self, leader: &Vote, vote_term: u64) -> Result<(), Abstaining> {
+        let term = leader.leader_id.term;
+        self.check(|floor| term >= floor.term || term < vote_term)
     }
 
     /// Refuses a candidate, also this member, that may lack an acknowledged entry or would get a second vote in a term.

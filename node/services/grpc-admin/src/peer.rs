@@ -177,7 +177,10 @@ fn check_leader(
     sent: impl Iterator<Item = EntryMark>,
 ) -> Result<(), Status> {
     let abstains = member.abstention().is_active();
-    member.abstention().check_leader(leader).map_err(abstention_status)?;
+    member
+        .abstention()
+        .check_leader(leader, member.log().vote_term())
+        .map_err(abstention_status)?;
     let term = leader.leader_id.term;
     let metrics = member.raft().metrics();
     let applied = {

@@ -62,7 +62,7 @@ fn floor_needs_all_voters_or_led_quorum() {
 #[test]
 fn member_keeps_the_promises_of_its_floor() {
     let abstention = Abstention::default();
-    let follows = |term| abstention.check_leader(&Vote::new_committed(term, 2)).is_ok();
+    let follows = |term| abstention.check_leader(&Vote::new_committed(term, 2), 6).is_ok();
     let votes = |term, index| {
         let request = VoteRequest::new(Vote::new(term, 2), Some(log_id(6, index)));
         abstention.check_candidate(&request, false).is_ok()
@@ -76,6 +76,7 @@ fn member_keeps_the_promises_of_its_floor() {
         abstention.record_floor(found);
     }
     assert!(follows(7) && !follows(6));
+    assert!(follows(5), "Raft refuses it, and names the stored vote");
     assert!(votes(8, 10) && !votes(8, 9) && !votes(7, 10));
     assert!(!abstention.vouches());
 }
