@@ -9,7 +9,8 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::driven::{self, Model};
 use crate::event::StoredRecord;
-use crate::storage::{Checkpoint, Files, ReadError, RecordsReader, RunReader, Volume as _, keys};
+use crate::storage::volume::Volume as _;
+use crate::storage::{Checkpoint, Files, ReadError, RecordsReader, RunReader, keys};
 use crate::testing::{FaultyVolume, Survival};
 
 const DAMAGES: usize = 1000;
