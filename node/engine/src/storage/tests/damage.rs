@@ -9,6 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::driven::{self, Model};
 use crate::event::StoredRecord;
+use crate::limits;
 use crate::storage::volume::Volume as _;
 use crate::storage::{Checkpoint, Files, ReadError, RecordsReader, RunReader, keys};
 use crate::testing::{FaultyVolume, Survival};
@@ -190,12 +191,20 @@ fn start_fences_file_with_contents_of_another() {
     let disk = FaultyVolume::default();
     let store = driven::open(&disk).unwrap();
     let mut model = Model::new(1);
-    for _ in 0..30 {
-        driven::seal(&store, &model.batch(1)).unwrap();
+    // The larger files are not among those that a start always reads.
+    for (seals, records) in [(limits::START_CHECK_FILES_MAX / 2, 1), (40, 8)] {
+        for _ in 0..seals {
+            driven::seal(&store, &model.batch(records)).unwrap();
+        }
     }
     let checkpoint = store.checkpoint().unwrap();
-    for folder in ["records/", "runs/"] {
-        let files = || checkpoint.files().filter(|file| file.name.starts_with(folder));
+    let mut by_size: Vec<_> = checkpoint.files().collect();
+    by_size.sort_by_key(|file| file.bytes);
+    let (small, large) = by_size.split_at(limits::START_CHECK_FILES_MAX);
+    for (part, folder) in
+        [(small, "records/"), (small, "runs/"), (large, "records/"), (large, "runs/")]
+    {
+        let files = || part.iter().copied().filter(|file| file.name.starts_with(folder));
         let mut pairs = files().flat_map(|file| files().map(move |other| (file, other)));
         let (file, other) = pairs.find(|(a, b)| a.bytes == b.bytes && a != b).unwrap();
         let wrong = disk.crash(Survival::Everything);
