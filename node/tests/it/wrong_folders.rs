@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use openraft::storage::RaftLogStorage as _;
+use openraft::storage::{IOFlushed, RaftLogStorage as _};
 use reckon_api::v1::{self, FolderState};
 use reckon_log::LogStore;
 use reckon_log::files::Directory;
-use reckon_log::types::Vote;
+use reckon_log::types::{Entry, Payload, Vote};
 use reckon_testkit::{
     NodeProcess, Store, append, command_line, copy_folder, envelope, eventually, read_all,
 };
@@ -187,6 +187,36 @@ async fn copy_with_a_later_vote_catches_up() {
     replace_folder(&node.data, copy.path());
     node.start();
     wait_for_events(&store, 1).await;
+}
+
+/// A crash right after a repair leaves such a folder.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn short_log_of_later_term_is_aligned() {
+    let mut store = Store::start_with(1, &[]);
+    store.at_newest_level().await;
+    let (node, older) = (&mut store.nodes[0], TempDir::new().unwrap());
+    node.pause();
+    copy_folder(&node.data.join("log"), older.path());
+    node.resume();
+    for _ in 0..3 {
+        append_event(node).await;
+    }
+    node.write_checkpoint().await;
+    let status = node.status().await.unwrap();
+    node.kill();
+
+    let disk = Arc::new(Directory::open(older.path()).unwrap());
+    let mut log = LogStore::open(disk, reckon_log::Options::default()).unwrap();
+    let (term, index) = (status.term + 1, log.last_log_id().unwrap().index + 1);
+    let entry = Entry { log_id: reckon_log::entry::log_id(term, index), payload: Payload::Blank };
+    log.append([entry], IOFlushed::noop()).await.unwrap();
+    log.save_vote(&Vote::new(term, status.node_id)).await.unwrap();
+    drop(log);
+    replace_folder(&node.data.join("log"), older.path());
+    node.start();
+    wait_for_events(&store, 3).await;
+    append_event(&store.nodes[0]).await;
+    wait_for_events(&store, 4).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

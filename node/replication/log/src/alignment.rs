@@ -11,13 +11,23 @@ impl LogStore {
     /// Lets the log continue behind `applied`, the last entry of the checkpoint. Call it before each start of Raft: a crash
     /// may have followed the installation of the checkpoint.
     ///
-    /// A log that has this entry stays as it is, because this member has acknowledged the entries behind it.
+    /// A log that has this entry stays as it is, because this member has acknowledged the entries behind it. A log
+    /// whose commit mark proves another history stays too, but that is an error.
     pub async fn align_with(&self, applied: LogId) -> io::Result<()> {
         let index = applied.index;
         let committed = self.committed().filter(|mark| self.log_id_at(mark.index) == Some(*mark));
-        if committed.is_some_and(|mark| mark.index >= index || mark > applied) {
-            // If these entries do not lead to the checkpoint, they are another history, which must stay too.
+        if committed.is_some_and(|mark| mark.index > index) {
+            // Release 0.2.4 may have continued behind entries that the checkpoint has replaced.
             return Ok(());
+        }
+        if let Some(mark) = committed
+            && (mark > applied || (mark.index == index && mark != applied))
+        {
+            return Err(io::Error::other(format!(
+                "the committed entry {} of term {} is not in one history with entry {index} of term {}; keep a copy \
+                 of the data folder, and replace the member",
+                mark.index, mark.leader_id.term, applied.leader_id.term
+            )));
         }
         if self.log_id_at(index).is_some_and(|own| own != applied) {
             // Another leader's entry was committed at this index, so no entry of this log from here on was.

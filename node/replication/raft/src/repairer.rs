@@ -56,7 +56,7 @@ pub struct Repairer {
 pub enum RepairError {
     #[error("the membership of the checkpoint cannot be read: {0}")]
     Membership(std::io::Error),
-    #[error("the log cannot be aligned with the checkpoint of another member: {0}")]
+    #[error("the log cannot be aligned with the checkpoint: {0}")]
     Log(std::io::Error),
 }
 
