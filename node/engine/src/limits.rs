@@ -143,10 +143,12 @@ pub const GROUP_COMMAND_HEADER_BYTES: usize = 4;
 /// Largest block of a sealed file before compression, in bytes. It bounds the memory that a damaged length
 /// can allocate. A record fits one block, and the events that one append adds to one stream are one record.
 pub const BLOCK_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
-/// The number of sealed files that a start compares with their digests.
-pub const START_CHECK_FILES_MAX: usize = 256;
-/// The total size of these files, in bytes.
-pub const START_CHECK_BYTES_MAX: u64 = 16 << 20;
+/// The number of runs, and of record files, that a start compares with their names.
+pub const START_CHECK_FILES_MAX: usize = 128;
+/// A run of release 0.2.4 or older is compared with its digest on first use, if it has at most so many bytes.
+pub const UNSTAMPED_RUN_CHECK_BYTES_MAX: u64 = 16 << 20;
+/// The same for record files. One read may use many of them.
+pub const UNSTAMPED_RECORDS_CHECK_BYTES_MAX: u64 = 1 << 20;
 
 /// Adjacent small record files are merged up to this size, in bytes. It keeps the number of files low in a large
 /// store, and each file small enough to be rewritten or fetched quickly.

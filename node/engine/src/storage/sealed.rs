@@ -69,12 +69,12 @@ impl Sealed {
     }
 
     /// The runs of all kinds.
-    pub(super) fn runs(&self) -> impl Iterator<Item = &Arc<RunReader>> {
+    pub(super) fn runs(&self) -> impl DoubleEndedIterator<Item = &Arc<RunReader>> {
         self.layers.iter().map(|layer| &layer.run).chain(&self.key_runs).chain(&self.trace_runs)
     }
 
     /// All record files.
-    pub(super) fn records(&self) -> impl Iterator<Item = &Arc<RecordsReader>> {
+    pub(super) fn records(&self) -> impl DoubleEndedIterator<Item = &Arc<RecordsReader>> {
         self.layers.iter().flat_map(|layer| &layer.records).map(|file| &file.reader)
     }
 }

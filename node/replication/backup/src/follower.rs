@@ -131,6 +131,7 @@ impl Follower {
 
     /// The point of the volume, unless one of its files is damaged.
     pub fn intact_point(&self) -> Option<Followed> {
+        self.store.fence_reported();
         Followed::of(&self.store).filter(|_| self.store.fenced().is_empty())
     }
 

@@ -1,6 +1,6 @@
 //! Fences damaged files until they are replaced by intact files from a peer.
 //!
-//! A fenced file is damaged. Its intact blocks can still be read.
+//! A fenced file is damaged. Its intact blocks can still be read, if its end is intact too.
 
 use std::collections::BTreeSet;
 use std::io;

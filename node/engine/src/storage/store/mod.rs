@@ -24,7 +24,6 @@ mod reclaim;
 mod seal;
 mod staging;
 mod standby;
-mod swapped;
 mod trace_runs;
 mod view;
 
@@ -44,7 +43,7 @@ use super::fence::Fence;
 use super::files::Files;
 use super::guard::{GuardedVolume, Poison};
 use super::identity::{Identity, Origin};
-use super::names::{self, DAMAGED_FOLDER, RECORDS_FOLDER, RUNS_FOLDER, STAGING_FOLDER};
+use super::names::{DAMAGED_FOLDER, RECORDS_FOLDER, RUNS_FOLDER, STAGING_FOLDER};
 use super::recovery::Recovery;
 use super::sealed::Sealed;
 use super::terms::EntryMark;
@@ -130,7 +129,8 @@ struct Changes {
 impl Store {
     /// Opens the store on a volume that this process has locked. A volume without an id gets the one that
     /// `new_volume_id` returns. Files from an interrupted change are removed. A damaged catalogue is an
-    /// error. Missing, short and swapped files are fenced; other damage is reported when it is read.
+    /// error. Missing and short files are fenced, and recent ones that cannot be identified. Other damage is reported
+    /// when it is read.
     pub fn open(
         volume: Arc<dyn Volume>,
         options: &Options,
@@ -176,7 +176,7 @@ impl Store {
         let volume = GuardedVolume::new(volume);
         let shared: Arc<dyn Volume> = Arc::new(volume.clone());
         let files = Files::new(Arc::clone(&shared), options.cache_bytes);
-        let catalogue = Catalogue::open(Arc::clone(&shared), new_volume_id)?;
+        let catalogue = Catalogue::open(shared, new_volume_id)?;
         let io = |path: &str| {
             let path = volume.name(path);
             move |source| OpenError::Io { path, source }
@@ -187,11 +187,9 @@ impl Store {
         volume.sync_folder("").map_err(io(""))?;
 
         let checkpoint = catalogue.checkpoint();
-        for file in checkpoint.iter().flat_map(|it| swapped::find_swapped(&shared, it)) {
-            let moved_to = names::damaged_path(&file.name);
-            volume.rename(&file.name, &moved_to).map_err(io(&file.name))?;
-            tracing::error!(target: crate::LOG_TARGET, moved_to, "a sealed file has the contents of another one");
-        }
+        let view = View::new(&files, checkpoint.clone(), None, &BTreeSet::new());
+        view.identify_recent_files();
+        let reported = files.reports().take();
         let mut missing: BTreeMap<String, FileMeta> = checkpoint
             .iter()
             .flat_map(|checkpoint| checkpoint.files())
@@ -202,7 +200,7 @@ impl Store {
                 let path = format!("{folder}/{name}");
                 let Some(listed) = missing.get(&path) else { continue };
                 let bytes = volume.open(&path).and_then(|file| file.bytes());
-                if !bytes.is_ok_and(|bytes| bytes < listed.bytes) {
+                if !reported.contains(&path) && !bytes.is_ok_and(|bytes| bytes < listed.bytes) {
                     missing.remove(&path);
                 }
             }
@@ -216,7 +214,6 @@ impl Store {
         }
         let staging = volume.list(STAGING_FOLDER).map_err(io(STAGING_FOLDER))?.into_iter();
         let inherited = staging.map(|name| format!("{STAGING_FOLDER}/{name}")).collect();
-        let view = View::new(&files, checkpoint, None, &BTreeSet::new());
         let shared = Shared {
             volume,
             files,

@@ -6,7 +6,7 @@ use std::io;
 use ring::digest;
 
 use super::super::checkpoint::FileMeta;
-use super::super::names;
+use super::super::names::{self, Stamp};
 use super::super::table::Summary;
 use super::super::volume::{Volume as _, VolumeFile};
 use super::parts::Parts;
@@ -52,13 +52,16 @@ impl<'a> Output<'a> {
         }
         self.paths.insert(unfinished.clone());
         let (Summary { bytes, digest, quick_digest, .. }, written) = write(&unfinished)?;
-        let mut found = blake3::Hasher::new();
-        self.shared.read_whole(&unfinished, bytes, |piece| _ = found.update(piece))?;
+        let (mut found, mut stamp) = (blake3::Hasher::new(), Stamp::default());
+        self.shared.read_whole(&unfinished, bytes, |piece| {
+            found.update(piece);
+            stamp = last_bytes(stamp, piece);
+        })?;
         if found.finalize() != quick_digest {
             return Err(StoreError::Contents { file: unfinished });
         }
         self.shared.recent_files.lock().add(digest, quick_digest);
-        let name = names::finished_name(prefix, &digest);
+        let name = names::finished_name(prefix, stamp, &digest);
         let path = (self.path_of)(&name);
         self.shared.changes.lock().revive(&path);
         volume.rename(&unfinished, &path).map_err(StoreError::io(&path))?;
@@ -85,6 +88,16 @@ impl<'a> Output<'a> {
     pub fn keep(mut self) {
         self.paths.clear();
     }
+}
+
+/// The last bytes of a file after another piece, which can be shorter than a stamp.
+fn last_bytes(before: Stamp, piece: &[u8]) -> Stamp {
+    let from_end = piece.iter().rev().chain(before.iter().rev());
+    let mut last = Stamp::default();
+    for (place, byte) in last.iter_mut().rev().zip(from_end) {
+        *place = *byte;
+    }
+    last
 }
 
 impl Drop for Output<'_> {
@@ -149,5 +162,18 @@ impl Shared {
             offset += length as u64;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stamp_may_span_pieces() {
+        for size in 1..=12 {
+            let stamp = b"abcdefghijkl".chunks(size).fold(Stamp::default(), last_bytes);
+            assert_eq!(&stamp, b"efghijkl");
+        }
     }
 }

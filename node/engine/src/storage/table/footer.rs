@@ -1,4 +1,7 @@
 //! The footer, the last bytes of a table: its kind, its number of entries, and the roots of its trees.
+//!
+//! It ends with a hash of all blocks and its own checksum. The hash only makes the stamp of the file unique. Releases up to
+//! 0.2.4 write zeros there, and ignore these bytes.
 
 use bytes::{Buf as _, BufMut as _};
 
@@ -12,6 +15,7 @@ pub(in super::super) const PROPERTIES_BYTES: usize = 64;
 /// The size of every footer.
 pub(super) const FOOTER_BYTES: usize = 160;
 const CHECKED_BYTES: usize = FOOTER_BYTES - 4;
+const HASH_BYTES: usize = 8;
 
 /// The highest valid depth of a tree. No file reaches it, since each level multiplies the number of entries
 /// by hundreds.
@@ -49,7 +53,7 @@ pub(super) struct Footer {
 }
 
 impl Footer {
-    pub fn write(&self) -> Vec<u8> {
+    pub fn write(&self, blocks: &blake3::Hash) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(FOOTER_BYTES);
         bytes.extend_from_slice(MAGIC);
         bytes.put_u32_le(FORMAT_VERSION);
@@ -59,7 +63,8 @@ impl Footer {
         put_root(&mut bytes, self.entries_root);
         put_root(&mut bytes, self.filter_root);
         bytes.extend_from_slice(&self.properties);
-        bytes.resize(CHECKED_BYTES, 0);
+        bytes.resize(CHECKED_BYTES - HASH_BYTES, 0);
+        bytes.extend_from_slice(&blocks.as_bytes()[..HASH_BYTES]);
         let crc = crc32c::crc32c(&bytes);
         bytes.put_u32_le(crc);
         bytes

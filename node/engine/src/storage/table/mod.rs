@@ -12,6 +12,7 @@
 
 mod footer;
 mod index;
+mod label;
 mod reader;
 mod resident;
 mod scan;

@@ -1,7 +1,7 @@
 //! Reads a table. A look-up starts at a root in the footer and follows the index through cached blocks.
 //!
-//! A reader opens its file on first use. So a damaged file does not prevent a store from opening; the first
-//! read of the file reports the damage.
+//! A reader opens its file on first use, and [compares it with its name](super::label). So a damaged file does not
+//! prevent a store from opening; the first read of the file reports the damage.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -17,11 +17,13 @@ use super::super::error::ReadError;
 use super::super::files::Files;
 use super::super::filter::{self, FilterBlock, Probe};
 use super::super::handles::Handles;
+use super::super::names::{Label, Stamp};
 use super::super::reports::DamageReports;
 use super::super::volume::{Volume, VolumeFile};
 use super::super::{blocking, waiting};
 use super::footer::{FOOTER_BYTES, Footer, Kind, PROPERTIES_BYTES, Root};
 use super::index::read_address;
+use super::label::{OTHER_FILE, OVERWRITTEN, stamp_offset};
 use super::resident::{FilterIndex, FilterPart, Place, ResidentFilter};
 use super::scan::Scan;
 
@@ -47,12 +49,13 @@ pub(in super::super) struct TableReader {
     /// Receives the path of the file when a read finds damage.
     reports: Arc<DamageReports>,
     path: String,
+    label: Label,
     kind: Kind,
     /// The size with which the file was written.
     bytes: u64,
     /// The number of the file in the cache and among the open handles.
     number: u64,
-    footer: OnceLock<Footer>,
+    footer: OnceLock<(Footer, Stamp)>,
     filter: RwLock<ResidentFilter>,
 }
 
@@ -61,7 +64,8 @@ impl TableReader {
         let (volume, cache, reports) = files.shared();
         let (handles, number) = (files.file_handles(), cache.file_number());
         let (footer, filter) = Default::default();
-        Self { volume, cache, handles, reports, path, kind, bytes, number, footer, filter }
+        let label = Label::of(&path);
+        Self { volume, cache, handles, reports, path, label, kind, bytes, number, footer, filter }
     }
 
     pub fn path(&self) -> &str {
@@ -154,22 +158,14 @@ impl TableReader {
 
     /// All entries in order. They are read in large pieces and not cached.
     pub fn scan(&self) -> Result<Scan, ReadError> {
-        let footer = self.footer()?;
-        let end = footer.file_bytes - FOOTER_BYTES as u64;
+        let &(_, stamp) = self.footer_and_stamp()?;
         let file = self.file().map_err(|source| self.io(0, source))?;
-        Ok(Scan::new(file, self.path.clone(), end))
+        Ok(Scan::new(file, self.path.clone(), self.bytes, stamp))
     }
 
     /// Reads and checks every byte of the file.
     pub fn verify(&self) -> Result<(), ReadError> {
-        let footer = self.footer()?;
-        let mut scan = self.scan()?;
-        let mut entries = 0;
-        while let Some(block) = scan.next_block()? {
-            if block.kind == BlockKind::Entries {
-                entries += scan.parse(block.raw)?.len() as u64;
-            }
-        }
+        let (footer, entries) = (self.footer()?, self.scan()?.count_entries()?);
         if entries != footer.entries {
             let what = format!("the file has {entries} entries instead of {}", footer.entries);
             return Err(self.damaged(self.bytes, what));
@@ -330,7 +326,8 @@ impl TableReader {
             None => {}
         }
         let raw = self.read_block(kind, handle)?;
-        let entries = Entries::parse(raw).map_err(|what| self.damaged(handle.offset, what))?;
+        let entries =
+            self.label.parse_block(raw).map_err(|what| self.damaged(handle.offset, what))?;
         let entries = Arc::new(entries);
         if is_useful(&entries) {
             self.cache.insert(self.number, handle.offset, Block::Entries(Arc::clone(&entries)));
@@ -356,8 +353,17 @@ impl TableReader {
     }
 
     fn read_block(&self, kind: BlockKind, handle: Handle) -> Result<Bytes, ReadError> {
-        let footer = self.footer()?;
-        let blocks_end = footer.file_bytes - FOOTER_BYTES as u64;
+        self.read_stamped_block(kind, handle, self.footer_and_stamp()?.1)
+    }
+
+    /// Fails if the file no longer has this stamp afterwards.
+    fn read_stamped_block(
+        &self,
+        kind: BlockKind,
+        handle: Handle,
+        stamp: Stamp,
+    ) -> Result<Bytes, ReadError> {
+        let blocks_end = self.bytes - FOOTER_BYTES as u64;
         let end = handle.offset.checked_add(u64::from(handle.bytes));
         let bytes = handle.bytes as usize;
         if !(HEADER_BYTES..=block::STORED_BYTES_MAX).contains(&bytes)
@@ -367,28 +373,82 @@ impl TableReader {
                 self.damaged(handle.offset, "an index entry refers to a block outside the file")
             );
         }
-        let stored = self
-            .read_bytes(handle.offset, bytes)
-            .map_err(|source| self.io(handle.offset, source))?;
+        let failed = |source| self.io(handle.offset, source);
+        waiting::check_may_load(bytes).map_err(failed)?;
+        let (mut stored, mut stamp_now) = (vec![0; bytes], Stamp::default());
+        let mut parts =
+            [(handle.offset, &mut stored[..]), (stamp_offset(self.bytes), &mut stamp_now[..])];
+        self.read_parts(&mut parts).map_err(failed)?;
+        if stamp_now != stamp {
+            return Err(self.damaged(handle.offset, OVERWRITTEN));
+        }
         block::decode(kind, handle.offset, &stored.into())
             .map_err(|what| self.damaged(handle.offset, what))
     }
 
-    fn read_bytes(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
-        waiting::check_may_load(bytes)?;
-        let (file, mut stored) = (self.file()?, vec![0; bytes]);
-        if !file.read_from_memory(offset, &mut stored) {
-            waiting::check_may_wait()?;
-            self.cache.count_disk_read();
-            blocking::run(|| file.read_at(offset, &mut stored))?;
+    /// Fills each buffer from its offset in the file, in order.
+    fn read_parts(&self, parts: &mut [(u64, &mut [u8])]) -> io::Result<()> {
+        let file = self.file()?;
+        if parts.iter_mut().all(|(offset, buffer)| file.read_from_memory(*offset, buffer)) {
+            return Ok(());
         }
-        Ok(stored)
+        waiting::check_may_wait()?;
+        self.cache.count_disk_read();
+        blocking::run(|| {
+            parts.iter_mut().try_for_each(|(offset, buffer)| file.read_at(*offset, buffer))
+        })
     }
 
     fn footer(&self) -> Result<&Footer, ReadError> {
-        if let Some(footer) = self.footer.get() {
-            return Ok(footer);
+        Ok(&self.footer_and_stamp()?.0)
+    }
+
+    fn footer_and_stamp(&self) -> Result<&(Footer, Stamp), ReadError> {
+        if let Some(known) = self.footer.get() {
+            return Ok(known);
         }
+        let (footer, stamp) = self.read_footer()?;
+        match self.label.stamp {
+            Some(named) if named != stamp => return Err(self.damaged(0, OTHER_FILE)),
+            Some(_) => {}
+            None => {
+                self.check_positions(&footer, stamp)?;
+                self.check_digest(stamp)?;
+            }
+        }
+        // Another thread may have read the same footer first.
+        Ok(self.footer.get_or_init(|| (footer, stamp)))
+    }
+
+    /// Reads the root of a record file, because some reads need only the footer.
+    fn check_positions(&self, footer: &Footer, stamp: Stamp) -> Result<(), ReadError> {
+        if let (Some(_), Some(Root { handle, depth })) =
+            (&self.label.positions, footer.entries_root)
+        {
+            let kind = if depth == 0 { BlockKind::Entries } else { BlockKind::Index };
+            let raw = self.read_stamped_block(kind, handle, stamp)?;
+            self.label.parse_block(raw).map_err(|what| self.damaged(handle.offset, what))?;
+        }
+        Ok(())
+    }
+
+    /// Refuses an intact file with another digest. Beside a wrong checksum or a bad sector, the other blocks must stay
+    /// readable.
+    fn check_digest(&self, stamp: Stamp) -> Result<(), ReadError> {
+        let file = self.file().map_err(|source| self.io(0, source))?;
+        if blocking::run(|| self.label.accepts_digest(&*file, self.bytes)).unwrap_or(true) {
+            return Ok(());
+        }
+        self.reports.add(&self.path);
+        let scan = || Scan::new(Arc::clone(&file), self.path.clone(), self.bytes, stamp);
+        match blocking::run(|| scan().count_entries()) {
+            Ok(_) => Err(self.damaged(0, OTHER_FILE)),
+            Err(ReadError::Damaged { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn read_footer(&self) -> Result<(Footer, Stamp), ReadError> {
         let failed = |source| self.io(0, source);
         let file = waiting::check_may_wait().and_then(|()| self.file()).map_err(failed)?;
         let bytes = file.bytes().map_err(failed)?;
@@ -402,10 +462,10 @@ impl TableReader {
         let mut footer = [0; FOOTER_BYTES];
         blocking::run(|| file.read_at(footer_offset, &mut footer))
             .map_err(|source| self.io(footer_offset, source))?;
+        let stamp = *footer.last_chunk().expect("a footer is longer than a stamp");
         let footer = Footer::read(&footer, self.kind, bytes)
             .map_err(|what| self.damaged(footer_offset, what))?;
-        // Another thread may have read the same footer first.
-        Ok(self.footer.get_or_init(|| footer))
+        Ok((footer, stamp))
     }
 
     fn file(&self) -> io::Result<Arc<dyn VolumeFile>> {

@@ -7,7 +7,10 @@ use bytes::{Bytes, BytesMut};
 use super::super::block::{self, BlockKind, HEADER_BYTES, Header};
 use super::super::entries::{Entries, Spans};
 use super::super::error::ReadError;
+use super::super::names::{Label, Stamp};
 use super::super::volume::VolumeFile;
+use super::footer::FOOTER_BYTES;
+use super::label::{OVERWRITTEN, read_stamp};
 
 /// Bytes of one read from the disk.
 const READ_BYTES: u64 = 512 << 10;
@@ -16,6 +19,9 @@ const READ_BYTES: u64 = 512 << 10;
 pub(in super::super) struct Scan {
     file: Arc<dyn VolumeFile>,
     path: String,
+    label: Label,
+    /// The stamp that the file had on first use.
+    stamp: Stamp,
     /// The offset of the next block.
     offset: u64,
     /// The end of the last block.
@@ -31,21 +37,23 @@ pub(in super::super) struct Scan {
 }
 
 /// A block that was read and checked.
-pub(super) struct ReadBlock {
-    pub kind: BlockKind,
+struct ReadBlock {
+    kind: BlockKind,
     /// The decompressed contents.
-    pub raw: Bytes,
+    raw: Bytes,
     /// The block as stored in the file, including its header.
-    pub stored: Bytes,
+    stored: Bytes,
 }
 
 impl Scan {
-    pub(super) const fn new(file: Arc<dyn VolumeFile>, path: String, end: u64) -> Self {
+    pub(super) fn new(file: Arc<dyn VolumeFile>, path: String, bytes: u64, stamp: Stamp) -> Self {
         Self {
             file,
+            label: Label::of(&path),
             path,
+            stamp,
             offset: 0,
-            end,
+            end: bytes - FOOTER_BYTES as u64,
             ahead: Bytes::new(),
             entries: None,
             slot: 0,
@@ -96,7 +104,7 @@ impl Scan {
     }
 
     /// The next block of any kind, checked.
-    pub(super) fn next_block(&mut self) -> Result<Option<ReadBlock>, ReadError> {
+    fn next_block(&mut self) -> Result<Option<ReadBlock>, ReadError> {
         if self.offset == self.end {
             return Ok(None);
         }
@@ -112,9 +120,18 @@ impl Scan {
         Ok(Some(ReadBlock { kind: header.kind, raw, stored }))
     }
 
+    /// Checks all remaining blocks, and counts their entries.
+    pub(super) fn count_entries(mut self) -> Result<u64, ReadError> {
+        let mut count = 0;
+        while let Some((entries, _)) = self.next_entries()? {
+            count += entries.len() as u64;
+        }
+        Ok(count)
+    }
+
     /// Decodes the entries of the block that was read last.
-    pub(super) fn parse(&self, raw: Bytes) -> Result<Entries, ReadError> {
-        Entries::parse(raw).map_err(|what| self.damaged(what))
+    fn parse(&self, raw: Bytes) -> Result<Entries, ReadError> {
+        self.label.parse_block(raw).map_err(|what| self.damaged(what))
     }
 
     /// Reads until at least `bytes` bytes from the next block on are in memory.
@@ -131,9 +148,14 @@ impl Scan {
         let have = self.ahead.len();
         ahead[..have].copy_from_slice(&self.ahead);
         let start = self.offset + have as u64;
-        self.file
+        let stamp = self
+            .file
             .read_at(start, &mut ahead[have..])
+            .and_then(|()| read_stamp(&*self.file, self.end + FOOTER_BYTES as u64))
             .map_err(|source| ReadError::io(&self.path, start, source))?;
+        if stamp != self.stamp {
+            return Err(self.damaged(OVERWRITTEN));
+        }
         self.ahead = ahead.freeze();
         Ok(())
     }

@@ -150,7 +150,7 @@ impl TableWriter {
             filter_root,
             properties,
         };
-        self.writer.finish(&footer.write(), self.entries)
+        self.writer.finish(&footer)
     }
 
     fn write_block(&mut self) -> Result<(), WriteError> {
@@ -216,9 +216,10 @@ impl BlockWriter {
         Ok(handle)
     }
 
-    fn finish(mut self, footer: &[u8], entries: u64) -> Result<Summary, WriteError> {
-        self.pending.extend_from_slice(footer);
-        self.offset += footer.len() as u64;
+    fn finish(mut self, footer: &Footer) -> Result<Summary, WriteError> {
+        self.flush()?;
+        self.pending = footer.write(&self.quick_digest.finalize());
+        self.offset += FOOTER_BYTES as u64;
         self.flush()?;
         self.file.sync_data().map_err(WriteError::io(&self.path))?;
         let digest = self.digest.0.finish().as_ref().try_into().expect("SHA-256 has 32 bytes");
@@ -226,7 +227,7 @@ impl BlockWriter {
             bytes: self.offset,
             digest,
             quick_digest: self.quick_digest.finalize(),
-            entries,
+            entries: footer.entries,
         })
     }
 

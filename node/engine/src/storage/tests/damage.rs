@@ -9,8 +9,6 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::driven::{self, Model};
 use crate::event::StoredRecord;
-use crate::limits;
-use crate::storage::volume::Volume as _;
 use crate::storage::{Checkpoint, Files, ReadError, RecordsReader, RunReader, keys};
 use crate::testing::{FaultyVolume, Survival};
 
@@ -183,35 +181,5 @@ fn checkpoint_with_invalid_file_names_is_refused() {
         let mut forged = (*checkpoint).clone();
         forged.runs[0].file.name = name.to_owned();
         assert!(Checkpoint::decode(&forged.encode()).is_err(), "{name}");
-    }
-}
-
-#[test]
-fn start_fences_file_with_contents_of_another() {
-    let disk = FaultyVolume::default();
-    let store = driven::open(&disk).unwrap();
-    let mut model = Model::new(1);
-    // The larger files are not among those that a start always reads.
-    for (seals, records) in [(limits::START_CHECK_FILES_MAX / 2, 1), (40, 8)] {
-        for _ in 0..seals {
-            driven::seal(&store, &model.batch(records)).unwrap();
-        }
-    }
-    let checkpoint = store.checkpoint().unwrap();
-    let mut by_size: Vec<_> = checkpoint.files().collect();
-    by_size.sort_by_key(|file| file.bytes);
-    let (small, large) = by_size.split_at(limits::START_CHECK_FILES_MAX);
-    for (part, folder) in
-        [(small, "records/"), (small, "runs/"), (large, "records/"), (large, "runs/")]
-    {
-        let files = || part.iter().copied().filter(|file| file.name.starts_with(folder));
-        let mut pairs = files().flat_map(|file| files().map(move |other| (file, other)));
-        let (file, other) = pairs.find(|(a, b)| a.bytes == b.bytes && a != b).unwrap();
-        let wrong = disk.crash(Survival::Everything);
-        wrong.overwrite(&file.name, 0, &disk.contents(&other.name));
-        // This one is only damaged, so it stays readable.
-        wrong.overwrite(&other.name, 0, b"damage");
-        assert_eq!(driven::open(&wrong).unwrap().fenced(), std::slice::from_ref(file));
-        assert!(wrong.open(&file.name).is_err(), "no read finds the other contents");
     }
 }

@@ -8,4 +8,5 @@ mod faults;
 mod parts;
 mod sample;
 mod store;
+mod swapped;
 mod tables;

@@ -2,6 +2,7 @@
 
 use super::driven::{self, Model, named, paths};
 use crate::event::StoredRecord;
+use crate::storage::volume::Volume as _;
 use crate::storage::{Checkpoint, LogPosition, RemovedPart, Share, Store, StoreError};
 use crate::testing::{FaultyVolume, Survival};
 
@@ -304,7 +305,6 @@ fn damaged_file_is_fenced_and_replaced() {
 
 #[test]
 fn missing_file_is_fenced_at_start() {
-    use crate::storage::volume::Volume as _;
     let (disk, store, model) = sealed(2);
     let (_other, sender, _model) = sealed(2);
     let records = store.checkpoint().unwrap().records[1].file.clone();
@@ -338,6 +338,20 @@ fn damaged_file_is_kept_until_it_is_replaced() {
     store.replace_files(&sender.checkpoint().unwrap(), || ()).unwrap();
     assert_eq!(aside(&disk), 0);
     model.check(&store);
+}
+
+#[test]
+fn damaged_files_stay_while_any_file_is_missing() {
+    let (disk, store, _model) = sealed(2);
+    let [one, other] = [0, 1].map(|run| store.checkpoint().unwrap().runs[run].file.name.clone());
+    drop(store);
+    let remains = crate::storage::names::damaged_path(&other);
+    disk.create(&remains).unwrap();
+    for (from, to, is_kept) in [(&*one, "elsewhere", true), ("elsewhere", &*one, false)] {
+        disk.rename(from, to).unwrap();
+        driven::open(&disk).unwrap();
+        assert_eq!(disk.open(&remains).is_ok(), is_kept);
+    }
 }
 
 #[test]
