@@ -5,6 +5,7 @@
 
 mod closure;
 mod following;
+mod judge;
 mod promotion;
 mod task;
 

@@ -1,6 +1,4 @@
-//! Decides when a standby founds its store: with the last state of the closed source, or with an approved loss.
-//!
-//! The standby closes the source only if it can take over at once, or if its loss is approved.
+//! Executes a requested promotion: observes the standby for the [`PromotionJudge`], and closes the source.
 
 use reckon_backup::{BackupError, Followed, Promotion, Repository, digest};
 use reckon_base::limits;
@@ -9,6 +7,7 @@ use reckon_engine::storage::StandbyPromotion;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Founder;
+use super::judge::{Action, Announcement, Observation, PromotionJudge};
 use super::task::{Running, note_error, retry_delay};
 use crate::node::Node;
 
@@ -62,56 +61,54 @@ async fn pursue(running: &Running) -> Decision {
     let asked_at = Instant::now();
     // The survey of the follower may have begun a moment earlier.
     node.shared.standby.requests.send_replace(());
-    let (mut announced, mut quiet_since, mut reached, mut pause) = (None, asked_at, None, interval);
+    let has_polled = || node.report(|it| it.checked_at >= Some(asked_at));
+    let mut judge = PromotionJudge::new(node.options().promotion_quiet_time);
+    let mut pause = interval;
     loop {
         let _ = timeout(pause, requests.changed()).await;
         let last_pause = std::mem::replace(&mut pause, interval);
         let Some((point, request)) = follower.intact_point().zip(request(node)) else { continue };
-        let (is_current, fails) =
-            node.report(|it| (it.surveyed_at >= Some(asked_at), it.following_error.is_some()));
-        // A download that fails again and again is no progress.
-        let fetched = (!fails).then(|| node.shared.standby.progress.borrow().bytes_done);
-        let (last_id, last_fetched) =
-            reached.replace((point.id.clone(), fetched)).unwrap_or_default();
-        if last_id != point.id || fetched.zip(last_fetched).is_some_and(|(now, last)| now != last) {
-            quiet_since = Instant::now();
-        }
-        let is_quiet = |since: Instant| since.elapsed() >= node.options().promotion_quiet_time;
-        let (nonce, mut may_lose) = (loss_nonce(&point), true);
-        let is_approved = request.approved_nonce == nonce;
-        let closed = node.store().checkpoint().and_then(|it| closed_generation(&it.state).ok()?);
-        // A take-over may have opened the source again, so the announcement is repeated before a decision.
-        let is_due = match announced {
-            None => is_approved || (is_current && !fails),
-            Some(_) => closed == announced || (is_approved && is_quiet(quiet_since)),
+        let nonce = loss_nonce(&point);
+        let (is_current, is_following) =
+            node.report(|it| (it.surveyed_at >= Some(asked_at), it.following_error.is_none()));
+        let seen = Observation {
+            elapsed: asked_at.elapsed(),
+            point_id: &point.id,
+            loss_nonce: &nonce,
+            approved_nonce: &request.approved_nonce,
+            closed_generation: node
+                .store()
+                .checkpoint()
+                .and_then(|it| closed_generation(&it.state).ok()?),
+            fetched_bytes: is_following.then(|| node.shared.standby.progress.borrow().bytes_done),
+            is_current,
+            has_polled: has_polled(),
         };
-        if is_due {
-            let result = close_source(running, &point, is_approved, announced.is_none()).await;
+        let mut action = judge.step(&seen);
+        if let Action::Announce { is_first } = action {
+            let result = close_source(running, &point, seen.is_approved(), is_first).await;
             let error = result.as_ref().err().map(ToString::to_string);
             node.report(|it| {
                 note_error(&mut it.promotion_error, error, "the source cannot be closed");
             });
-            match &result {
-                Ok(generation) if announced == Some(*generation) => {}
-                Ok(_) => quiet_since = Instant::now(),
-                Err(error) => {
-                    pause = retry_delay(last_pause, error);
-                    may_lose = may_go_on_after(error, running, &point);
-                }
+            if let Err(error) = &result {
+                pause = retry_delay(last_pause, error);
             }
-            announced = result.ok();
+            let announcement = match result {
+                Ok(generation) => Announcement::Written { generation },
+                Err(error) if may_go_on_after(&error, running, &point) => Announcement::Postponed,
+                Err(_) => Announcement::Refused,
+            };
+            let seen =
+                Observation { elapsed: asked_at.elapsed(), has_polled: has_polled(), ..seen };
+            action = judge.conclude(&seen, announcement);
             if follower.intact_point().is_none_or(|now| now.id != point.id) {
                 continue;
             }
         }
-        let is_lossless = announced.is_some() && closed == announced;
-        // An approval follows an offer, so after a lapse one more look for new points suffices.
-        let has_looked = node.report(|it| it.checked_at >= Some(asked_at));
-        let has_waited =
-            is_quiet(quiet_since) || (is_approved && announced.is_none() && has_looked);
-        let is_offered = !is_lossless && may_lose && has_waited;
-        node.report(|report| report.loss_nonce = is_offered.then_some(nonce));
-        if is_due && (is_lossless || (is_offered && is_approved)) {
+        let has_loss = matches!(action, Action::OfferLoss | Action::Found { is_lossless: false });
+        node.report(|report| report.loss_nonce = has_loss.then_some(nonce));
+        if let Action::Found { is_lossless } = action {
             return Decision { point, is_lossless, activates: request.activates };
         }
     }
