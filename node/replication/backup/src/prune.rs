@@ -5,9 +5,10 @@
 //! removal finds the rest. If a manifest cannot be read, no file is removed, since the files of that backup are
 //! unknown.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::error::BackupError;
+use crate::increments::Listed;
 use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{File, Manifest};
@@ -43,8 +44,7 @@ pub struct Removed {
     pub bytes: u64,
 }
 
-/// Removes all backups that are not to be kept. With `dry_run`, it removes nothing and returns the backups
-/// that it would remove.
+/// Removes all backups that are not to be kept. With `dry_run`, it returns the same result but removes nothing.
 pub async fn prune(
     folder: &Folder,
     volume_id: &str,
@@ -55,29 +55,30 @@ pub async fn prune(
 ) -> Result<Removed, BackupError> {
     folder.check_owner().await?;
     if dry_run {
-        let (ids, kept) = choose(folder, keep, now_us, job).await?;
-        return Ok(Removed { ids, kept, ..Removed::default() });
+        return Ok(plan_prune(folder, keep, now_us, job).await?.summary());
     }
     let lock = Lock::acquire(folder, volume_id, "prune", job).await?;
     let removed = async {
-        let (ids, _) = choose(folder, keep, now_us, job).await?;
-        remove(folder, ids, keep.window_start_us(now_us), &lock, job).await
+        let removal = plan_prune(folder, keep, now_us, job).await?;
+        removal.execute(folder, &lock, job).await
     }
     .await;
     lock.release(removed).await
 }
 
-/// The ids of the backups to remove, and the number of the others. Fails if the backup that a restore would use is known
-/// to be incomplete.
-async fn choose(
+/// Fails if points would be removed while the newest backup is known to be incomplete: a restore may need them instead.
+async fn plan_prune(
     folder: &Folder,
     keep: Keep,
     now_us: u64,
     job: &mut Job,
-) -> Result<(Vec<String>, u64), BackupError> {
-    let backups = read_manifests(folder, &BTreeSet::new(), job).await?;
+) -> Result<Removal, BackupError> {
+    let mut backups = read_manifests(folder, None, job).await?;
     let ids = expired(&backups, keep, now_us);
-    if let Some((id, newest)) = backups.last().filter(|_| !ids.is_empty()) {
+    backups.retain(|(id, _)| !ids.contains(id));
+    let removal = Removal::plan(folder, ids, backups, keep.window_start_us(now_us)).await?;
+    let removes_points = !removal.ids.is_empty() || !removal.increments.is_empty();
+    if let Some((id, newest)) = removal.remaining.last().filter(|_| removes_points) {
         if let Some(File { name, .. }) = folder.lost_files(newest).await?.first() {
             let why = format!(
                 "the file {name} of the newest backup is missing or damaged; make a new one before a prune"
@@ -88,8 +89,7 @@ async fn choose(
         verify_keys(folder, &Selection::of_backup(id.clone(), newest.clone()), None, None, job)
             .await?;
     }
-    let kept = (backups.len() - ids.len()) as u64;
-    Ok((ids, kept))
+    Ok(removal)
 }
 
 /// Removes one backup, even if its manifest cannot be read.
@@ -105,75 +105,90 @@ pub async fn delete(
         if !folder.ids().await?.iter().any(|known| known == id) {
             return Err(BackupError::NotFound(format!("there is no backup {id}")));
         }
-        remove(folder, vec![id.to_owned()], None, &lock, job).await
+        let remaining = read_manifests(folder, Some(id), job).await?;
+        let removal = Removal::plan(folder, vec![id.to_owned()], remaining, None).await?;
+        removal.execute(folder, &lock, job).await
     }
     .await;
     lock.release(removed).await
 }
 
-async fn remove(
-    folder: &Folder,
+/// The objects that a prune or a deletion removes.
+#[derive(Debug)]
+struct Removal {
+    /// The ids of the backups, oldest first.
     ids: Vec<String>,
-    window_start_us: Option<u64>,
-    lock: &Lock,
-    job: &Job,
-) -> Result<Removed, BackupError> {
-    // All remaining manifests are read before anything is removed. If one cannot be read, nothing is removed.
-    let removing: BTreeSet<&str> = ids.iter().map(String::as_str).collect();
-    let remaining = read_manifests(folder, &removing, job).await?;
-    let needed: BTreeSet<&str> = remaining
-        .iter()
-        .flat_map(|(_, manifest)| manifest.objects())
-        .map(|file| file.digest.as_str())
-        .collect();
-    for id in &ids {
+    /// The sizes of the files in bytes, by digest.
+    files: BTreeMap<String, u64>,
+    increments: Vec<Listed>,
+    /// The backups that stay, oldest first.
+    remaining: Vec<(String, Manifest)>,
+}
+
+impl Removal {
+    /// Lists the objects that the remaining backups do not need. Changes nothing.
+    async fn plan(
+        folder: &Folder,
+        ids: Vec<String>,
+        remaining: Vec<(String, Manifest)>,
+        window_start_us: Option<u64>,
+    ) -> Result<Self, BackupError> {
+        let mut files = folder.files().await?;
+        for needed in remaining.iter().flat_map(|(_, manifest)| manifest.objects()) {
+            files.remove(&needed.digest);
+        }
+        let first = window_start_us.map_or(0, |start_us| first_of_window(&remaining, start_us));
+        let bases: Vec<_> =
+            remaining[first..].iter().map(|(_, backup)| (backup.lineage(), backup.seal)).collect();
+        let increments = folder.increments_except_after(&bases).await?;
+        Ok(Self { ids, files, increments, remaining })
+    }
+
+    fn summary(&self) -> Removed {
+        let increment_sizes = self.increments.iter().map(|increment| &increment.bytes);
+        Removed {
+            ids: self.ids.clone(),
+            kept: self.remaining.len() as u64,
+            files: (self.files.len() + self.increments.len()) as u64,
+            bytes: self.files.values().chain(increment_sizes).sum(),
+        }
+    }
+
+    async fn execute(
+        &self,
+        folder: &Folder,
+        lock: &Lock,
+        job: &Job,
+    ) -> Result<Removed, BackupError> {
+        for id in &self.ids {
+            lock.check().await?;
+            folder.delete_manifest(id).await?;
+        }
+        // An object lock may protect one object, and not the others.
+        let mut deleted = Ok(());
+        for digest in self.files.keys() {
+            job.check()?;
+            lock.check().await?;
+            deleted = deleted.and(folder.delete_file(digest).await);
+        }
         lock.check().await?;
-        folder.delete_manifest(id).await?;
+        deleted = deleted.and(folder.delete_increments(&self.increments, job).await);
+        let manifests: Vec<_> = self.remaining.iter().map(|(_, manifest)| manifest).collect();
+        folder.delete_unused_keys(&manifests).await?;
+        deleted.map(|()| self.summary())
     }
-    let mut removed = Removed { kept: remaining.len() as u64, ..Removed::default() };
-    let mut failure = None;
-    for (digest, bytes) in folder.files().await? {
-        if needed.contains(digest.as_str()) {
-            continue;
-        }
-        job.check()?;
-        lock.check().await?;
-        // An object lock may protect one file, and not the others.
-        if let Err(error) = folder.delete_file(&digest).await {
-            failure.get_or_insert(error);
-            continue;
-        }
-        removed.files += 1;
-        removed.bytes += bytes;
-    }
-    lock.check().await?;
-    let bases =
-        &remaining[window_start_us.map_or(0, |start_us| first_of_window(&remaining, start_us))..];
-    let bases: Vec<_> = bases.iter().map(|(_, backup)| (backup.lineage(), backup.seal)).collect();
-    match folder.delete_increments_except_after(&bases, job).await {
-        Ok(increments) => {
-            removed.files += increments.len() as u64;
-            removed.bytes += increments.iter().map(|increment| increment.bytes).sum::<u64>();
-        }
-        Err(error) => _ = failure.get_or_insert(error),
-    }
-    folder
-        .delete_unused_keys(&remaining.iter().map(|(_, manifest)| manifest).collect::<Vec<_>>())
-        .await?;
-    removed.ids = ids;
-    failure.map_or(Ok(removed), Err)
 }
 
 /// The manifests of all backups except `without`, oldest first.
 async fn read_manifests(
     folder: &Folder,
-    without: &BTreeSet<&str>,
+    without: Option<&str>,
     job: &Job,
 ) -> Result<Vec<(String, Manifest)>, BackupError> {
     let mut manifests = Vec::new();
     for id in folder.ids().await? {
         job.check()?;
-        if !without.contains(id.as_str()) {
+        if without != Some(id.as_str()) {
             let manifest = folder.manifest(&id).await?;
             manifests.push((id, manifest));
         }

@@ -16,6 +16,8 @@ use crate::select::Selection;
 
 /// Fetches the files of a point into the staging folder of a volume. It does not fetch files of the backup again that
 /// an earlier attempt has fetched. A point that this node cannot read is refused before any file is fetched.
+///
+/// If a file of the backup is damaged, it begins again at an earlier backup whose increments reach the same point.
 pub async fn fetch(
     folder: &Folder,
     selection: &Selection,
@@ -23,15 +25,57 @@ pub async fn fetch(
     keyring: &Keyring,
     job: &mut Job,
 ) -> Result<Checkpoint, BackupError> {
-    let Selection { manifest, backup, .. } = selection;
-    if manifest.needs_keys || !selection.increments.is_empty() {
-        check_point(folder, selection, keyring, job).await?;
+    let damage = match attempt(folder, selection, store, keyring, job).await? {
+        Attempt::Fetched(checkpoint) => return Ok(*checkpoint),
+        Attempt::BackupDamaged(damage) => damage,
+    };
+    let detours = async {
+        let mut route = selection.clone();
+        while let Some(earlier) = route.through_earlier_backup(folder).await? {
+            tracing::warn!(%damage, backup = earlier.backup_id, "the restore begins at an earlier backup");
+            match attempt(folder, &earlier, store, keyring, job).await? {
+                Attempt::Fetched(checkpoint) => return Ok(Some(*checkpoint)),
+                Attempt::BackupDamaged(_) => route = earlier,
+            }
+        }
+        Ok(None)
+    };
+    match detours.await {
+        // Only the first damage is in the backup that the caller has selected.
+        Err(BackupError::Damaged { .. }) => Err(damage),
+        fetched => fetched?.ok_or(damage),
+    }
+}
+
+/// The result of a fetch from one backup.
+enum Attempt {
+    Fetched(Box<Checkpoint>),
+    BackupDamaged(BackupError),
+}
+
+async fn attempt(
+    folder: &Folder,
+    selection: &Selection,
+    store: &Store,
+    keyring: &Keyring,
+    job: &mut Job,
+) -> Result<Attempt, BackupError> {
+    let Selection { manifest, backup, increments, .. } = selection;
+    if manifest.needs_keys || !increments.is_empty() {
+        match check_point(folder, selection, keyring, job).await {
+            Err(damage @ BackupError::Damaged { .. }) if increments.is_empty() => {
+                return Ok(Attempt::BackupDamaged(damage));
+            }
+            checked => checked?,
+        }
     }
     job.begin_phase(Phase::Fetching, selection.bytes());
     // The checkpoints in the increments take no space, and have about the size of the last one.
-    let added =
-        selection.increments.iter().map(|it| it.bytes.saturating_sub(manifest.checkpoint.bytes));
-    let mut checkpoint = stage_backup(folder, backup, store, added.sum(), job).await?;
+    let added = increments.iter().map(|it| it.bytes.saturating_sub(manifest.checkpoint.bytes));
+    let mut checkpoint = match stage_backup(folder, backup, store, added.sum(), job).await {
+        Err(damage @ BackupError::Damaged { .. }) => return Ok(Attempt::BackupDamaged(damage)),
+        staged => staged?,
+    };
     checkpoint = selection.add_increments(folder, checkpoint, Files::Write(store), job).await?;
     for meta in store.missing_files(&checkpoint) {
         store.stage(&meta)?.finish()?;
@@ -41,7 +85,7 @@ pub async fn fetch(
     if manifest.needs_keys {
         restore_keys(folder, manifest, &mut checkpoint, store, keyring, job).await?;
     }
-    Ok(checkpoint)
+    Ok(Attempt::Fetched(Box::new(checkpoint)))
 }
 
 /// Fails if this node cannot read the state of a point, or unwrap its keys.

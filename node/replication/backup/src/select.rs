@@ -133,6 +133,47 @@ impl Selection {
         Ok(self)
     }
 
+    /// The same point, from the newest earlier backup that lacks no file and whose increments lead to its state.
+    pub(crate) async fn through_earlier_backup(
+        &self,
+        folder: &Folder,
+    ) -> Result<Option<Self>, BackupError> {
+        let point = &self.manifest;
+        let groups = folder.groups().await?;
+        let mut ids = folder.ids().await?;
+        ids.retain(|id| {
+            *id < self.backup_id && state_of(id).is_some_and(|it| it.0 == point.lineage())
+        });
+        for backup_id in ids.into_iter().rev() {
+            let backup = match folder.manifest(&backup_id).await {
+                Err(BackupError::Damaged { .. } | BackupError::NotFound(_)) => continue,
+                read => read?,
+            };
+            if !folder.lost_files(&backup).await?.is_empty() {
+                continue;
+            }
+            let listed = folder.increments_after(std::slice::from_ref(&backup_id), &groups).await?;
+            let Chain { increments, joints, .. } =
+                Chain::link(backup.seal, listed, |increment| increment.seal <= point.seal);
+            let reached = match increments.last() {
+                Some(last) => Opened::open(folder, last).await?.head.manifest,
+                None => backup.clone(),
+            };
+            // The chains of still earlier backups need the same increments.
+            let is_same = reached.seal == point.seal && reached.digest == point.digest;
+            let id = self.id.clone();
+            return Ok(is_same.then_some(Self {
+                id,
+                manifest: reached,
+                backup_id,
+                backup,
+                increments,
+                joints,
+            }));
+        }
+        Ok(None)
+    }
+
     /// Fails if the chain passes from one history to another. Reads only the heads at which two writers meet.
     pub(crate) async fn check_joints(&self, folder: &Folder) -> Result<(), BackupError> {
         for &index in &self.joints {

@@ -2,6 +2,7 @@
 
 mod abilities;
 mod archives;
+mod chains;
 mod continuous;
 mod cycle;
 mod folder;

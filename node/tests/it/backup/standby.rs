@@ -211,6 +211,29 @@ async fn source_closes_after_promotion_without_its_bucket() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn source_closes_after_its_backups_are_deleted() {
+    let folder = BackupFolder::new();
+    let mut source = prepare(1, &folder.url());
+    start(&mut source).await;
+    let old_folder = folder.store_folder();
+    let standby = start_standby(1, (&folder.url(), None), "successor").await;
+    followed(&standby.nodes[0], append_and_upload(&source.nodes[0], "kept").await).await;
+    source.nodes[0].kill();
+    request_promotion(&standby.nodes[0], true).await;
+    wait_for_standby(&standby.nodes[0], |it| {
+        it.promotion.as_ref().is_some_and(|it| it.is_announced)
+    })
+    .await;
+
+    // The manual orders this.
+    for path in sorted_entries(&old_folder).iter().filter(|path| path.is_dir()) {
+        fs::remove_dir_all(path).expect("a folder");
+    }
+    source.nodes[0].start();
+    wait_until_closed(&source.nodes[0]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn abandoned_promotion_lapses_unless_it_was_written() {
     let Some(server) = S3Server::start().await else { return };
     let (url, mut source) = (S3Server::url(), prepare(1, &S3Server::url()));

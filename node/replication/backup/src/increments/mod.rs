@@ -123,30 +123,36 @@ impl Folder {
         Ok(self.first_filled(groups).await?.into_iter().next())
     }
 
-    /// Deletes the increments that follow none of these states in its lineage, and returns them. It begins with the
-    /// newest, so that an interruption leaves chains that are only shorter.
-    pub(crate) async fn delete_increments_except_after(
+    /// The increments that follow none of these states in its lineage, in the order of their seals.
+    pub(crate) async fn increments_except_after(
         &self,
         bases: &[(Lineage, u64)],
-        job: &Job,
     ) -> Result<Vec<Listed>, BackupError> {
         let is_unused =
             |lineage, seal| !bases.iter().any(|base| base.0 == lineage && base.1 < seal);
-        let mut deleted = Vec::new();
-        for group in self.groups().await?.into_iter().rev().filter(|it| is_unused(it.0, it.1)) {
+        let groups = self.groups().await?.into_iter().filter(|it| is_unused(it.0, it.1));
+        let mut listed = self.list_groups(groups.collect()).await?;
+        listed.retain(|increment| is_unused(increment.lineage, increment.seal));
+        Ok(listed)
+    }
+
+    /// Begins with the last increment, so that an interruption leaves chains that are only shorter.
+    pub(crate) async fn delete_increments(
+        &self,
+        listed: &[Listed],
+        job: &Job,
+    ) -> Result<(), BackupError> {
+        for batch in listed.rchunks(GROUP_SEALS as usize) {
             job.check()?;
-            let mut listed = self.list_groups(vec![group]).await?;
-            listed.retain(|increment| is_unused(increment.lineage, increment.seal));
-            let paths: Vec<_> = listed.iter().rev().map(|it| Ok(self.increment_path(it))).collect();
+            let paths: Vec<_> = batch.iter().rev().map(|it| Ok(self.increment_path(it))).collect();
             let mut results = self.objects.delete_stream(stream::iter(paths).boxed());
             while let Some(result) = results.next().await {
                 if !matches!(result, Err(object_store::Error::NotFound { .. })) {
                     result.map_err(BackupError::repository("an increment cannot be removed"))?;
                 }
             }
-            deleted.extend(listed);
         }
-        Ok(deleted)
+        Ok(())
     }
 
     pub(crate) fn increment_path(&self, increment: &Listed) -> Path {
