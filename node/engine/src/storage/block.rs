@@ -76,7 +76,7 @@ pub(super) struct Header {
     pub stored_bytes: usize,
     raw_bytes: usize,
     codec: u8,
-    crc: u32,
+    pub crc: u32,
 }
 
 impl Header {

@@ -12,7 +12,7 @@ impl LogStore {
     /// may have followed the installation of the checkpoint.
     ///
     /// A log that has this entry stays as it is, because this member has acknowledged the entries behind it. A log
-    /// whose commit mark proves another history stays too, but that is an error.
+    /// whose commit mark, up to this index, proves another history stays too, but that is an error.
     pub async fn align_with(&self, applied: LogId) -> io::Result<()> {
         let index = applied.index;
         let committed = self.committed().filter(|mark| self.log_id_at(mark.index) == Some(*mark));

@@ -23,7 +23,7 @@ use super::super::volume::{Volume, VolumeFile};
 use super::super::{blocking, waiting};
 use super::footer::{FOOTER_BYTES, Footer, Kind, PROPERTIES_BYTES, Root};
 use super::index::read_address;
-use super::label::{OTHER_FILE, OVERWRITTEN, stamp_offset};
+use super::label::{DigestCheck, Fingerprint, OTHER_FILE, OVERWRITTEN, stamp_offset};
 use super::resident::{FilterIndex, FilterPart, Place, ResidentFilter};
 use super::scan::Scan;
 
@@ -55,7 +55,7 @@ pub(in super::super) struct TableReader {
     bytes: u64,
     /// The number of the file in the cache and among the open handles.
     number: u64,
-    footer: OnceLock<(Footer, Stamp)>,
+    footer: OnceLock<(Footer, Fingerprint)>,
     filter: RwLock<ResidentFilter>,
 }
 
@@ -158,9 +158,9 @@ impl TableReader {
 
     /// All entries in order. They are read in large pieces and not cached.
     pub fn scan(&self) -> Result<Scan, ReadError> {
-        let &(_, stamp) = self.footer_and_stamp()?;
+        let (_, fingerprint) = self.identify()?;
         let file = self.file().map_err(|source| self.io(0, source))?;
-        Ok(Scan::new(file, self.path.clone(), self.bytes, stamp))
+        Ok(Scan::new(file, self.path.clone(), self.bytes, fingerprint.clone()))
     }
 
     /// Reads and checks every byte of the file.
@@ -353,15 +353,15 @@ impl TableReader {
     }
 
     fn read_block(&self, kind: BlockKind, handle: Handle) -> Result<Bytes, ReadError> {
-        self.read_stamped_block(kind, handle, self.footer_and_stamp()?.1)
+        self.read_matching_block(kind, handle, &self.identify()?.1)
     }
 
-    /// Fails if the file no longer has this stamp afterwards.
-    fn read_stamped_block(
+    /// Fails if the file no longer has this fingerprint.
+    fn read_matching_block(
         &self,
         kind: BlockKind,
         handle: Handle,
-        stamp: Stamp,
+        fingerprint: &Fingerprint,
     ) -> Result<Bytes, ReadError> {
         let blocks_end = self.bytes - FOOTER_BYTES as u64;
         let end = handle.offset.checked_add(u64::from(handle.bytes));
@@ -379,11 +379,13 @@ impl TableReader {
         let mut parts =
             [(handle.offset, &mut stored[..]), (stamp_offset(self.bytes), &mut stamp_now[..])];
         self.read_parts(&mut parts).map_err(failed)?;
-        if stamp_now != stamp {
+        let stored = Bytes::from(stored);
+        let raw = block::decode(kind, handle.offset, &stored)
+            .map_err(|what| self.damaged(handle.offset, what))?;
+        if stamp_now != fingerprint.stamp || !fingerprint.may_have(&stored) {
             return Err(self.damaged(handle.offset, OVERWRITTEN));
         }
-        block::decode(kind, handle.offset, &stored.into())
-            .map_err(|what| self.damaged(handle.offset, what))
+        Ok(raw)
     }
 
     /// Fills each buffer from its offset in the file, in order.
@@ -400,24 +402,25 @@ impl TableReader {
     }
 
     fn footer(&self) -> Result<&Footer, ReadError> {
-        Ok(&self.footer_and_stamp()?.0)
+        Ok(&self.identify()?.0)
     }
 
-    fn footer_and_stamp(&self) -> Result<&(Footer, Stamp), ReadError> {
+    /// Reads the footer on first use, and compares the file with its name.
+    fn identify(&self) -> Result<&(Footer, Fingerprint), ReadError> {
         if let Some(known) = self.footer.get() {
             return Ok(known);
         }
         let (footer, stamp) = self.read_footer()?;
-        match self.label.stamp {
+        let fingerprint = match self.label.stamp {
             Some(named) if named != stamp => return Err(self.damaged(0, OTHER_FILE)),
-            Some(_) => {}
+            Some(_) => Fingerprint::of_stamp(stamp),
             None => {
                 self.check_positions(&footer, stamp)?;
-                self.check_digest(stamp)?;
+                self.check_digest(stamp)?
             }
-        }
+        };
         // Another thread may have read the same footer first.
-        Ok(self.footer.get_or_init(|| (footer, stamp)))
+        Ok(self.footer.get_or_init(|| (footer, fingerprint)))
     }
 
     /// Reads the root of a record file, because some reads need only the footer.
@@ -426,7 +429,7 @@ impl TableReader {
             (&self.label.positions, footer.entries_root)
         {
             let kind = if depth == 0 { BlockKind::Entries } else { BlockKind::Index };
-            let raw = self.read_stamped_block(kind, handle, stamp)?;
+            let raw = self.read_matching_block(kind, handle, &Fingerprint::of_stamp(stamp))?;
             self.label.parse_block(raw).map_err(|what| self.damaged(handle.offset, what))?;
         }
         Ok(())
@@ -434,16 +437,21 @@ impl TableReader {
 
     /// Refuses an intact file with another digest. Beside a wrong checksum or a bad sector, the other blocks must stay
     /// readable.
-    fn check_digest(&self, stamp: Stamp) -> Result<(), ReadError> {
+    fn check_digest(&self, stamp: Stamp) -> Result<Fingerprint, ReadError> {
         let file = self.file().map_err(|source| self.io(0, source))?;
-        if blocking::run(|| self.label.accepts_digest(&*file, self.bytes)).unwrap_or(true) {
-            return Ok(());
+        let only_stamp = Fingerprint::of_stamp(stamp);
+        match blocking::run(|| self.label.check_digest(&*file, self.bytes)) {
+            DigestCheck::Skipped => return Ok(only_stamp),
+            DigestCheck::Equal { checksums } => {
+                return Ok(Fingerprint { stamp, checksums: Some(checksums) });
+            }
+            DigestCheck::Different => self.reports.add(&self.path),
         }
-        self.reports.add(&self.path);
-        let scan = || Scan::new(Arc::clone(&file), self.path.clone(), self.bytes, stamp);
+        let scan =
+            || Scan::new(Arc::clone(&file), self.path.clone(), self.bytes, only_stamp.clone());
         match blocking::run(|| scan().count_entries()) {
             Ok(_) => Err(self.damaged(0, OTHER_FILE)),
-            Err(ReadError::Damaged { .. }) => Ok(()),
+            Err(ReadError::Damaged { .. }) => Ok(only_stamp),
             Err(error) => Err(error),
         }
     }

@@ -7,10 +7,10 @@ use bytes::{Bytes, BytesMut};
 use super::super::block::{self, BlockKind, HEADER_BYTES, Header};
 use super::super::entries::{Entries, Spans};
 use super::super::error::ReadError;
-use super::super::names::{Label, Stamp};
+use super::super::names::Label;
 use super::super::volume::VolumeFile;
 use super::footer::FOOTER_BYTES;
-use super::label::{OVERWRITTEN, read_stamp};
+use super::label::{Fingerprint, OVERWRITTEN, read_stamp};
 
 /// Bytes of one read from the disk.
 const READ_BYTES: u64 = 512 << 10;
@@ -20,8 +20,7 @@ pub(in super::super) struct Scan {
     file: Arc<dyn VolumeFile>,
     path: String,
     label: Label,
-    /// The stamp that the file had on first use.
-    stamp: Stamp,
+    fingerprint: Fingerprint,
     /// The offset of the next block.
     offset: u64,
     /// The end of the last block.
@@ -46,12 +45,17 @@ struct ReadBlock {
 }
 
 impl Scan {
-    pub(super) fn new(file: Arc<dyn VolumeFile>, path: String, bytes: u64, stamp: Stamp) -> Self {
+    pub(super) fn new(
+        file: Arc<dyn VolumeFile>,
+        path: String,
+        bytes: u64,
+        fingerprint: Fingerprint,
+    ) -> Self {
         Self {
             file,
             label: Label::of(&path),
             path,
-            stamp,
+            fingerprint,
             offset: 0,
             end: bytes - FOOTER_BYTES as u64,
             ahead: Bytes::new(),
@@ -115,6 +119,9 @@ impl Scan {
         let stored = self.ahead.slice(..bytes);
         let raw =
             block::decode(header.kind, self.offset, &stored).map_err(|what| self.damaged(what))?;
+        if !self.fingerprint.may_have(&stored) {
+            return Err(self.damaged(OVERWRITTEN));
+        }
         self.ahead = self.ahead.slice(bytes..);
         self.offset += bytes as u64;
         Ok(Some(ReadBlock { kind: header.kind, raw, stored }))
@@ -153,7 +160,7 @@ impl Scan {
             .read_at(start, &mut ahead[have..])
             .and_then(|()| read_stamp(&*self.file, self.end + FOOTER_BYTES as u64))
             .map_err(|source| ReadError::io(&self.path, start, source))?;
-        if stamp != self.stamp {
+        if stamp != self.fingerprint.stamp {
             return Err(self.damaged(OVERWRITTEN));
         }
         self.ahead = ahead.freeze();

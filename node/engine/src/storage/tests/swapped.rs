@@ -48,6 +48,13 @@ fn rename_without_stamp(disk: &FaultyVolume, name: &str) -> String {
     older
 }
 
+/// Gives a file the blocks of another one. Its footer stays.
+fn overwrite_blocks(disk: &FaultyVolume, name: &str, other: &str) {
+    let contents = disk.contents(other);
+    let footer = contents.windows(8).rposition(|it| it == b"RKNTABLE").unwrap();
+    disk.overwrite(name, 0, &contents[..footer]);
+}
+
 #[test]
 fn swapped_file_is_refused_fenced_and_repaired() {
     for folder in FOLDERS {
@@ -121,8 +128,7 @@ fn positions_identify_records_without_stamp() {
 #[test]
 fn block_of_another_record_file_is_refused() {
     let (disk, [file, other]) = lookalikes(names::RECORDS_FOLDER);
-    let footer = disk.contents(&other.name).windows(8).rposition(|it| it == b"RKNTABLE").unwrap();
-    disk.overwrite(&file.name, 0, &disk.contents(&other.name)[..footer]);
+    overwrite_blocks(&disk, &file.name, &other.name);
     let reader = RecordsReader::new(&Files::new(Arc::new(disk), 1 << 20), &file.name, file.bytes);
     assert_eq!(reader.len().unwrap(), 1);
     assert_damaged(reader.at_or_after(0), &file.name);
@@ -144,6 +150,21 @@ fn digest_identifies_a_run_without_stamp() {
 
     disk.overwrite(&name, 0, &disk.contents(&other.name));
     assert_damaged(reader().may_contain(keys::filter_key(&key)), &name);
+}
+
+/// Small runs of release 0.2.4 often have equal footers.
+#[test]
+fn open_run_without_stamp_refuses_other_blocks() {
+    let (disk, [file, other]) = lookalikes(names::RUNS_FOLDER);
+    let name = rename_without_stamp(&disk, &file.name);
+    let files = Files::new(Arc::new(disk.clone()), 1 << 20);
+    let reader = RunReader::new(&files, &name, file.bytes);
+    reader.verify().unwrap();
+    overwrite_blocks(&disk, &name, &other.name);
+    assert_damaged(reader.seek(&[]), &name);
+    assert_damaged(reader.may_contain(b"any"), &name);
+    assert_damaged(reader.verify(), &name);
+    assert!(files.reports().take().contains(&name));
 }
 
 /// A rotation gives such key runs.
